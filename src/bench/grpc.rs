@@ -16,6 +16,9 @@ use crate::front::grpc::wire::SERVICE;
 use crate::remoting::connect;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The connection's window. `h2` ends a connection when its unread small frames, counted as 256 bytes each, exceed
+/// half of the window. With the default, about 150 responses that arrive together are too many.
+const WINDOW_BYTES: u32 = 4 << 20;
 /// A byte that says whether the message is compressed, and its length.
 const PREFIX_BYTES: usize = 5;
 /// The status of gRPC for success.
@@ -49,7 +52,10 @@ impl Channel {
         let stream = timeout(CONNECT_TIMEOUT, connect(address, None)).await.unwrap_or_else(late);
         let stream =
             stream.map_err(|source| GrpcError::Connect { address: address.to_owned(), source })?;
-        let (requests, connection) = h2::client::handshake(stream).await?;
+        let handshake = h2::client::Builder::new()
+            .initial_connection_window_size(WINDOW_BYTES)
+            .handshake(stream);
+        let (requests, connection) = handshake.await?;
         // Its calls report the end of a connection.
         tokio::spawn(async move { connection.await.ok() });
         Ok(Channel { requests, address: address.to_owned(), client_id: client_id.to_owned() })
@@ -109,4 +115,41 @@ async fn read(body: &mut RecvStream) -> Result<Bytes, GrpcError> {
         all.extend_from_slice(part.chunk());
     }
     Ok(all.freeze())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// As many as a broker takes on one connection.
+    const CALLS: usize = 1_024;
+
+    #[tokio::test]
+    async fn the_responses_to_all_calls_may_arrive_before_one_is_read() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            let (stream, _) = listener.accept().await.unwrap();
+            stream.set_nodelay(true).unwrap();
+            let mut connection = h2::server::handshake(stream).await.unwrap();
+            while let Some(Ok((_, mut respond))) = connection.accept().await {
+                let mut body = respond.send_response(http::Response::new(()), false).unwrap();
+                body.send_data(Bytes::from_static(b"small"), false).unwrap();
+                body.send_trailers(http::HeaderMap::new()).unwrap();
+            }
+        });
+        let channel = Channel::connect(&address, "test").await.unwrap();
+        let mut unread = Vec::new();
+        for _ in 0..CALLS {
+            let (response, mut request) = channel.open("SendMessage").await.unwrap();
+            request.send_data(Bytes::new(), true).unwrap();
+            unread.push(response.await.unwrap().into_body());
+        }
+        for mut body in unread {
+            assert_eq!(read(&mut body).await.unwrap(), "small");
+        }
+    }
 }

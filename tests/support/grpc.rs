@@ -9,6 +9,9 @@ use prost::Message as _;
 
 pub const OK: i32 = 20_000;
 pub const MESSAGE_NOT_FOUND: i32 = 40_401;
+/// The connection's window. `h2` ends a connection when its unread small frames, counted as 256 bytes each, exceed
+/// half of the window. With the default, about 150 responses that arrive together are too many.
+const WINDOW_BYTES: u32 = 4 << 20;
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Resource {
@@ -104,7 +107,10 @@ impl Channel {
     pub async fn connect(address: SocketAddr) -> Channel {
         let stream = tokio::net::TcpStream::connect(address).await.unwrap();
         stream.set_nodelay(true).unwrap();
-        let (requests, connection) = h2::client::handshake(stream).await.unwrap();
+        let handshake = h2::client::Builder::new()
+            .initial_connection_window_size(WINDOW_BYTES)
+            .handshake(stream);
+        let (requests, connection) = handshake.await.unwrap();
         // Its calls report the end of a connection.
         tokio::spawn(async move { connection.await.ok() });
         Channel { requests, address }
