@@ -23,8 +23,8 @@ pub struct LogOptions {
     pub member: String,
     /// Raft ids of the group's voters; used at the very first start only.
     pub voters: Vec<u64>,
-    /// How far ahead of the tail segments are kept zero-filled, so that writes land in allocated
-    /// space. A new log occupies this much, and more only when told so by
+    /// How far ahead of the tail room is allocated, so that a full disk is noticed before entries
+    /// need it. A new log occupies this much, and more only when told so by
     /// [`LogReader::set_ahead_at_rest_bytes`](crate::LogReader::set_ahead_at_rest_bytes).
     pub prepare_ahead_bytes: u64,
     /// The newest entries stay in memory as long as they take no more than this, so that a reader at the log's end

@@ -133,7 +133,7 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Overwrites a range with zeros; for large ranges that nobody reads soon, so that an
     /// implementation may go past its cache. Nobody else writes to the range meanwhile.
     fn write_zeros(&self, range: Range<u64>) -> io::Result<()>;
-    /// Takes room on the disk for a range that nobody reads.
+    /// Takes room on the disk for a range that holds nothing but zeros. Nobody else writes to the range meanwhile.
     fn allocate(&self, range: Range<u64>) -> io::Result<()> {
         self.write_zeros(range)
     }

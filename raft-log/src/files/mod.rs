@@ -12,6 +12,7 @@ pub(crate) mod index;
 pub(crate) mod marker;
 pub(crate) mod noted;
 pub(crate) mod pages;
+pub(crate) mod prepared;
 pub(crate) mod reserve;
 pub(crate) mod sealed_text;
 pub(crate) mod segment;

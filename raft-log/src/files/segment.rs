@@ -3,15 +3,15 @@
 //!
 //! Invariants:
 //! - Bytes behind the log's tail are zeros.
-//! - A byte has one writer at a time: zero-filling and appending claim their ranges.
+//! - A byte has one writer at a time: preparing and appending claim their ranges.
 //! - Published bytes never change while somebody may hold a slice of them.
 //! - The witness that is written before a sync speaks only of earlier syncs that have finished, so it never claims
 //!   more than was durable.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering, fence};
 
 use crate::disk::{
     Disk, DiskFile, DiskMap, PAGE_BYTES, Pages, page_begin, read_or_lost, there_or_lost,
@@ -20,6 +20,7 @@ use crate::entry::{be32, be64};
 use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::format::Format;
+use crate::files::prepared::{Preparation, Prepared};
 
 const MAGIC: u32 = 0x524d_5157; // "RMQW"
 const VERSION: u16 = 1;
@@ -29,7 +30,7 @@ const WITNESS_BYTES: usize = 40;
 pub(crate) const TRAILER_BYTES: u64 = 4096;
 /// Two slots in different sectors of that block, so that a torn write spares one of them.
 pub(crate) const WITNESS_OFFSETS: [u64; 2] = [0, 2048];
-/// Zero-filling and clearing go in steps of this many bytes: the disk is busy for a fraction of a
+/// Copying and clearing go in steps of this many bytes: the disk is busy for a fraction of a
 /// millisecond with each, and no sync of the tail waits longer for it.
 const STEP_BYTES: u64 = 256 * 1024;
 
@@ -70,14 +71,6 @@ pub(crate) struct Reading {
     _readers: Arc<()>,
 }
 
-/// Which writer may write where, behind the prepared part.
-struct Claims {
-    /// Everything before belongs to the appender or was given to the zero-filler.
-    to: u64,
-    /// What the zero-filler is writing right now.
-    filling: Option<(u64, u64)>,
-}
-
 /// An open segment.
 pub(crate) struct Segment<D: Disk> {
     /// Position of the first byte.
@@ -89,10 +82,7 @@ pub(crate) struct Segment<D: Disk> {
     pub(crate) map: <D::File as DiskFile>::Map,
     /// Every reader of the file holds a clone.
     readers: Arc<()>,
-    /// Appends that end at or below this offset meet zero-filled blocks and need no claim.
-    prepared_to: AtomicU64,
-    claims: Mutex<Claims>,
-    filled: Condvar,
+    prepared: Prepared,
     witness_sequence: AtomicU64,
     /// The trailer was found unreadable.
     trailer_lost: bool,
@@ -203,9 +193,7 @@ impl<D: Disk> Segment<D> {
             file,
             map,
             readers: Arc::new(()),
-            prepared_to: AtomicU64::new(data_end),
-            claims: Mutex::new(Claims { to: data_end, filling: None }),
-            filled: Condvar::new(),
+            prepared: Prepared::new(data_end),
             witness_sequence: AtomicU64::new(slots.newest.map_or(0, |(sequence, _)| sequence)),
             trailer_lost: slots.lost,
         })
@@ -229,39 +217,21 @@ impl<D: Disk> Segment<D> {
         has_readers || self.map.has_slices()
     }
 
-    fn claims(&self) -> MutexGuard<'_, Claims> {
-        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Offset up to which the segment is written, or prepared in this way.
+    pub(crate) fn prepared_to(&self, preparation: Preparation) -> u64 {
+        self.prepared.end_of(preparation)
     }
 
-    /// Offset up to which the segment is written or prepared.
-    pub(crate) fn claimed_to(&self) -> u64 {
-        self.claims().to
-    }
-
-    /// Says where the data ends in a segment that was opened; what lies behind is zeros.
+    /// Says that no data lies behind this offset, and that nothing is prepared there.
     pub(crate) fn set_data_end(&self, offset: u64) {
-        let offset = offset.next_multiple_of(PAGE_BYTES).min(self.bytes);
-        self.claims().to = offset;
-        self.prepared_to.store(offset, Ordering::Release);
-    }
-
-    /// Takes `from..to` for the appender, waiting for a step of zero-filling that is under way there.
-    fn claim(&self, from: u64, to: u64) {
-        if to <= self.prepared_to.load(Ordering::Acquire) {
-            return;
-        }
-        let mut claims = self.claims();
-        while claims.filling.is_some_and(|(begin, end)| begin < to && from < end) {
-            claims = self.filled.wait(claims).unwrap_or_else(PoisonError::into_inner);
-        }
-        claims.to = claims.to.max(to);
+        self.prepared.forget_from(offset.next_multiple_of(PAGE_BYTES));
     }
 
     /// Writes whole pages of entries; durable on return when told so.
     pub(crate) fn write(&self, pages: &[u8], offset: u64, durable: bool) -> Result<(), LogError> {
         let end = offset + pages.len() as u64;
         assert!(end <= self.bytes, "an entry never straddles a segment");
-        self.claim(offset, end);
+        self.prepared.claim(offset..end);
         let written = self.file.write_pages(pages, offset, durable);
         written.map_err(|source| match LogError::io("write", &self.path, source) {
             // What a durable write that failed left on the disk is as unknown as after a sync.
@@ -270,30 +240,14 @@ impl<D: Disk> Segment<D> {
         })
     }
 
-    /// Zero-fills and syncs up to `to`, unless told to stop.
-    pub(crate) fn prepare(&self, to: u64, stop: &AtomicBool) -> Result<(), LogError> {
-        let to = to.next_multiple_of(PAGE_BYTES);
-        let mut is_filled = false;
-        while !stop.load(Ordering::Relaxed) {
-            let (begin, end) = {
-                let mut claims = self.claims();
-                let begin = claims.to;
-                let end = (begin + STEP_BYTES).min(to).min(self.bytes);
-                if begin >= end {
-                    break;
-                }
-                claims.to = end;
-                claims.filling = Some((begin, end));
-                (begin, end)
-            };
-            let written = self.file.write_zeros(begin..end);
-            self.claims().filling = None;
-            self.filled.notify_all();
-            written.during("zero-fill", &self.path)?;
-            self.prepared_to.fetch_max(end, Ordering::Release);
-            is_filled = true;
-        }
-        if is_filled { self.sync() } else { Ok(()) }
+    /// Prepares the segment up to `to`, and syncs it.
+    pub(crate) fn prepare(&self, preparation: Preparation, to: u64) -> Result<(), LogError> {
+        let to = to.next_multiple_of(PAGE_BYTES).min(self.bytes);
+        self.prepared.extend(preparation, to, |range| match preparation {
+            Preparation::Allocate => self.file.allocate(range).during("allocate", &self.path),
+            Preparation::Fill => self.file.write_zeros(range).during("zero-fill", &self.path),
+        })?;
+        self.sync()
     }
 
     pub(crate) fn sync(&self) -> Result<(), LogError> {

@@ -6,6 +6,7 @@
 pub(crate) mod at_rest;
 pub(crate) mod damaged;
 pub(crate) mod given_up;
+pub(crate) mod group_size;
 pub(crate) mod readers;
 mod report;
 pub(crate) mod suspect;
@@ -26,6 +27,7 @@ use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::segment::{Segment, Witness};
 use crate::files::snapshot::SnapshotStore;
 use crate::memory::at_rest::AtRest;
+use crate::memory::group_size::GroupSize;
 use crate::memory::readers::Readers;
 use crate::memory::table::{Located, Table, TableSegment};
 use crate::types::LogIndex;
@@ -76,6 +78,7 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) preparing: AtomicBool,
     pub(crate) next: Mutex<Next<D>>,
     pub(crate) at_rest: AtRest,
+    pub(crate) group_size: GroupSize,
     /// Room that is kept for what must be written on a full disk; zero: a full disk is a failure.
     pub(crate) reserve_bytes: AtomicU64,
     /// Whether the reserve is there.
@@ -138,6 +141,7 @@ impl<D: Disk> Shared<D> {
             preparing: AtomicBool::new(false),
             next: Mutex::new(next),
             at_rest: AtRest::default(),
+            group_size: GroupSize::default(),
             reserve_bytes: AtomicU64::new(0),
             reserved: AtomicBool::new(false),
             no_space: Mutex::new(None),

@@ -1,6 +1,6 @@
 //! Zero-filling far ahead of the tail while the log is at rest.
 //!
-//! A disk writes much faster into a part of a segment that is filled than into a hole. Under load it would have to
+//! A disk writes faster into a part of a segment that is filled than into new blocks. Under load it would have to
 //! fill and to write, and senders would wait for both. So what a load will need is filled before the load comes.
 //!
 //! Invariant: the filling goes in portions, each requested by itself. An append waits for none of them, and the
@@ -10,12 +10,13 @@ use std::sync::atomic::Ordering;
 
 use crate::disk::Disk;
 use crate::error::LogError;
+use crate::files::prepared::Preparation;
 use crate::memory::Shared;
 use crate::read::LogReader;
 use crate::write::Log;
 
 /// Filled after one look.
-const PORTION_BYTES: u64 = 16 << 20;
+const PORTION_BYTES: u64 = 4 << 20;
 
 impl<D: Disk> LogReader<D> {
     /// Sets how far ahead of its tail the log is filled while it is at rest. Zero, as in the beginning, stands for
@@ -35,7 +36,7 @@ impl<D: Disk> Log<D> {
         }
         let ahead_bytes =
             at_rest.ahead_bytes.load(Ordering::Relaxed).min(self.shared.segment_bytes);
-        let ready_bytes = self.shared.ready_bytes(&self.active, tail);
+        let ready_bytes = self.shared.ready_bytes(Preparation::Fill, &self.active, tail);
         if let Some(ready_bytes) = ready_bytes.filter(|ready| *ready < ahead_bytes) {
             let ahead_bytes = ahead_bytes.min(ready_bytes + PORTION_BYTES);
             self.shared.hand_in_preparation_and(move |shared| shared.fill_portion(ahead_bytes));
@@ -48,7 +49,7 @@ impl<D: Disk> Shared<D> {
         if self.is_stopped() || self.no_space().is_some() {
             return;
         }
-        match self.prepare_ahead(ahead_bytes) {
+        match self.prepare_ahead(Preparation::Fill, ahead_bytes) {
             // What the log needs under load is there. The next look that fills anything is some time away.
             Err(LogError::NoSpace { .. }) => self.at_rest.count_anew(),
             filled => drop(self.latch(filled)),
@@ -64,8 +65,10 @@ mod tests {
     use raft::eraftpb::Entry;
 
     use super::*;
+    use crate::disk::PAGE_BYTES;
     use crate::disk::fault::SimDisk;
     use crate::memory::at_rest::{LOOKS_AT_REST, REST_BYTES};
+    use crate::memory::group_size::SMALL_GROUP_BYTES;
     use crate::options::{LogOptions, SEGMENT_BYTES_MIN};
 
     const AHEAD_BYTES: u64 = 4 * SEGMENT_BYTES_MIN;
@@ -80,7 +83,11 @@ mod tests {
     }
 
     fn ready_bytes(log: &Log<SimDisk>) -> u64 {
-        log.shared.ready_bytes(&log.active, log.tail().0).expect("nobody prepares")
+        ahead_bytes(log, Preparation::Allocate)
+    }
+
+    fn ahead_bytes(log: &Log<SimDisk>, preparation: Preparation) -> u64 {
+        log.shared.ready_bytes(preparation, &log.active, log.tail().0).expect("nobody prepares")
     }
 
     fn append(log: &mut Log<SimDisk>, payload_bytes: usize) {
@@ -104,6 +111,23 @@ mod tests {
             log.fill_at_rest();
         }
         assert_eq!(ready_bytes(&log) / SEGMENT_BYTES_MIN, AHEAD_BYTES / SEGMENT_BYTES_MIN);
+        assert_eq!(ahead_bytes(&log, Preparation::Fill), ready_bytes(&log));
+    }
+
+    #[test]
+    fn under_load_zeros_are_written_only_ahead_of_small_groups() {
+        let mut log = open(&SimDisk::new());
+        let large_bytes = 2 * SMALL_GROUP_BYTES as usize;
+        for (payload_bytes, is_filled) in [(1_000, true), (large_bytes, false), (1_000, true)] {
+            // The log needs some groups to notice another load.
+            (0..20).for_each(|_| append(&mut log, payload_bytes));
+            for _ in 0..100 {
+                append(&mut log, payload_bytes);
+                let filled_bytes = ahead_bytes(&log, Preparation::Fill);
+                assert_eq!(filled_bytes >= PAGE_BYTES, is_filled, "{filled_bytes} bytes of zeros");
+                assert!(ready_bytes(&log) >= SEGMENT_BYTES_MIN / 2, "room is taken all the same");
+            }
+        }
     }
 
     #[test]

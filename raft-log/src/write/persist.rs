@@ -158,6 +158,7 @@ impl<D: Disk> Shared<D> {
         persist.writer.write(pieces, durable)?;
         if let Some(last) = pieces.last() {
             self.written_position.fetch_max(last.end(), Ordering::AcqRel);
+            self.group_size.note(pieces.iter().map(|piece| piece.stored_bytes).sum());
         }
         if !durable {
             return Ok(());

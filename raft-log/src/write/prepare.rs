@@ -1,22 +1,32 @@
-//! Work that nobody waits for, ahead of the tail and behind it: zero-filling, the next segment, index files of full
-//! segments.
+//! Work that nobody waits for, ahead of the tail and behind it: room for entries, the next segment, index files of
+//! full segments.
+//!
+//! Room is always allocated ahead of the tail. It is also filled with zeros, but only while groups are small: zeros
+//! spare each sync a write of metadata, and they double the bytes that the disk writes.
 //!
 //! Invariant: appends are correct without any of it. Preparation only moves costs, and the news that a disk is
 //! full, away from the moment at which the log promises something.
 
+use std::iter;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::disk::{Disk, Lane};
 use crate::error::LogError;
 use crate::files::index::{IndexHeader, SealedIndex, SegmentIndex};
+use crate::files::prepared::Preparation;
 use crate::files::reserve::give_up;
 use crate::files::segment::Segment;
 use crate::memory::Shared;
 use crate::memory::table::Table;
 
-/// Zero-filled from one sync to the next.
-const FILLED_AT_ONCE_BYTES: u64 = 4 << 20;
+/// Allocated from one sync to the next.
+const ALLOCATED_AT_ONCE_BYTES: u64 = 16 << 20;
+/// Zero-filled from one sync to the next. A sync of entries flushes the disk's whole cache, so it may have to wait
+/// for this many zeros. With smaller steps, more than one in a hundred small groups would wait.
+const FILLED_AT_ONCE_BYTES: u64 = 1 << 20;
+/// How far ahead of small groups the log is filled. When half of that is left, one step fills the rest.
+const FILLED_AHEAD_BYTES: u64 = 3 * FILLED_AT_ONCE_BYTES / 2;
 
 impl<D: Disk> Shared<D> {
     /// Hands in preparation when less than half of the distance ahead is left, or a segment waits
@@ -67,24 +77,52 @@ impl<D: Disk> Shared<D> {
             let recent = table.segments.len().saturating_sub(5);
             (last, table.end.position.0, self.unsealed(&table, recent).is_some())
         };
-        let Some(ready) = self.ready_bytes(&last, tail) else { return false };
-        unsealed || ready <= self.ahead() / 2
+        let runs_short = |(preparation, ahead_bytes): (Preparation, u64)| {
+            self.ready_bytes(preparation, &last, tail).is_some_and(|ready| ready <= ahead_bytes / 2)
+        };
+        unsealed || self.wanted_ahead().any(runs_short)
     }
 
-    /// How far the log is filled ahead of its tail in the last segment. None while the next segment is being
-    /// prepared.
-    pub(crate) fn ready_bytes(&self, last: &Segment<D>, tail: u64) -> Option<u64> {
-        let claimed = last.claimed_to();
-        let ready = (last.start + claimed).saturating_sub(tail);
-        if claimed < last.bytes {
+    /// How far the log is prepared ahead of its tail in the last segment. None while the next segment is being
+    /// created.
+    pub(crate) fn ready_bytes(
+        &self,
+        preparation: Preparation,
+        last: &Segment<D>,
+        tail: u64,
+    ) -> Option<u64> {
+        let prepared_to = last.prepared_to(preparation);
+        let ready = (last.start + prepared_to).saturating_sub(tail);
+        if prepared_to < last.bytes {
             return Some(ready);
         }
         let next = self.next.try_lock().ok()?;
-        Some(ready + next.segment.as_ref().map_or(0, |next| next.claimed_to()))
+        Some(ready + next.segment.as_ref().map_or(0, |next| next.prepared_to(preparation)))
     }
 
-    fn ahead(&self) -> u64 {
-        self.prepare_ahead_bytes.min(self.segment_bytes)
+    /// The preparations that the present load needs, each with its distance ahead of the tail.
+    fn wanted_ahead(&self) -> impl Iterator<Item = (Preparation, u64)> {
+        let ahead_bytes = self.prepare_ahead_bytes.min(self.segment_bytes);
+        let fill = (Preparation::Fill, FILLED_AHEAD_BYTES.min(ahead_bytes / 2));
+        iter::once((Preparation::Allocate, ahead_bytes))
+            .chain(self.group_size.is_small().then_some(fill))
+    }
+
+    fn prepare_for_load(&self) -> Result<(), LogError> {
+        self.wanted_ahead().try_for_each(|(preparation, ahead_bytes)| {
+            // Allocating a little with each step of filling would cost a sync each time.
+            let (last, tail) = self.last_and_tail();
+            let ready = self.ready_bytes(preparation, &last, tail);
+            match ready.is_some_and(|ready| ready > ahead_bytes / 2) && self.no_space().is_none() {
+                true => Ok(()),
+                false => self.prepare_ahead(preparation, ahead_bytes),
+            }
+        })
+    }
+
+    fn last_and_tail(&self) -> (Arc<Segment<D>>, u64) {
+        let table = self.table();
+        (table.segments[table.segments.len() - 1].segment.clone(), table.end.position.0)
     }
 
     /// The first full segment, from the `first` on, that is durable, together with an entry beyond, and has no index
@@ -113,7 +151,7 @@ impl<D: Disk> Shared<D> {
         let ahead = if was_full {
             self.regain_room()
         } else {
-            self.prepare_ahead(self.ahead()).and_then(|()| self.keep_reserve())
+            self.prepare_for_load().and_then(|()| self.keep_reserve())
         };
         if self.is_stopped() {
             return;
@@ -147,7 +185,7 @@ impl<D: Disk> Shared<D> {
         }
     }
 
-    /// Makes the reserve again, and fills the log ahead of its tail. If there is no room for both, a reserve that
+    /// Makes the reserve again, and prepares the log ahead of its tail. If there is no room for both, a reserve that
     /// was made just now is given up: members on the same disk may need the room to drop old segments.
     fn regain_room(&self) -> Result<(), LogError> {
         let had_reserve = self.reserved.load(Ordering::Relaxed);
@@ -157,7 +195,7 @@ impl<D: Disk> Shared<D> {
             let _persist = self.persist();
             self.keep_reserve()?;
         }
-        let ahead = self.prepare_ahead(self.ahead());
+        let ahead = self.prepare_for_load();
         if !had_reserve && matches!(ahead, Err(LogError::NoSpace { .. })) {
             self.reserved.store(false, Ordering::Relaxed);
             give_up(&self.disk, &self.dir)?;
@@ -165,40 +203,50 @@ impl<D: Disk> Shared<D> {
         ahead
     }
 
-    /// Fills the log so far ahead of its tail, at most to the end of the next segment.
-    pub(crate) fn prepare_ahead(&self, ahead_bytes: u64) -> Result<(), LogError> {
-        let (last, tail) = {
-            let table = self.table();
-            (table.segments[table.segments.len() - 1].segment.clone(), table.end.position.0)
-        };
+    /// Prepares the log so far ahead of its tail, at most to the end of the next segment.
+    pub(crate) fn prepare_ahead(
+        &self,
+        preparation: Preparation,
+        ahead_bytes: u64,
+    ) -> Result<(), LogError> {
+        let (last, tail) = self.last_and_tail();
         let target = tail + ahead_bytes;
-        self.fill(&last, (target - last.start).min(last.bytes))?;
+        self.prepare_segment(preparation, &last, (target - last.start).min(last.bytes))?;
         if target > last.end()
             && !self.interrupt.load(Ordering::Relaxed)
             && let Some(next) = self.next_segment(&last)?
         {
-            self.fill(&next, target - next.start)?;
+            self.prepare_segment(preparation, &next, target - next.start)?;
         }
         Ok(())
     }
 
-    /// Zero-fills a segment up to an offset, unless somebody waits. A part for which there was no room does not
-    /// count as filled. Otherwise the next attempt would pass it over, and there would seem to be room.
-    fn fill(&self, segment: &Segment<D>, to: u64) -> Result<(), LogError> {
+    /// Prepares a segment up to an offset, unless somebody waits. A part for which there was no room does not
+    /// count as prepared. Otherwise the next attempt would pass it over, and there would seem to be room.
+    fn prepare_segment(
+        &self,
+        preparation: Preparation,
+        segment: &Segment<D>,
+        to: u64,
+    ) -> Result<(), LogError> {
+        let step_bytes = match preparation {
+            Preparation::Allocate => ALLOCATED_AT_ONCE_BYTES,
+            Preparation::Fill => FILLED_AT_ONCE_BYTES,
+        };
         loop {
-            let begin = segment.claimed_to();
+            let begin = segment.prepared_to(preparation);
             if begin >= to || self.interrupt.load(Ordering::Relaxed) {
                 return Ok(());
             }
-            let filled = segment.prepare(to.min(begin + FILLED_AT_ONCE_BYTES), &self.interrupt);
-            if let Err(LogError::NoSpace { .. }) = &filled {
-                // While this is locked nobody writes entries. They may have got further than the filling.
+            let prepared = segment.prepare(preparation, to.min(begin + step_bytes));
+            if let Err(LogError::NoSpace { .. }) = &prepared {
+                // While this is locked nobody writes entries. They may have got further than the preparation.
                 let _persist = self.persist();
                 let written = self.written_position.load(Ordering::Acquire);
                 let written = written.saturating_sub(segment.start).min(segment.bytes);
                 segment.set_data_end(begin.max(written));
             }
-            filled?;
+            prepared?;
         }
     }
 
@@ -217,12 +265,9 @@ impl<D: Disk> Shared<D> {
         Ok(next.segment.clone())
     }
 
-    /// Creates the next segment on a full disk, without filling it: the entry that makes room may have to go there.
+    /// Creates the next segment on a full disk, without preparing it: the entry that makes room may have to go there.
     fn provide_segment(&self) {
-        let last = {
-            let table = self.table();
-            table.segments[table.segments.len() - 1].segment.clone()
-        };
+        let (last, _) = self.last_and_tail();
         match self.write_with_reserve(|| self.next_segment(&last)) {
             Err(LogError::NoSpace { .. }) => {}
             provided => drop(self.latch(provided)),

@@ -245,6 +245,10 @@ impl DiskFile for FlawedFile {
         self.file.write_zeros(range)
     }
 
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
+        self.file.allocate(range)
+    }
+
     fn map(&self, bytes: u64) -> io::Result<SimMap> {
         self.file.map(bytes)
     }

@@ -59,6 +59,16 @@ impl DiskFile for SimFile {
         self.write_at(&vec![0; (range.end - range.start) as usize], range.start)
     }
 
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
+        self.call(|world| {
+            let (offset, bytes) = (range.start as usize, (range.end - range.start) as usize);
+            let fits = world.allocate(self.inode, offset, bytes);
+            let live = &mut world.file(self.inode).live;
+            live.resize(live.len().max(offset + fits), 0);
+            if fits < bytes { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+        })
+    }
+
     fn map(&self, bytes: u64) -> io::Result<SimMap> {
         self.call(|world| {
             let fits = bytes <= world.file(self.inode).live.len() as u64;
