@@ -1,6 +1,6 @@
 //! The directory of derived files.
 //!
-//! Invariant: a file appears under its name only when it is complete. It is not synced: a file that
+//! Invariant: a file appears under its name only when it is complete. Its end is not synced: a file that
 //! a loss of power damaged fails its checksum, and is rebuilt.
 
 use std::path::{Path, PathBuf};
@@ -9,6 +9,10 @@ use bytes::Bytes;
 use raft_log::{Disk, DiskFile, DiskMap};
 
 use super::StoreError;
+
+/// A larger file is synced after each part of this size. Otherwise the kernel would write many files back at once,
+/// and the log's next sync would wait for all of them.
+const PART_BYTES: usize = 256 << 10;
 
 /// A directory of files that are written once.
 pub trait DerivedFiles: Send + Sync {
@@ -78,7 +82,12 @@ impl<D: Disk> DirectoryFiles<D> {
             self.disk.remove(&temporary)?;
         }
         let file = self.disk.create(&temporary)?;
-        file.write_at(content, 0)?;
+        for (offset, part) in (0..).step_by(PART_BYTES).zip(content.chunks(PART_BYTES)) {
+            file.write_at(part, offset)?;
+            if part.len() == PART_BYTES {
+                file.sync_now()?;
+            }
+        }
         self.disk.rename(&temporary, &self.dir.join(name))
     }
 }
@@ -111,5 +120,23 @@ impl<D: Disk> DerivedFiles for DirectoryFiles<D> {
 
     fn sync_names(&self) -> Result<(), StoreError> {
         self.disk.sync_dir(&self.dir).map_err(|error| self.error("", &error))
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use raft_log::fault::SimDisk;
+
+    use super::*;
+
+    #[test]
+    fn a_file_of_several_parts_is_whole() {
+        let files = DirectoryFiles::new(SimDisk::new(), Path::new("/extents")).unwrap();
+        for bytes in [0, PART_BYTES - 1, PART_BYTES, 2 * PART_BYTES + 7] {
+            let content: Vec<u8> = (0..=250).cycle().take(bytes).collect();
+            files.write("index", &content).unwrap();
+            assert!(files.open("index").unwrap() == content, "{bytes} bytes");
+        }
     }
 }
