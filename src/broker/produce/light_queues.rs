@@ -23,7 +23,7 @@ pub fn prepare(
     message: &mut Bytes,
 ) -> Result<(), Failure> {
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
-    let lite = properties::get(message, LITE_TOPIC).filter(|_| config.has_lite_topics());
+    let lite = config.has_lite_topics().then(|| properties::get(message, LITE_TOPIC)).flatten();
     let (what, needed, code) = match lite {
         Some(name) => {
             lite_topic::validate(name).map_err(|error| illegal(error.to_string()))?;

@@ -10,7 +10,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use memchr::memmem;
 use tokio::time::{Duration, Instant, timeout};
 
 use crate::broker::answer::{Failure, Outcome, success};
@@ -38,7 +37,7 @@ pub struct OtherGroups(tokio::sync::Mutex<Option<(Instant, Arc<[String]>)>>);
 /// later.
 pub fn note_requester(core: &Core, header: &SendHeader<'_>, sent: &Request) {
     let text = header.properties.as_bytes();
-    let may_wait = memmem::find(text, REPLY_TO_CLIENT.as_bytes()).is_some();
+    let may_wait = header.properties.contains(REPLY_TO_CLIENT);
     if !may_wait || is_forwarded(&sent.command) {
         return;
     }

@@ -112,8 +112,11 @@ struct Told {
     recall_handle: Option<String>,
 }
 
-/// Special treatment that a message's properties ask for.
+/// Special treatment that a message's properties ask for, and which of the usual properties it has.
+#[derive(Default)]
 struct Features {
+    has_unique_key: bool,
+    has_region: bool,
     half: bool,
     timed: bool,
     /// The delivery time, if the message has to wait for one.
@@ -421,7 +424,7 @@ fn single_message(
     if features.timed && features.delay_level == 0 && !dead_letter {
         features.due_ms = timers::waits_until(core, given, core.replica.wall_clock_ms())?;
     }
-    let mut properties = completed(core, given);
+    let mut properties = completed(core, given, &features);
     if features.request {
         // The consumer's client derives the topic for the reply from the cluster's name.
         let cluster = &core.config.broker_cluster_name;
@@ -474,7 +477,7 @@ fn batch_messages(
         if features.timed {
             return Err(illegal("messages of a batch cannot have a delivery time".to_owned()));
         }
-        let properties = completed(core, &element.properties);
+        let properties = completed(core, &element.properties, &features);
         check_properties(&properties)?;
         let content = (element.flag, element.body, properties);
         Ok(new_message(core, sending, content))
@@ -507,10 +510,11 @@ fn check_properties(properties: &[u8]) -> Result<(), Failure> {
 
 /// The special treatment that the properties ask for.
 fn features(properties: &[u8]) -> Result<Features, Failure> {
-    let mut features =
-        Features { half: false, timed: false, due_ms: None, request: false, delay_level: 0 };
+    let mut features = Features::default();
     for (name, value) in properties::iter(properties) {
         match name {
+            b"UNIQ_KEY" => features.has_unique_key = true,
+            b"MSG_REGION" => features.has_region = true,
             b"TRAN_MSG" => features.half = value.eq_ignore_ascii_case(b"true"),
             b"REPLY_TO_CLIENT" => features.request = true,
             b"DELAY" => features.delay_level = delayed::level(&String::from_utf8_lossy(value))?,
@@ -524,12 +528,8 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
 /// The properties to store: those of the client, a unique key, and the region.
 ///
 /// Tools look messages up by the unique key. Consumers' clients write no trace of a message without a region.
-fn completed(core: &Core, given: &[u8]) -> Bytes {
-    let (mut has_unique_key, mut has_region) = (false, false);
-    for (name, _) in properties::iter(given) {
-        has_unique_key |= name == properties::UNIQ_KEY.as_bytes();
-        has_region |= name == properties::MSG_REGION.as_bytes();
-    }
+fn completed(core: &Core, given: &[u8], features: &Features) -> Bytes {
+    let &Features { has_unique_key, has_region, .. } = features;
     let mut completed = BytesMut::with_capacity(given.len() + ADDED_BYTES);
     completed.extend_from_slice(given);
     if !has_unique_key {
