@@ -169,21 +169,26 @@ impl RecordParts<'_> {
 
         out.reserve(total);
         let begin = out.len();
-        out.put_i32(total_wire);
-        out.put_i32(MAGIC_V1);
-        out.put_i32(body_crc);
-        out.put_i32(self.queue_id);
-        out.put_i32(self.flag);
-        out.put_i64(self.queue_offset);
-        out.put_i64(self.physical_offset);
-        out.put_i32(sys_flag);
-        out.put_i64(self.born_timestamp_ms);
-        put_host(out, born_ip, self.born_host.port());
-        out.put_i64(self.store_timestamp_ms);
-        put_host(out, store_ip, self.store_host.port());
-        out.put_i32(self.reconsume_times);
-        out.put_i64(self.prepared_transaction_offset);
-        out.put_i32(body_length);
+        // Stores into an array are inlined, while each one into `out` would be a call.
+        let mut head = [0; FIXED_BYTES + 2 * V6_EXTRA_BYTES];
+        let mut free = &mut head[..];
+        free.put_i32(total_wire);
+        free.put_i32(MAGIC_V1);
+        free.put_i32(body_crc);
+        free.put_i32(self.queue_id);
+        free.put_i32(self.flag);
+        free.put_i64(self.queue_offset);
+        free.put_i64(self.physical_offset);
+        free.put_i32(sys_flag);
+        free.put_i64(self.born_timestamp_ms);
+        put_host(&mut free, born_ip, self.born_host.port());
+        free.put_i64(self.store_timestamp_ms);
+        put_host(&mut free, store_ip, self.store_host.port());
+        free.put_i32(self.reconsume_times);
+        free.put_i64(self.prepared_transaction_offset);
+        free.put_i32(body_length);
+        let free_bytes = free.len();
+        out.put_slice(&head[..head.len() - free_bytes]);
         out.put_slice(self.body);
         out.put_i8(topic_length);
         out.put_slice(self.topic.as_bytes());
@@ -207,7 +212,7 @@ pub fn encoded_len(
     FIXED_BYTES + body_bytes + topic_bytes + properties_bytes + extra(born_host) + extra(store_host)
 }
 
-fn put_host(out: &mut BytesMut, ip: IpAddr, port: u16) {
+fn put_host(out: &mut impl BufMut, ip: IpAddr, port: u16) {
     match ip {
         IpAddr::V4(v4) => out.put_slice(&v4.octets()),
         IpAddr::V6(v6) => out.put_slice(&v6.octets()),

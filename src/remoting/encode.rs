@@ -1,5 +1,7 @@
 //! Writes headers directly into the buffer that goes to the socket.
 //!
+//! It appends with `extend_from_slice`, which is inlined. `put_slice` is a call for each of the many short pieces.
+//!
 //! Invariant: the values of ext fields are always JSON strings, and `extFields` is always present. Go rejects anything
 //! else, C++ ignores it, and Java reads the map without a check.
 
@@ -61,7 +63,7 @@ impl ExtWriter<'_> {
         value.with_text(|text| match self.serialize_type {
             SerializeType::Json => {
                 if !self.is_first {
-                    self.out.put_u8(b',');
+                    self.out.extend_from_slice(b",");
                 }
                 if needs_escape(key) || needs_escape(text) {
                     put_json_string(self.out, key);
@@ -74,9 +76,9 @@ impl ExtWriter<'_> {
             SerializeType::RocketMq => {
                 let Ok(key_length) = i16::try_from(key.len()) else { return };
                 self.out.put_i16(key_length);
-                self.out.put_slice(key.as_bytes());
+                self.out.extend_from_slice(key.as_bytes());
                 self.out.put_u32(wire_length(text.len()));
-                self.out.put_slice(text.as_bytes());
+                self.out.extend_from_slice(text.as_bytes());
             }
         });
         self.is_first = false;
@@ -143,24 +145,24 @@ fn put_json_header(
     fill: impl FnOnce(&mut ExtWriter<'_>),
 ) -> usize {
     out.reserve(256);
-    out.put_slice(br#"{"code":"#);
+    out.extend_from_slice(br#"{"code":"#);
     put_integer(out, parts.code);
-    out.put_slice(br#","extFields":{"#);
+    out.extend_from_slice(br#","extFields":{"#);
     fill(&mut ExtWriter { out, serialize_type: SerializeType::Json, is_first: true });
-    out.put_slice(br#"},"flag":"#);
+    out.extend_from_slice(br#"},"flag":"#);
     put_integer(out, parts.flag);
-    out.put_slice(br#","language":""#);
-    out.put_slice(parts.language.name().as_bytes());
-    out.put_slice(br#"","opaque":"#);
+    out.extend_from_slice(br#","language":""#);
+    out.extend_from_slice(parts.language.name().as_bytes());
+    out.extend_from_slice(br#"","opaque":"#);
     let opaque_at = out.len();
     put_integer(out, parts.opaque);
     if let Some(remark) = parts.remark {
-        out.put_slice(br#","remark":"#);
+        out.extend_from_slice(br#","remark":"#);
         put_json_string(out, remark);
     }
-    out.put_slice(br#","serializeTypeCurrentRPC":"JSON","version":"#);
+    out.extend_from_slice(br#","serializeTypeCurrentRPC":"JSON","version":"#);
     put_integer(out, parts.version);
-    out.put_u8(b'}');
+    out.extend_from_slice(b"}");
     opaque_at
 }
 
@@ -177,7 +179,7 @@ fn put_binary_header(
     out.put_i32(parts.flag);
     let remark = parts.remark.unwrap_or_default();
     out.put_u32(wire_length(remark.len()));
-    out.put_slice(remark.as_bytes());
+    out.extend_from_slice(remark.as_bytes());
     let length_at = out.len();
     out.put_u32(0);
     fill(&mut ExtWriter { out, serialize_type: SerializeType::RocketMq, is_first: true });
@@ -190,7 +192,7 @@ fn wire_length(length: usize) -> u32 {
 }
 
 fn put_integer(out: &mut BytesMut, value: i32) {
-    out.put_slice(itoa::Buffer::new().format(value).as_bytes());
+    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }
 
 /// The escape for each byte below 0x20, the quote and the backslash; zero for all other bytes.
@@ -241,17 +243,17 @@ pub(super) fn put_json_string(out: &mut BytesMut, text: &str) {
         if escape == 0 {
             continue;
         }
-        out.put_slice(&bytes[plain_from..at]);
+        out.extend_from_slice(&bytes[plain_from..at]);
         plain_from = at + 1;
         if escape == b'u' {
             let high = HEX[usize::from(byte >> 4)];
             let low = HEX[usize::from(byte & 0xF)];
-            out.put_slice(&[b'\\', b'u', b'0', b'0', high, low]);
+            out.extend_from_slice(&[b'\\', b'u', b'0', b'0', high, low]);
         } else {
-            out.put_slice(&[b'\\', escape]);
+            out.extend_from_slice(&[b'\\', escape]);
         }
     }
-    out.put_slice(&bytes[plain_from..]);
+    out.extend_from_slice(&bytes[plain_from..]);
     out.put_u8(b'"');
 }
 

@@ -64,7 +64,9 @@ impl ExtFields {
 
     fn key_is(&self, field: &Field, key: &[u8]) -> bool {
         let source: &[u8] = if field.is_added { &self.added } else { &self.header };
-        &source[field.key_begin as usize..field.key_end as usize] == key
+        let name = &source[field.key_begin as usize..field.key_end as usize];
+        // The names of a send are single letters. Comparing the first one spares a call for each field.
+        name.len() == key.len() && name.first() == key.first() && name == key
     }
 
     fn position(&self, key: &str) -> Option<usize> {
@@ -111,11 +113,9 @@ impl ExtFields {
 
     /// Sets a field, and replaces its former value.
     pub fn insert(&mut self, key: &str, value: impl ExtValue) {
-        let position = self.position(key);
-        let field = self.add(key, value);
-        match position {
-            Some(position) => self.fields[position] = field,
-            None => self.fields.push(field),
+        match self.position(key) {
+            Some(position) => self.fields[position] = self.add(key, value),
+            None => self.push(key, value),
         }
     }
 
