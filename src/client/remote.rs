@@ -1,5 +1,7 @@
 //! Requests and answers in the client's own terms, on top of the remoting client.
 
+use std::fmt::{Display, Write as _};
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,28 +13,37 @@ use crate::remoting::{InvokeError, RemotingClient, RemotingCommand};
 
 use super::error::ClientError;
 
+/// Room for the fields of a usual send.
+const FIELDS: usize = 16;
+const VALUES_BYTES: usize = 256;
+
 /// A request without an opaque.
 #[derive(Debug, Clone)]
 pub(crate) struct Ask {
     code: i32,
-    fields: Vec<(&'static str, String)>,
+    /// The name of each field, and the place of its value in `values`.
+    fields: Vec<(&'static str, Range<usize>)>,
+    values: String,
     body: Bytes,
 }
 
 impl Ask {
     /// A request without fields or body.
     pub(crate) fn new(code: i32) -> Ask {
-        Ask { code, fields: Vec::new(), body: Bytes::new() }
+        let (fields, values) = (Vec::with_capacity(FIELDS), String::with_capacity(VALUES_BYTES));
+        Ask { code, fields, values, body: Bytes::new() }
     }
 
     /// Adds a field.
-    pub(crate) fn with(mut self, name: &'static str, value: impl ToString) -> Ask {
-        self.fields.push((name, value.to_string()));
+    pub(crate) fn with(mut self, name: &'static str, value: impl Display) -> Ask {
+        let begin = self.values.len();
+        write!(self.values, "{value}").expect("a string takes any text");
+        self.fields.push((name, begin..self.values.len()));
         self
     }
 
     /// Adds a field if it has a value.
-    pub(crate) fn with_some(self, name: &'static str, value: Option<impl ToString>) -> Ask {
+    pub(crate) fn with_some(self, name: &'static str, value: Option<impl Display>) -> Ask {
         match value {
             Some(value) => self.with(name, value),
             None => self,
@@ -47,8 +58,8 @@ impl Ask {
 
     fn command(&self) -> RemotingCommand {
         let mut command = RemotingCommand::request(self.code);
-        for (name, value) in &self.fields {
-            command.ext_fields.insert(name, value);
+        for (name, place) in &self.fields {
+            command.ext_fields.insert(name, &self.values[place.clone()]);
         }
         command.body = self.body.clone();
         command
