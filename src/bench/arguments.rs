@@ -105,6 +105,9 @@ pub struct ProduceArgs {
     /// Sends a second over all connections, instead of as fast as the window allows.
     #[arg(short = 'r', long, value_name = "PER_SECOND")]
     pub rate: Option<u64>,
+    /// Give the messages so many tags in turn: T0, T1 and so on.
+    #[arg(long, default_value_t = 0, value_name = "COUNT")]
+    pub tags: u8,
     /// How to send; the further clients connect in the same way.
     #[arg(long, value_enum, default_value_t = Protocol::Remoting)]
     pub protocol: Protocol,
@@ -164,6 +167,9 @@ pub struct ConsumeArgs {
     /// afterwards.
     #[arg(long)]
     pub pop: bool,
+    /// Pull only messages with these tags, such as `T0 || T1`.
+    #[arg(long, default_value = "*", value_name = "TAGS", conflicts_with = "pop")]
+    pub subscription: String,
     /// Consumer group named in the pulls; offsets are never committed.
     #[arg(short = 'g', long, default_value = "TOOLS_CONSUMER")]
     pub group: String,

@@ -78,6 +78,8 @@ pub(super) struct Pulled {
 pub(super) struct PullOptions {
     pub topic: String,
     pub group: String,
+    /// The tags of the messages to pull.
+    pub subscription: String,
     pub max_messages: u32,
     pub deadline: Option<Instant>,
     /// The timeline that counts the messages.
@@ -100,6 +102,7 @@ pub(super) async fn run(arguments: &ConsumeArgs) -> Result<(ConsumeReport, Pictu
             true => format!("{}_{:x}", arguments.group, super::run_id()),
             false => arguments.group.clone(),
         },
+        subscription: arguments.subscription.clone(),
         max_messages: arguments.max_messages,
         deadline: arguments.duration.map(|duration| started + duration),
         timeline: Some(timeline.clone()),
@@ -247,9 +250,14 @@ fn write_pull(pipe: &mut Pipe, slot: usize, queue: &QueueRange, options: &PullOp
         concat!(
             r#""consumerGroup":"{}","topic":"{}","queueId":"{}","queueOffset":"{}","#,
             r#""maxMsgNums":"{}","sysFlag":"4","commitOffset":"0","suspendTimeoutMillis":"0","#,
-            r#""subVersion":"0","subscription":"*","expressionType":"TAG""#
+            r#""subVersion":"0","subscription":{},"expressionType":"TAG""#
         ),
-        options.group, options.topic, queue.queue_id, queue.from, options.max_messages
+        options.group,
+        options.topic,
+        queue.queue_id,
+        queue.from,
+        options.max_messages,
+        serde_json::Value::from(options.subscription.as_str())
     );
     write_request(&mut pipe.out, request::PULL_MESSAGE, slot, &ext, b"");
 }

@@ -96,7 +96,7 @@ pub(super) async fn run(arguments: &FailoverArgs) -> Result<(FailoverReport, Pic
     for (index, broker) in brokers.iter().enumerate() {
         let sender = Sender {
             directory: directory.clone(),
-            templates: queue_templates(directory.topic(), broker, &body),
+            templates: queue_templates(directory.topic(), broker, 0, &body),
             broker: broker.clone(),
             run,
             sequence_base: (index as u64) << 40,
@@ -439,6 +439,7 @@ async fn read_back(
         range.from = before.to;
     }
     let options = PullOptions {
+        subscription: "*".to_owned(),
         topic: directory.topic().to_owned(),
         group: "TOOLS_CONSUMER".to_owned(),
         max_messages: 512,

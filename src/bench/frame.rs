@@ -41,13 +41,20 @@ struct Signing {
     signature_at: usize,
     /// The fields before the born timestamp.
     begun: Digest,
-    /// The fields behind the properties, and the body.
+    /// The tag, the fields behind the properties, and the body.
     rest: Vec<u8>,
 }
 
 impl SendTemplate {
     /// The request that sends `body` to one queue of `topic`.
-    pub(super) fn new(topic: &str, broker_name: &str, queue_id: u32, body: &[u8]) -> SendTemplate {
+    pub(super) fn new(
+        topic: &str,
+        broker_name: &str,
+        queue_id: u32,
+        tag: Option<&str>,
+        body: &[u8],
+    ) -> SendTemplate {
+        let tagged = tag.map(|tag| format!("TAGS\x01{tag}\x02")).unwrap_or_default();
         let begun = Digest::begin();
         let signed = begun.as_ref().map(|(user, _)| {
             let user = serde_json::Value::from(*user);
@@ -57,7 +64,7 @@ impl SendTemplate {
             concat!(
                 r#"{{"code":310,"extFields":{{{}"a":"raftmq_bench","b":"{}","c":"TBW102","d":"8","#,
                 r#""e":"{}","f":"0","g":"{:013}","h":"0","#,
-                r#""i":"UNIQ_KEY\u0001{:032}\u0002WAIT\u0001true\u0002","#,
+                r#""i":"UNIQ_KEY\u0001{:032}\u0002WAIT\u0001true\u0002{}","#,
                 r#""j":"0","k":"false","m":"false","n":"{}"}},"flag":0,"language":"JAVA","#,
                 r#""opaque":{},"serializeTypeCurrentRPC":"JSON","version":{}}}"#
             ),
@@ -66,6 +73,7 @@ impl SendTemplate {
             queue_id,
             0,
             0,
+            tagged.replace('\x01', r"\u0001").replace('\x02', r"\u0002"),
             broker_name,
             OPAQUE_BASE,
             CLIENT_VERSION
@@ -82,7 +90,7 @@ impl SendTemplate {
         let signing = begun.map(|(_, digest)| Signing {
             signature_at: after(r#""Signature":""#),
             begun: digest.with(format!("raftmq_bench{topic}TBW1028{queue_id}0").as_bytes()),
-            rest: [format!("0falsefalse{broker_name}").as_bytes(), body].concat(),
+            rest: [format!("{tagged}0falsefalse{broker_name}").as_bytes(), body].concat(),
         });
         SendTemplate { frame, opaque_at, born_at, unique_id_at, signing }
     }
@@ -321,7 +329,7 @@ mod tests {
 
     #[test]
     fn a_patched_frame_is_a_valid_send() {
-        let template = SendTemplate::new("T", "broker-a", 11, b"hello");
+        let template = SendTemplate::new("T", "broker-a", 11, None, b"hello");
         let mut out = BytesMut::new();
         template.write(&mut out, 7, 1_700_000_000_123, UniqueId { run: 0xAB, sequence: 1 });
         template.write(&mut out, 123_456, 1_700_000_000_124, UniqueId { run: 0xAB, sequence: 2 });

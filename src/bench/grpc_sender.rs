@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::frame::UniqueId;
 use super::grpc::{Channel, GrpcError};
-use super::produce::{ELECTION_TIME, Plan, TIMER_SLACK, Tally};
+use super::produce::{ELECTION_TIME, Plan, TIMER_SLACK, Tally, tag};
 use crate::front::grpc::wire::{
     Code, Message, MessageType, Resource, SendMessageRequest, SendMessageResponse,
     SystemProperties, Timestamp,
@@ -32,6 +32,7 @@ pub(super) struct GrpcSender {
     /// Calls in flight.
     pub calls: usize,
     pub topic: String,
+    pub tags: u8,
     pub body: Bytes,
     pub written: AtomicU64,
     pub unanswered: AtomicU64,
@@ -69,7 +70,7 @@ impl GrpcSender {
             let number = self.written.fetch_add(1, Ordering::Relaxed);
             let begun = self.await_turn(number).await;
             let id = UniqueId::timed(self.plan.run, begun - self.plan.start, self.index, number);
-            let request = SendMessageRequest { messages: vec![self.message(id)] };
+            let request = SendMessageRequest { messages: vec![self.message(id, number)] };
             self.unanswered.fetch_add(1, Ordering::Relaxed);
             let answer: SendMessageResponse = channel.call("SendMessage", &request).await?;
             self.unanswered.fetch_sub(1, Ordering::Relaxed);
@@ -88,9 +89,10 @@ impl GrpcSender {
         if now - due > TIMER_SLACK { due } else { now }
     }
 
-    fn message(&self, id: UniqueId) -> Message {
+    fn message(&self, id: UniqueId, number: u64) -> Message {
         let system_properties = SystemProperties {
             message_id: id.to_string(),
+            tag: tag(number, self.tags),
             message_type: MessageType::Normal.into(),
             born_timestamp: Some(Timestamp::from_ms(crate::clock::now_ms())),
             ..SystemProperties::default()

@@ -219,6 +219,7 @@ mod tests {
         let options = PullOptions {
             topic: "T".into(),
             group: "g".into(),
+            subscription: "*".into(),
             max_messages: 32,
             deadline: None,
             timeline: None,

@@ -177,6 +177,8 @@ pub(super) struct Drive {
     pub rate: Option<u64>,
     /// Number of idle clients to connect.
     pub clients: usize,
+    /// The number of tags that messages have in turn.
+    pub tags: u8,
     pub run: u64,
     /// The ids of the sends hold the time since this moment.
     pub start: Instant,
@@ -187,7 +189,7 @@ pub(super) struct Drive {
 impl Drive {
     fn new(connections: usize, window: usize, rate: Option<u64>, clients: usize) -> Drive {
         let (run, start) = (super::run_id(), Instant::now());
-        Drive { connections, window, rate, clients, run, start, endpoints: Vec::new() }
+        Drive { connections, window, rate, clients, tags: 0, run, start, endpoints: Vec::new() }
     }
 }
 
@@ -196,6 +198,7 @@ pub(super) async fn run(arguments: &ProduceArgs) -> Result<(ProduceReport, Pictu
     let connections = arguments.connections.max(1);
     let window = arguments.window.max(connections);
     let mut how = Drive::new(connections, window, arguments.rate, arguments.clients);
+    how.tags = arguments.tags;
     if arguments.protocol == Protocol::Grpc {
         how.endpoints = arguments.endpoints.split(';').map(|one| one.trim().to_owned()).collect();
     }
@@ -286,8 +289,10 @@ fn send_by_remoting(
     body: &[u8],
 ) -> Senders {
     let topic = plan.directory.topic();
-    let templates: Vec<Arc<[SendTemplate]>> =
-        brokers.iter().map(|broker| queue_templates(topic, broker, body).into()).collect();
+    let templates: Vec<Arc<[SendTemplate]>> = brokers
+        .iter()
+        .map(|broker| queue_templates(topic, broker, how.tags, body).into())
+        .collect();
     let send = |index: usize| {
         let broker_index = index % brokers.len();
         let broker = brokers[broker_index].clone();
@@ -323,6 +328,7 @@ fn send_by_grpc(how: &Drive, plan: &Plan, tally: &Arc<Mutex<Tally>>, body: &[u8]
             index,
             calls: share(how, index),
             topic: plan.directory.topic().to_owned(),
+            tags: how.tags,
             body: body.clone(),
             written: AtomicU64::new(0),
             unanswered: AtomicU64::new(0),
@@ -380,8 +386,24 @@ fn picture(
     picture
 }
 
-pub(super) fn queue_templates(topic: &str, broker: &Broker, body: &[u8]) -> Vec<SendTemplate> {
-    (0..broker.queues).map(|queue| SendTemplate::new(topic, &broker.name, queue, body)).collect()
+/// One request for each queue with the first tag, then for each with the second, and so on.
+pub(super) fn queue_templates(
+    topic: &str,
+    broker: &Broker,
+    tags: u8,
+    body: &[u8],
+) -> Vec<SendTemplate> {
+    let with_tag = |turn: u8| {
+        let tag = tag(turn.into(), tags);
+        (0..broker.queues)
+            .map(move |queue| SendTemplate::new(topic, &broker.name, queue, tag.as_deref(), body))
+    };
+    (0..tags.max(1)).flat_map(with_tag).collect()
+}
+
+/// The tag whose turn it is, if there are any.
+pub(super) fn tag(turn: u64, tags: u8) -> Option<String> {
+    turn.checked_rem(tags.into()).map(|number| format!("T{number}"))
 }
 
 struct Sender {

@@ -99,6 +99,7 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, Picture), B
         window: brokers.len(),
         rate: Some(arguments.rate),
         clients: 0,
+        tags: 0,
         run,
         start,
         endpoints: Vec::new(),

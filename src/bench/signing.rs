@@ -80,7 +80,7 @@ mod tests {
     fn brokers_accept_the_signatures() {
         sign_as(Some(Credentials::new("ann", "secret")));
         let mut out = BytesMut::new();
-        let template = SendTemplate::new("T", "broker-a", 3, b"hello");
+        let template = SendTemplate::new("T", "broker-a", 3, Some("T7"), b"hello");
         for sequence in 0..2 {
             template.write(&mut out, 1, 1_700_000_000_123, UniqueId { run: 1, sequence });
         }

@@ -120,6 +120,22 @@ fn messages_are_sent_by_grpc_and_each_is_popped_and_acknowledged() {
 }
 
 #[test]
+fn a_subscription_pulls_the_messages_with_its_tags() {
+    let cluster = Cluster::start();
+    let load = ["produce", "--tags", "3", "-q", "1", "-s", "100", "-d", "1", "--json"];
+    json(&bench(&cluster, &load));
+    let pulled = |tags: &str| {
+        let measured = json(&bench(&cluster, &["consume", "--subscription", tags, "--json"]));
+        measured["messages"].as_u64().unwrap()
+    };
+    // Sends that were in flight at the end of the load may still be stored.
+    let (before, tagged, after) = (pulled("*"), pulled("T0 || T2"), pulled("*"));
+    let two_thirds = before / 3 * 2..=after.div_ceil(3) * 2;
+    assert!(tagged > 0 && two_thirds.contains(&tagged), "{tagged} of {before} to {after}");
+    assert_eq!(pulled("T3"), 0);
+}
+
+#[test]
 fn a_load_ends_in_time_when_its_brokers_are_dead() {
     /// Enough for the run, an election and a busy machine.
     const IN_TIME: Duration = Duration::from_secs(30);
