@@ -24,7 +24,8 @@ def request():
 
 def knock(address, per_second, seconds, refused):
     # They stand for other machines, which do not share the broker's processors.
-    os.nice(19)
+    # With a low priority alone, a broker that wakes up would wait for the end of their time slice.
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
     frame, waiting, count = request(), collections.deque(), 0
     begin = time.monotonic()
 
