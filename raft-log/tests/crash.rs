@@ -532,7 +532,7 @@ fn power_cut_at_every_disk_call_and_at_every_call_of_the_recovery() {
 /// Large groups go into blocks that are only allocated. Zeros for the small ones must begin behind them.
 #[test]
 fn power_cut_at_every_disk_call_while_groups_grow_and_shrink() {
-    let groups = [(4, 4); 5].into_iter().chain([(1, 2); 16]);
+    let groups = [(2, 4); 10].into_iter().chain([(1, 3); 16]);
     let steps = groups.flat_map(|(count, size)| [Step::Append { count, size }, Step::Sync]);
     every_call(&steps.collect::<Vec<_>>(), 1).unwrap();
 }
