@@ -1,11 +1,15 @@
 """What the measuring scripts share: an idle machine to begin with, `raftmq bench`, and how figures
 are written."""
 
+import contextlib
 import json
 import math
 import os
+import resource
+import statistics
 import subprocess
 import sys
+import tempfile
 import time
 
 import systems
@@ -68,10 +72,51 @@ def bench(system, mode, *arguments):
     return report_of(command, done.stdout, done.returncode)
 
 
+def largest_during(system, *load):
+    """The report of a load, and the largest private memory of a broker during it."""
+    command = bench_command(system, "produce", *load)
+    process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+    largest = 0
+    while process.poll() is None:
+        largest = max(largest, system.memory_mib("RssAnon"))
+        time.sleep(0.2)
+    return report_of(command, process.stdout.read(), process.returncode), largest
+
+
+@contextlib.contextmanager
+def running(kind, folder, **attributes):
+    """A system that runs in a new folder below `folder`. The attributes replace those of its class."""
+    with tempfile.TemporaryDirectory(prefix="raftmq-measured-", dir=folder) as own:
+        system = kind(os.path.join(own, "system"))
+        vars(system).update(attributes)
+        try:
+            yield system.start()
+        finally:
+            system.stop()
+
+
+def allow_open_files(count):
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    wanted = count if hard == resource.RLIM_INFINITY else min(count, hard)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def medians(rounds):
+    """The median of each figure, over the rounds that have it."""
+    keys = {key for figures in rounds for key in figures}
+    return {key: statistics.median(figures[key] for figures in rounds if key in figures) for key in keys}
+
+
+def markdown(titles, rows):
+    lines = ["| %s |" % " | ".join(cells) for cells in [titles, *rows]]
+    return "\n".join([lines[0], "|---" * len(titles) + "|", *lines[1:], ""])
+
+
 def build(kinds):
-    """Builds raftmq, and fetches the other systems if they are measured."""
-    command = ["cargo", "build", "--release", "--locked", "--bin", "raftmq"]
-    subprocess.run(command, cwd=systems.ROOT, check=True)
+    """Builds raftmq unless RAFTMQ_PROGRAM names one, and fetches the other systems if they are measured."""
+    if "RAFTMQ_PROGRAM" not in os.environ:
+        command = ["cargo", "build", "--release", "--locked", "--bin", "raftmq"]
+        subprocess.run(command, cwd=systems.ROOT, check=True)
     if any(issubclass(kind, systems.Apache) for kind in kinds):
         systems.Apache.prepare()
 

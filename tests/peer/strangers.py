@@ -1,12 +1,13 @@
 """Clients without an account: each connects, sends one request, reads that it is refused, and goes."""
 
 import collections
-import json
 import multiprocessing
 import os
 import socket
 import struct
 import time
+
+import systems
 
 # So many connections are open while the oldest one waits for its answer.
 OPEN_AT_ONCE = 64
@@ -16,10 +17,7 @@ PROCESSES = 2
 
 def request():
     """A send without a signature (request code 310)."""
-    header = json.dumps({"code": 310, "language": "JAVA", "version": 493, "opaque": 1, "flag": 0,
-                         "serializeTypeCurrentRPC": "JSON",
-                         "extFields": {"a": "strangers", "b": "Secured", "e": "0", "j": "0"}}).encode()
-    return struct.pack(">II", 4 + len(header), len(header)) + header
+    return systems.frame(310, {"a": "strangers", "b": "Secured", "e": "0", "j": "0"})
 
 
 def knock(address, per_second, seconds, refused):

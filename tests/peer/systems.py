@@ -1,8 +1,9 @@
 """The systems that are compared: how each is started, which broker leads, and how it is stopped.
 
-Each lives in a folder of its own on loopback ports that were free; only one runs at a time.
+Each lives in a folder of its own on loopback ports that were free. Only one is under load at a time.
 """
 
+import http.client
 import os
 import re
 import shutil
@@ -16,7 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-RAFTMQ = ROOT / "target" / "release" / "raftmq"
+RAFTMQ = Path(os.environ.get("RAFTMQ_PROGRAM", ROOT / "target" / "release" / "raftmq")).resolve()
 BROKER_NAME = "RaftNode00"
 BOOT_LIMIT_S = 90
 JVM = (
@@ -38,15 +39,20 @@ def free_ports(count):
     return ports
 
 
+def frame(code, fields, body=b""):
+    """A request of the remoting protocol."""
+    header = json.dumps({"code": code, "language": "JAVA", "version": 493, "opaque": code, "flag": 0,
+                         "serializeTypeCurrentRPC": "JSON", "extFields": fields}).encode()
+    return struct.pack(">II", 4 + len(header) + len(body), len(header)) + header + body
+
+
 def cluster(name_server_port):
     """The brokers' addresses by broker name and broker id, as the name server knows them (request code 106)."""
-    header = json.dumps({"code": 106, "language": "JAVA", "version": 493, "opaque": 1, "flag": 0,
-                         "serializeTypeCurrentRPC": "JSON", "extFields": {}}).encode()
     with socket.create_connection(("127.0.0.1", name_server_port), timeout=5) as connection:
-        connection.sendall(struct.pack(">II", 4 + len(header), len(header)) + header)
-        frame = connection.makefile("rb")
-        total, header_bytes = struct.unpack(">II", frame.read(8))
-        body = frame.read(total - 4)[header_bytes & 0xFFFFFF:].decode()
+        connection.sendall(frame(106, {}))
+        answer = connection.makefile("rb")
+        total, header_bytes = struct.unpack(">II", answer.read(8))
+        body = answer.read(total - 4)[header_bytes & 0xFFFFFF:].decode()
     brokers = {}
     for before, addresses, after in re.findall(r'\{([^{}]*)"brokerAddrs":\{([^}]*)\}([^{}]*)\}', body):
         name = re.search(r'"brokerName":"([^"]+)"', before + after).group(1)
@@ -78,6 +84,15 @@ class System:
         return "127.0.0.1:%d" % self.name_server_port
 
     @property
+    def leader(self):
+        """The address of the only group's leader."""
+        return broker_ids(self.name_server_port)[0]
+
+    @property
+    def leading_member(self):
+        return self.ports.index(int(self.leader.rsplit(":", 1)[1]))
+
+    @property
     def kill_command(self):
         """For `bench failover --kill-command`: the leader's port is in its environment."""
         return "kill -9 $(cat %s/pids/$RAFTMQ_LEADER_PORT)" % self.folder
@@ -92,13 +107,16 @@ class System:
 
     def start(self):
         self.start_name_server()
+        self.start_members()
+        return self
+
+    def start_members(self):
         for member in range(len(self.ports)):
             self.write("broker-n%d.conf" % member, self.broker_settings(member))
             self.start_member(member)
         for member in range(len(self.ports)):
             self.await_text("broker-n%d" % member, "boot success")
         self.await_leader()
-        return self
 
     def start_member(self, member):
         name = "broker-n%d" % member
@@ -192,16 +210,17 @@ class Raftmq(System):
     """raftmq: three brokers in one group, SYNC_FLUSH."""
 
     title = "raftmq, three brokers, SYNC_FLUSH"
+    program = RAFTMQ
     extra_settings = []
 
     def __init__(self, folder):
         super().__init__(folder, 3)
 
     def name_server_command(self):
-        return [RAFTMQ, "namesrv", "-c", "namesrv.conf"]
+        return [self.program, "namesrv", "-c", "namesrv.conf"]
 
     def broker_command(self, name):
-        return [RAFTMQ, "broker", "-c", name + ".conf"]
+        return [self.program, "broker", "-c", name + ".conf"]
 
     def broker_settings(self, member):
         return self.group_settings(member) + ["flushDiskType=SYNC_FLUSH"] + self.extra_settings
@@ -219,8 +238,27 @@ class RaftmqWithGrpc(Raftmq):
 
     @property
     def leaders_endpoint(self):
-        port = int(broker_ids(self.name_server_port)[0].rsplit(":", 1)[1])
-        return "127.0.0.1:%d" % self.grpc_ports[self.ports.index(port)]
+        return "127.0.0.1:%d" % self.grpc_ports[self.leading_member]
+
+
+class RaftmqWithMetrics(Raftmq):
+    """The same, each broker with a port for Prometheus."""
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.metrics_ports = free_ports(3)
+
+    def broker_settings(self, member):
+        port = "metricsPromExporterPort=%d" % self.metrics_ports[member]
+        return super().broker_settings(member) + ["metricsExporterType=PROM", port]
+
+    def leaders_metrics(self):
+        """Each sample's value, by its name and the upper bound of its bucket, which is None if it has none."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.metrics_ports[self.leading_member])
+        connection.request("GET", "/metrics")
+        page = connection.getresponse().read().decode()
+        samples = re.findall(r'^(\w+)\{.*?(?:\ble="([^"]+)",?)?\} (\S+)$', page, re.MULTILINE)
+        return {(name, float(bound) if bound else None): float(value) for name, bound, value in samples}
 
 
 class RaftmqWithAccounts(Raftmq):
@@ -233,10 +271,6 @@ class RaftmqWithAccounts(Raftmq):
         'initAuthenticationUser={"username":"%s","password":"%s"}' % user,
         'innerClientAuthenticationCredentials={"accessKey":"members","secretKey":"m-secret"}',
     ]
-
-    @property
-    def leader(self):
-        return broker_ids(self.name_server_port)[0]
 
 
 class RaftmqThreeGroups(Raftmq):
@@ -262,7 +296,7 @@ class RaftmqThreeGroups(Raftmq):
 
     def start_node(self, node):
         files = ["node%d-%d.conf" % (node, group) for group in range(3)]
-        command = [RAFTMQ, "broker"] + [part for file in files for part in ("-c", file)]
+        command = [self.program, "broker"] + [part for file in files for part in ("-c", file)]
         self.spawn("node%d" % node, command, *self.ports[3 * node:3 * node + 3])
 
     def member_settings(self, node, group):
