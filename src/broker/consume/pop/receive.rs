@@ -76,6 +76,8 @@ struct Taken<'a> {
     pop: PopMessages,
     offsets: PoppedOffsets,
     records: Bytes,
+    /// The queue has messages behind these.
+    has_more: bool,
 }
 
 /// Hands out messages. If there are none, it waits for as long as the consumer asks, or until the consumer is `gone`.
@@ -296,7 +298,7 @@ async fn take<'a>(
         PoppedTopic::Normal => records,
         PoppedTopic::Retry => renamed(core, &records, &wish.asked.topic, &pop),
     };
-    Ok(Ok(Some(Taken { claim, pop, offsets, records })))
+    Ok(Ok(Some(Taken { claim, pop, offsets, records, has_more: until < bounds.max })))
 }
 
 /// The offset of each record in a queue of `topic`.
@@ -349,18 +351,22 @@ async fn hand_out(
     // All commands are proposed together, so that they share one entry.
     let proposed: Vec<_> = taken
         .iter_mut()
-        .map(|Taken { claim, pop, .. }| {
+        .map(|Taken { claim, pop, has_more, .. }| {
             let outcome = core.propose(Kind::PopMessages(pop.clone()).into());
             // Whether a consumer in order may go on is known when the entry is applied.
             if pop.attempt_id.is_none() {
                 claim.proposed(pop.until, pop.distances.len());
+                // The next pop can share the entry too. After the commit, each pop would take a sync of its own.
+                if *has_more {
+                    core.consuming.popping.waiting.wake_one(&pop.group, &pop.topic);
+                }
             }
             outcome
         })
         .collect();
     let mut refused = None;
     let mut out = Vec::new();
-    for (outcome, Taken { claim, pop, mut offsets, records }) in
+    for (outcome, Taken { claim, pop, mut offsets, records, .. }) in
         join_all(proposed).await.into_iter().zip(taken)
     {
         if let Err(refusal) = outcome {
