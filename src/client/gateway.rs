@@ -38,8 +38,9 @@ use crate::tls::Dialer;
 
 /// The longest time for one attempt, so that another one fits into the usual deadline of 3 s.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How much later than agreed a broker may answer a request that waited for messages.
-const POLL_MARGIN: Duration = Duration::from_secs(1);
+/// How much later than agreed a broker may answer a request that waited for messages. It is longer than clients
+/// wait, because only with the answer can the front end make the messages visible again.
+const POLL_MARGIN: Duration = Duration::from_secs(60);
 /// How long a name server that has just started may need before it knows all topics. Clients wait at most 3 s.
 const READY_WITHIN: Duration = Duration::from_millis(2_500);
 /// For how long the settings of a topic or group are used without asking again.

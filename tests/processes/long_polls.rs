@@ -1,18 +1,23 @@
 //! A thousand gRPC receives wait for the messages of one topic at the same time.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use tokio::runtime::Runtime;
 
 use crate::support::cluster::{BROKER_NAME, Cluster, GRPC_PORT};
 use crate::support::grpc::{Channel, MESSAGE_NOT_FOUND, OK, Receive, Received};
 use crate::support::poll;
 use crate::support::pop::PopGroup;
+use crate::support::wire::Wire;
 
 const TOPIC: &str = "LongPolls";
 const GROUP: &str = "waiters";
 const QUEUES: i32 = 4;
 const RECEIVES: usize = 1_000;
-const LIMIT: Duration = Duration::from_secs(60);
+const LIMIT: Duration = Duration::from_secs(120);
 /// Each receive takes one message. What is received does not come again during the test.
 const RECEIVE: Receive<'_> = Receive {
     group: GROUP,
@@ -22,40 +27,50 @@ const RECEIVE: Receive<'_> = Receive {
     invisible: Duration::from_secs(600),
     polling: Duration::from_secs(15),
     // Clients add 3 s, which are few on a machine that runs many tests at once.
-    deadline: Duration::from_secs(25),
+    deadline: Duration::from_secs(45),
 };
 
-/// Receives until a call ends without a message.
-async fn receive_all(channel: Channel) -> Vec<Received> {
-    let mut all = Vec::new();
-    loop {
+/// Receives until all receivers together have all messages. On a busy machine, a call may end before that.
+async fn receive_all(channel: Channel, messages: Arc<AtomicUsize>) -> Vec<Received> {
+    let (mut all, began) = (Vec::new(), Instant::now());
+    while messages.load(Ordering::SeqCst) < RECEIVES && began.elapsed() < LIMIT {
         let received = channel.receive(RECEIVE).await;
-        let is_last = received.code != OK;
+        messages.fetch_add(received.bodies.len(), Ordering::SeqCst);
         all.push(received);
-        if is_last {
-            return all;
-        }
     }
+    all
+}
+
+/// Connects to a member, and receives a first message. After that the member knows the topic and the group.
+fn connect(runtime: &Runtime, cluster: &Cluster, member: usize, leader: &mut Wire) -> Channel {
+    let channel = runtime.block_on(Channel::connect(cluster.grpc_addresses()[member]));
+    leader.request_send(TOPIC, 0, b"first").unwrap();
+    leader.receive().unwrap().succeeded().unwrap();
+    let receive = || runtime.block_on(channel.receive(RECEIVE)).bodies.pop();
+    assert_eq!(poll::until("the first message comes", LIMIT, receive), b"first");
+    channel
 }
 
 #[test]
 fn a_thousand_receives_wait_and_each_message_comes_once() {
-    let cluster = Cluster::start_with(&format!("grpcServerPort={GRPC_PORT}\n"));
+    // On a busy machine, the pop of a call that has ended may still wait beside that of the next call.
+    let cluster =
+        Cluster::start_with(&format!("popPollingSize=10000\ngrpcServerPort={GRPC_PORT}\n"));
     let mut leader = cluster.connect(cluster.await_leader(None).0);
     leader.create_topic(TOPIC, QUEUES).unwrap();
 
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let mut receivers = Vec::new();
+    let runtime = Runtime::new().unwrap();
+    let (mut receivers, messages) = (Vec::new(), Arc::new(AtomicUsize::new(0)));
     // One connection to each member. Two of them pass the calls on to the leader.
-    for address in cluster.grpc_addresses() {
-        let channel = runtime.block_on(Channel::connect(*address));
+    for channel in [0, 1, 2].map(|member| connect(&runtime, &cluster, member, &mut leader)) {
         let count = (RECEIVES - receivers.len()).min(RECEIVES.div_ceil(3));
-        receivers.extend((0..count).map(|_| runtime.spawn(receive_all(channel.clone()))));
+        let receiver = |_| runtime.spawn(receive_all(channel.clone(), Arc::clone(&messages)));
+        receivers.extend((0..count).map(receiver));
     }
     let group =
         PopGroup { group: GROUP, topic: TOPIC, invisible_ms: 0, poll_ms: 0, attempt_id: None };
     poll::until("all receives wait", LIMIT, || {
-        (group.waiting(&mut leader) == RECEIVES as i64).then_some(())
+        (group.waiting(&mut leader) >= RECEIVES as i64).then_some(())
     });
 
     for number in 0..RECEIVES {

@@ -8,6 +8,8 @@ mod lite;
 mod receive;
 mod renewal;
 mod settle;
+#[cfg(test)]
+mod tests;
 
 pub use lite::tell_losses;
 pub use receive::Messages;

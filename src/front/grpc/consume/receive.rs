@@ -1,7 +1,7 @@
 //! Receives messages for a consumer.
 //!
-//! Invariant: a message that was popped for a client that has gone becomes visible to others at once, not only after
-//! its invisible time.
+//! Invariant: a message that was popped for a client that has gone, or for a call that has ended, becomes visible
+//! to others at once, not only after its invisible time.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 
 use futures_util::Stream;
 use tokio::sync::oneshot;
-use tokio::time::{Duration, Instant, sleep};
+use tokio::time::{Duration, Instant, sleep, sleep_until};
 use tonic::Status as Failure;
 
 use super::handle::{Handle, Popped};
@@ -33,6 +33,8 @@ const BATCH_MAX: i32 = 32;
 /// The range of the time for which a call waits for messages.
 const POLL_MIN: Duration = Duration::from_secs(5);
 const POLL_MAX: Duration = Duration::from_secs(20);
+/// How long after that time a call still waits for the broker's answer.
+const ANSWER_MARGIN: Duration = Duration::from_secs(1);
 /// The pause after an answer without messages that came too early.
 const EARLY_PAUSE: Duration = Duration::from_millis(100);
 /// The range of the invisible time that a consumer may choose.
@@ -153,13 +155,17 @@ impl Front {
                 release(front, asked, handles).await;
             }
         });
-        let parcels = tokio::select! {
+        let outcome = tokio::select! {
             biased;
-            outcome = &mut popped => outcome.unwrap_or_else(|_| Ok(VecDeque::new()))?,
+            outcome = &mut popped => outcome.ok(),
             // The client goes on with another front end.
-            () = self.stopped() => VecDeque::new(),
+            () = self.stopped() => None,
+            () = sleep_until(call.deadline.min(wish.until + ANSWER_MARGIN)) => None,
         };
-        Ok((wish, parcels))
+        // From now on the task releases the messages. It may have sent them just before.
+        popped.close();
+        let parcels = outcome.or_else(|| popped.try_recv().ok()).transpose()?;
+        Ok((wish, parcels.unwrap_or_default()))
     }
 
     async fn wish(&self, call: &Call, request: ReceiveMessageRequest) -> Result<Wish, Status> {
