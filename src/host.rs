@@ -165,7 +165,9 @@ fn used_percent(directory: &Path) -> u8 {
     // Space that is reserved for root counts as used, because this process cannot use it.
     let used = stat.f_blocks.saturating_sub(stat.f_bfree);
     let usable = used + stat.f_bavail;
-    let percent = (used * 100).checked_div(usable).unwrap_or(0);
+    // Otherwise retention would remove more messages while it waits for the room of the last ones.
+    let being_freed = raft_log::bytes_being_freed(directory) / stat.f_frsize.max(1);
+    let percent = (used.saturating_sub(being_freed) * 100).checked_div(usable).unwrap_or(0);
     u8::try_from(percent.min(100)).unwrap_or(100)
 }
 

@@ -115,7 +115,7 @@ impl<D: Disk> DerivedFiles for DirectoryFiles<D> {
     }
 
     fn remove(&self, name: &str) -> Result<(), StoreError> {
-        self.disk.remove(&self.dir.join(name)).map_err(|error| self.error(name, &error))
+        self.disk.remove_gradually(&self.dir.join(name)).map_err(|error| self.error(name, &error))
     }
 
     fn sync_names(&self) -> Result<(), StoreError> {

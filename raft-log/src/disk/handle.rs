@@ -22,9 +22,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use rustix::fs::OFlags;
+use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
 use super::budget::{Borrower, Budget, Seat};
+use super::freeing::close_gradually;
 use super::scarce::patiently;
 
 static OPEN: Budget<Handle> = Budget::new();
@@ -59,6 +61,8 @@ struct Place {
     open: Option<Arc<Opened>>,
     /// The name is gone, or another file's.
     is_nameless: bool,
+    /// The last handle has the file freed in steps.
+    is_freed_gradually: bool,
     /// The error of the last sync, if nobody was told of it.
     unheard: Option<io::Error>,
 }
@@ -112,6 +116,7 @@ impl Handle {
                 identity,
                 open: Some(Arc::new(Opened::around(file, handle.clone()))),
                 is_nameless: false,
+                is_freed_gradually: false,
                 unheard: None,
             }),
             was_used: AtomicBool::new(true),
@@ -119,6 +124,10 @@ impl Handle {
             synced: AtomicU64::new(0),
         });
         names().insert((hash(path), handle.number), Arc::downgrade(&handle));
+        // Whoever removed the file a moment ago did not know this handle, and may shorten the file.
+        if !path.try_exists()? {
+            return Err(Errno::NOENT.into());
+        }
         Ok(handle)
     }
 
@@ -231,8 +240,19 @@ impl Borrower for Handle {
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        let key = (hash(&self.place().path), self.number);
-        names().remove(&key);
+        let mut place = self.place();
+        let hash = hash(&place.path);
+        let is_last = {
+            let mut names = names();
+            names.remove(&(hash, self.number));
+            names.range((hash, 0)..=(hash, u64::MAX)).next().is_none()
+        };
+        if is_last
+            && place.is_freed_gradually
+            && let Some(opened) = place.open.take().and_then(Arc::into_inner)
+        {
+            close_gradually(opened.file, open_files_max());
+        }
     }
 }
 
@@ -267,6 +287,16 @@ fn handles_of(path: &Path) -> Vec<Arc<Handle>> {
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     handles_of(path).iter().for_each(Handle::lose_name);
     std::fs::remove_file(path)
+}
+
+/// Removes a name. The file is freed in steps when its last handle is gone.
+pub(super) fn remove_gradually(path: &Path) -> io::Result<()> {
+    // The file may have no handle. A file that cannot be opened is freed at once.
+    let _handle = Handle::open(path, OpenOptions::new().read(true).write(true));
+    for handle in handles_of(path) {
+        handle.place().is_freed_gradually = true;
+    }
+    remove(path)
 }
 
 /// Gives a file another name, which may have been another file's.

@@ -3,12 +3,13 @@
 //! Every implementation keeps this contract:
 //! - Written bytes are visible to `read_at` and to maps at once. They are durable after a sync of the file.
 //! - A name that was created, renamed or removed is durable after a sync of its directory.
-//! - A file that was mapped is never shrunk.
+//! - A file that is mapped is never shrunk.
 //! - After a failed sync the caller must stop, because nobody knows what the disk holds.
 
 mod budget;
 mod bus_error;
 pub mod fault;
+mod freeing;
 mod handle;
 mod pages;
 mod real;
@@ -26,6 +27,7 @@ use rustix::io::Errno;
 
 pub use bus_error::touch_what_the_kernel_could_not_read;
 pub(crate) use bus_error::{LINE_TITLE, NOTE};
+pub use freeing::bytes_being_freed;
 pub(crate) use pages::{Pages, page_begin};
 pub use real::{RealDisk, RealFile};
 pub(crate) use scarce::is_scarce;
@@ -89,6 +91,12 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
     /// Removes a name. Open files and maps stay readable.
     fn remove(&self, path: &Path) -> io::Result<()>;
+    /// As [`Disk::remove`], for a large file whose room nobody waits for. The disk may free it in steps, so that syncs
+    /// of other files go on.
+    fn remove_gradually(&self, path: &Path) -> io::Result<()> {
+        self.remove(path)
+    }
+
     /// Renames within a directory, replacing `to` when it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Makes the names in a directory durable.

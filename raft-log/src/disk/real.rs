@@ -138,6 +138,10 @@ impl Disk for RealDisk {
         handle::remove(path)
     }
 
+    fn remove_gradually(&self, path: &Path) -> io::Result<()> {
+        handle::remove_gradually(path)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         handle::rename(from, to)
     }

@@ -52,6 +52,8 @@ struct Mapping {
     _watched: Option<Watched>,
     map: MmapRaw,
     _seat: Seat<View>,
+    /// A removed file is shortened after its last handle is gone.
+    _handle: Arc<Handle>,
 }
 
 /// A part of a mapping that keeps the mapping alive.
@@ -117,7 +119,7 @@ impl View {
         let _ = map.advise(Advice::Random);
         let watched = Watched::new(map.as_ptr() as usize, map.len(), &self.handle.path());
         let seat = MAPPED.take_seat(Arc::downgrade(self));
-        Ok(Some(Mapping { _watched: watched, map, _seat: seat }))
+        Ok(Some(Mapping { _watched: watched, map, _seat: seat, _handle: self.handle.clone() }))
     }
 
     /// The bytes that the mapping would show, read by a call.

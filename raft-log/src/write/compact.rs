@@ -3,11 +3,13 @@
 //! Invariant: segments go from the oldest on, each durably before the next, so what remains is always contiguous
 //! and begins where a snapshot stands.
 
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::disk::{Disk, Lane};
-use crate::error::LogError;
+use crate::error::{IoContext as _, LogError};
 use crate::files;
 use crate::files::segment::Segment;
 use crate::memory::Shared;
@@ -66,7 +68,7 @@ impl<D: Disk> Log<D> {
             dir = %shared.dir.display(), position = %boundary.position,
             "the disk is full: the log's oldest segments give way to a snapshot"
         );
-        shared.latch(remove_oldest_first(&shared, removed))?;
+        shared.latch(remove_oldest_first(&shared, removed, D::remove))?;
         shared.latch(self.snapshots.remove_below(boundary.position))?;
         Ok(true)
     }
@@ -94,15 +96,16 @@ impl<D: Disk> Log<D> {
         let shared = self.shared.clone();
         let snapshots = self.snapshots.clone();
         let work = self.shared.disk.offload(Lane::Prepare, move || {
-            let removed = remove_oldest_first(&shared, segments).and_then(|all| {
-                let _background = shared.background();
-                // Segments that are left still need their snapshot. Once the log is closed, the directory may be
-                // opened again, and the new log reads every snapshot that it has listed.
-                if !all || shared.closed.load(Ordering::Acquire) {
-                    return Ok(());
-                }
-                snapshots.remove_below(position)
-            });
+            let removed =
+                remove_oldest_first(&shared, segments, D::remove_gradually).and_then(|all| {
+                    let _background = shared.background();
+                    // Segments that are left still need their snapshot. Once the log is closed, the directory may be
+                    // opened again, and the new log reads every snapshot that it has listed.
+                    if !all || shared.closed.load(Ordering::Acquire) {
+                        return Ok(());
+                    }
+                    snapshots.remove_below(position)
+                });
             // Reported by whoever writes next.
             let _ = shared.latch(removed);
         });
@@ -116,6 +119,7 @@ impl<D: Disk> Log<D> {
 fn remove_oldest_first<D: Disk>(
     shared: &Shared<D>,
     segments: Vec<Arc<Segment<D>>>,
+    remove: fn(&D, &Path) -> io::Result<()>,
 ) -> Result<bool, LogError> {
     let (disk, dir) = (&shared.disk, &shared.dir);
     for segment in segments {
@@ -123,7 +127,11 @@ fn remove_oldest_first<D: Disk>(
         if shared.closed.load(Ordering::Acquire) {
             return Ok(false);
         }
-        files::remove_durably(disk, dir, &segment.path)?;
+        let path = &segment.path;
+        if files::exists(disk, path)? {
+            remove(disk, path).during("remove", path)?;
+            files::sync_dir(disk, dir)?;
+        }
         files::remove_durably(disk, dir, &files::index_path(dir, segment.start))?;
         // The segment is dropped here, because its file stays open as long as somebody has it.
         tracing::debug!(file = %segment.path.display(), "segment removed");
