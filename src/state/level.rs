@@ -12,12 +12,13 @@
 //! | 3 | POP; light queues, which messages enter besides the queue of their topic; messages of 16 MiB and more |
 //! | 4 | accounts, and records of what operators change |
 //! | 5 | lite topics, and POP from light queues |
+//! | 6 | members change by the log; queues that begin at any offset; mirrors |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 5;
+pub const LEVEL: u32 = 6;
 
 /// From this level on, a topic that is created again goes on with its queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -48,3 +49,12 @@ pub const AUDIT: u32 = 4;
 
 /// From this level on, there are lite topics, and consumers can pop messages of light queues.
 pub const LITE_TOPICS: u32 = 5;
+
+/// From this level on, the members of a group can change.
+pub const MEMBERSHIP: u32 = 6;
+
+/// From this level on, an empty queue can begin at any offset.
+pub const QUEUE_BEGINS: u32 = 6;
+
+/// From this level on, every leader stores the copies of a mirror.
+pub const MIRRORS: u32 = 6;
