@@ -112,11 +112,15 @@ settings_with_tls! {
             Required, with the next two; a file with none of the three starts a group of one, in which \
             nothing is replicated.";
         dleger_peers: Vec<PeerAddress> = "dLegerPeers", "", "", Any,
-            "All members, n0-host:port;n1-host:port;n2-host:port. The ports are those of the Raft \
+            "The first members, n0-host:port;n1-host:port;n2-host:port. The ports are those of the Raft \
             transport, different from every listenPort.";
         dleger_self_id: String = "dLegerSelfId", "", "", Any,
             "The member of dLegerPeers that uses this file. At the name server the leader has \
              brokerId 0, and a follower its member number plus one.";
+        raft_joins_group: bool = "raftJoinsGroup", "false", "", Any,
+            "With an empty directory this member founds no group. It asks the others in dLegerPeers, \
+             and waits until raftmq admin addMember or replaceMember has named it. Set it for every \
+             member of a group whose members have changed. (Not a key of RocketMQ.)";
         preferred_leader_id: MemberIds = "preferredLeaderId", "", "", Any,
             "The member that should lead, or several in order of preference. The leader hands over \
              as soon as one of them runs and has the whole log. Default: no preference.";
@@ -410,6 +414,7 @@ pub const MEMBER_KEYS: &[&str] = &[
     "logFilesMax",
     "metricsPromExporterHost",
     "metricsPromExporterPort",
+    "raftJoinsGroup",
     "storePathDLedgerCommitLog",
     "storePathRootDir",
     "tls.client.certPath",
