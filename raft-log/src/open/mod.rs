@@ -17,6 +17,7 @@ use std::sync::Arc;
 use crate::disk::Disk;
 use crate::error::{IoContext, LogError};
 use crate::files::identity::Identity;
+use crate::files::members::MembersFile;
 use crate::files::reserve::with_reserve;
 use crate::files::segment::Segment;
 use crate::files::snapshot::SnapshotStore;
@@ -95,7 +96,8 @@ pub(crate) fn open_locked<D: Disk>(
         None => create(disk, dir, options)?,
     };
     let (mut hard_state, mut standing) = promises::load(disk, dir, &options.boot)?;
-    let alone = identity.voters.len() < 2;
+    let membership = MembersFile::new(disk.clone(), dir).load()?;
+    let alone = membership.map_or(identity.voters.len(), |changed| changed.members().len()) < 2;
     let headless = |position| {
         let log = HeadlessLog::new(disk, dir, options, lock.clone(), position)?;
         if alone { Err(log.error()) } else { Ok(Opened::Headless(log)) }

@@ -11,8 +11,8 @@ use crate::error::{IoContext, LogError};
 use crate::files::format::Format;
 use crate::files::segment::{TRAILER_BYTES, WITNESS_OFFSETS};
 use crate::files::{
-    self, FileKind, hard_state, identity, marker, sealed_text, segment, snapshot, standing,
-    unsynced,
+    self, FileKind, hard_state, identity, marker, members, sealed_text, segment, snapshot,
+    standing, unsynced,
 };
 
 /// Refuses a directory that a newer program wrote. Entries are looked at when they are read.
@@ -40,6 +40,7 @@ fn in_named<D: Disk>(disk: &D, path: &Path, name: &str) -> Result<Option<u32>, L
         }
         files::INSTALL => return in_header(disk, path, &marker::FORMAT, &[0]),
         files::IDENTITY => identity::TITLE,
+        files::MEMBERS => members::TITLE,
         files::STANDING => standing::TITLE,
         files::UNSYNCED => unsynced::TITLE,
         _ => return Ok(None),

@@ -4,9 +4,8 @@
 //! would hear of the leader meanwhile. So the member reads beside raft ([`Log::read_beside_raft`]), and raft is
 //! answered from memory alone:
 //! - Raft waits for what a follower is to be sent and only files hold (see `wanted`).
-//! - Raft cannot wait when it looks for changes of membership, of which a log here has none, and when it hands on
-//!   committed entries. It gets these entries without payloads, and whoever applies them reads them by
-//!   [`LogReader::entries_between`].
+//! - Raft cannot wait when it looks for changes of membership, and when it hands on committed entries. It gets these
+//!   entries without kinds and payloads, and whoever applies them reads them by [`LogReader::entries_between`].
 //!
 //! Invariant: no call reads a file once the owner reads beside raft.
 //!

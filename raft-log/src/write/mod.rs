@@ -24,6 +24,7 @@ use crate::entry::{place, stored_bytes};
 use crate::error::LogError;
 use crate::files::hard_state::HardStateValue;
 use crate::files::heard::Claim;
+use crate::files::members::MembersFile;
 use crate::files::segment::{Segment, Witness};
 use crate::files::snapshot::SnapshotStore;
 use crate::files::standing::Standing;
@@ -194,6 +195,11 @@ impl<D: Disk> Log<D> {
         shared.conclude(stored)?;
         self.standing = standing;
         Ok(())
+    }
+
+    /// The file that names the group's members once they have changed.
+    pub fn members_file(&self) -> MembersFile<D> {
+        MembersFile::new(self.shared.disk.clone(), &self.shared.dir)
     }
 
     /// What this directory may claim once all that was appended and staged so far is durable.

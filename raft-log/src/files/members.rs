@@ -1,0 +1,204 @@
+//! The members of a group, and the file that names them once they have changed.
+//!
+//! Invariant: the file holds only a membership that the group has committed. It is the same on all members that know
+//! that membership.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use crate::disk::Disk;
+use crate::error::LogError;
+use crate::files::reserve::with_reserve;
+use crate::files::{self, sealed_text};
+
+pub(crate) const TITLE: &str = "raftmq members, format 1";
+
+/// Who belongs to a group, by Raft ids.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Membership {
+    /// Zero for the first members. Each step of a change adds one.
+    pub version: u64,
+    /// Elections and commits need a majority of these members.
+    pub voters: BTreeSet<u64>,
+    /// During joint consensus they also need a majority of these, the voters from before the change. Otherwise empty.
+    pub outgoing: BTreeSet<u64>,
+    /// The voters at the end of the change. Those that do not vote yet are learners.
+    pub goal: BTreeSet<u64>,
+    /// The Raft addresses of the members, and of former members.
+    pub addresses: BTreeMap<u64, String>,
+}
+
+impl Membership {
+    /// The first members of a group.
+    pub fn first(voters: BTreeSet<u64>, addresses: BTreeMap<u64, String>) -> Membership {
+        Membership { goal: voters.clone(), voters, addresses, ..Membership::default() }
+    }
+
+    /// Voters and learners.
+    pub fn members(&self) -> BTreeSet<u64> {
+        self.voters.iter().chain(&self.outgoing).chain(&self.goal).copied().collect()
+    }
+
+    /// Whether this is a voter or a learner.
+    pub fn is_member(&self, id: u64) -> bool {
+        self.votes(id) || self.goal.contains(&id)
+    }
+
+    /// Whether the member counts for a majority.
+    pub fn votes(&self, id: u64) -> bool {
+        self.voters.contains(&id) || self.outgoing.contains(&id)
+    }
+
+    /// Whether this was a member and is none any more.
+    pub fn has_removed(&self, id: u64) -> bool {
+        self.version > 0 && !self.is_member(id) && self.addresses.contains_key(&id)
+    }
+
+    /// Whether the group is in joint consensus.
+    pub fn is_joint(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
+    /// Whether a change has begun and not ended.
+    pub fn is_changing(&self) -> bool {
+        self.is_joint() || self.goal != self.voters
+    }
+
+    /// The one or two sets of which a quorum needs a majority.
+    pub fn electorates(&self) -> impl Iterator<Item = &BTreeSet<u64>> {
+        std::iter::once(&self.voters).chain(self.is_joint().then_some(&self.outgoing))
+    }
+
+    /// Whether the members that `counts` accepts can elect a leader and commit entries.
+    pub fn is_quorum(&self, counts: impl Fn(u64) -> bool) -> bool {
+        self.electorates().all(|voters| Membership::is_majority(voters, &counts))
+    }
+
+    /// Whether `counts` accepts more than half of a set of voters.
+    pub fn is_majority(voters: &BTreeSet<u64>, counts: impl Fn(u64) -> bool) -> bool {
+        voters.iter().filter(|id| counts(**id)).count() * 2 > voters.len()
+    }
+
+    /// The text for the file, for an entry and for other members. An address must have no white space.
+    pub fn encode(&self) -> String {
+        let list = |ids: &BTreeSet<u64>| Vec::from_iter(ids.iter().map(u64::to_string)).join(",");
+        let [voters, outgoing, goal] = [&self.voters, &self.outgoing, &self.goal].map(list);
+        let addresses = self.addresses.iter().map(|(id, address)| format!("{id}@{address}"));
+        let (version, addresses) = (self.version, Vec::from_iter(addresses).join(" "));
+        let lines = format!(
+            "version={version}\nvoters={voters}\noutgoing={outgoing}\ngoal={goal}\naddresses={addresses}\n"
+        );
+        sealed_text::seal(TITLE, &lines)
+    }
+
+    /// Reads what [`Membership::encode`] wrote. Any input is safe.
+    pub fn decode(text: &[u8]) -> Option<Membership> {
+        let mut fields = sealed_text::open(TITLE, std::str::from_utf8(text).ok()?)?;
+        let id = |text: &str| text.parse().ok().filter(|id: &u64| *id > 0);
+        let version = fields.next("version")?.parse().ok()?;
+        let mut list = |name| -> Option<BTreeSet<u64>> {
+            fields.next(name)?.split_terminator(',').map(id).collect()
+        };
+        let (voters, outgoing, goal) = (list("voters")?, list("outgoing")?, list("goal")?);
+        let address = |text: &str| {
+            let (member, address) = text.split_once('@')?;
+            Some((id(member)?, address.to_owned()))
+        };
+        let addresses =
+            fields.next("addresses")?.split_whitespace().map(address).collect::<Option<_>>()?;
+        let has_voters = !voters.is_empty() && !goal.is_empty();
+        has_voters.then_some(Membership { version, voters, outgoing, goal, addresses })
+    }
+}
+
+/// The file in a log's directory. Its calls block on the disk, and are for whoever has the log open.
+#[derive(Clone)]
+pub struct MembersFile<D: Disk> {
+    disk: D,
+    dir: PathBuf,
+}
+
+impl<D: Disk> MembersFile<D> {
+    /// The file of the log in `dir`.
+    pub fn new(disk: D, dir: &Path) -> Self {
+        MembersFile { disk, dir: dir.to_owned() }
+    }
+
+    /// The membership; none while the group has its first members.
+    ///
+    /// # Errors
+    /// When the file is damaged. A member that went back to the first members could found a second group.
+    pub fn load(&self) -> Result<Option<Membership>, LogError> {
+        let path = self.dir.join(files::MEMBERS);
+        if !files::exists(&self.disk, &path)? {
+            return Ok(None);
+        }
+        let content = files::read_if_readable(&self.disk, &path)?.unwrap_or_default();
+        let reason = "the list of members cannot be read; copy this file from the group's leader";
+        Membership::decode(&content).map(Some).ok_or_else(|| LogError::corrupt(&path, 0, reason))
+    }
+
+    /// Replaces the membership; durable on return.
+    ///
+    /// # Errors
+    /// Of the disk; fatal, except `NoSpace`.
+    pub fn store(&self, membership: &Membership) -> Result<(), LogError> {
+        let (disk, dir, text) = (&self.disk, &self.dir, membership.encode());
+        let path = dir.join(files::MEMBERS);
+        with_reserve(disk, dir, || {
+            files::replace_with(disk, dir, &path, &[text.as_bytes()]).map(drop)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::{Loss, SimDisk};
+
+    fn joint() -> Membership {
+        let addresses = [(1, "a:1".to_owned()), (4, "[::1]:4".to_owned())].into();
+        let first = Membership::first([1, 2, 4].into(), addresses);
+        Membership { version: 2, outgoing: [1, 2, 3].into(), ..first }
+    }
+
+    #[test]
+    fn the_text_is_fixed_and_checked() {
+        let text = joint().encode();
+        let lines = "raftmq members, format 1\nversion=2\nvoters=1,2,4\noutgoing=1,2,3\ngoal=1,2,4\n\
+                     addresses=1@a:1 4@[::1]:4\ncrc32=";
+        assert!(text.starts_with(lines), "{text}");
+        assert_eq!(Membership::decode(text.as_bytes()), Some(joint()));
+        assert_eq!(Membership::decode(text.replace("=2", "=3").as_bytes()), None);
+        assert_eq!(Membership::decode(Membership::default().encode().as_bytes()), None);
+    }
+
+    #[test]
+    fn joint_consensus_needs_both_majorities() {
+        let cases: [(&[u64], bool); 4] =
+            [(&[1, 2], true), (&[1, 3, 4], true), (&[1, 3], false), (&[1, 4], false)];
+        for (members, expected) in cases {
+            assert_eq!(joint().is_quorum(|id| members.contains(&id)), expected, "{members:?}");
+        }
+    }
+
+    #[test]
+    fn a_loss_of_power_at_any_call_leaves_the_old_or_the_new_members() {
+        let (old, new) = (joint(), Membership { version: 3, ..joint() });
+        for call in 1.. {
+            let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+            disk.create_dir_all(dir).unwrap();
+            disk.sync_dir(Path::new("/")).unwrap();
+            let file = MembersFile::new(disk.clone(), dir);
+            file.store(&old).unwrap();
+            disk.power_off_at_call(call);
+            let is_stored = file.store(&new).is_ok();
+            disk.restart(Loss::All);
+            let found = file.load().unwrap().unwrap();
+            assert!(found == new || (found == old && !is_stored), "call {call}");
+            if is_stored {
+                break;
+            }
+        }
+    }
+}
