@@ -102,6 +102,10 @@ mistakes! {
     CountsUnpolled = "counts-unpolled",
     /// The newest entries stay in memory, however many they are.
     KeepsWholeTail = "keeps-whole-tail",
+    /// The voters of a group change in one step.
+    SkipsJointConsensus = "skips-joint-consensus",
+    /// A member stores the membership that it had, instead of the one that it adopts.
+    ForgetsMembers = "forgets-members",
 }
 
 thread_local! {

@@ -14,21 +14,26 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft_log::{
-    Boundary, Disk, ENTRY_MEMORY_BYTES, EntryKind, LogError, LogIndex, LogReader, Position,
-    SnapshotStore, StoredEntry, Term,
+    Boundary, Disk, ENTRY_MEMORY_BYTES, EntryKind, LogError, LogIndex, LogReader, Membership,
+    Position, SnapshotStore, StoredEntry, Term,
 };
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
+use tokio::time::{Duration, timeout};
 
+use super::conf_change;
 use super::machine::{ApplyOutcome, Committed, Machine};
+use super::peers::Roster;
 
 /// Batches that may wait in the channel. The owner keeps further batches and sends them as room appears.
 const BATCHES_MAX: usize = 16;
+/// How often an applier that waits for the owner checks that the owner still runs.
+const OWNER_LOOK: Duration = Duration::from_millis(100);
 
 /// Work that the owner hands to the applier.
 pub(super) enum Work<P> {
     /// Committed entries, each with the callers that wait for it.
-    Entries(Vec<(Committed, Option<P>)>),
+    Entries(Vec<(StoredEntry, Option<P>)>),
     /// Committed entries for which no caller waits, to be read from the log.
     Stored { first: LogIndex, last: LogIndex },
     /// Replace the state by this snapshot.
@@ -70,7 +75,7 @@ impl Progress {
     }
 
     /// Counts the memory of entries that wait.
-    fn hold<P>(&self, entries: &[(Committed, Option<P>)]) {
+    fn hold<P>(&self, entries: &[(StoredEntry, Option<P>)]) {
         self.backlog_bytes.fetch_add(weight(entries), Ordering::SeqCst);
     }
 
@@ -181,13 +186,7 @@ impl<P: Send + 'static> Applier<P> {
 
 impl From<StoredEntry> for Committed {
     fn from(entry: StoredEntry) -> Committed {
-        let payload = match entry.kind {
-            EntryKind::Normal => entry.payload,
-            _ => {
-                tracing::error!(index = entry.index.0, "membership changes are not supported");
-                Bytes::new()
-            }
-        };
+        let payload = if entry.kind == EntryKind::Normal { entry.payload } else { Bytes::new() };
         Committed {
             index: entry.index,
             term: entry.term,
@@ -199,7 +198,7 @@ impl From<StoredEntry> for Committed {
 }
 
 /// Memory that entries occupy while they wait.
-fn weight<P>(entries: &[(Committed, Option<P>)]) -> usize {
+fn weight<P>(entries: &[(StoredEntry, Option<P>)]) -> usize {
     entries.iter().map(|(entry, _)| ENTRY_MEMORY_BYTES + entry.payload.len()).sum()
 }
 
@@ -210,6 +209,7 @@ pub(super) struct ApplierTask<D: Disk, M: Machine> {
     pub progress: Arc<Progress>,
     pub reader: LogReader<D>,
     pub snapshots: SnapshotStore<D>,
+    pub roster: Arc<Roster>,
     /// Payload bytes read from the log at a time. A larger entry is read alone.
     pub read_bytes: usize,
     /// Index and term of the last applied entry.
@@ -252,8 +252,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
             };
             let none = LogError::Unavailable { what: "index", number: first.0 };
             let upto = entries.last().ok_or(ApplyError::Read(none))?.index;
-            let batch: Vec<_> =
-                entries.into_iter().map(|entry| (Committed::from(entry), None)).collect();
+            let batch: Vec<_> = entries.into_iter().map(|entry| (entry, None)).collect();
             if upto >= last {
                 self.progress.hold(&batch);
                 return self.apply(batch).await;
@@ -279,7 +278,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
 
     async fn apply(
         &mut self,
-        entries: Vec<(Committed, Option<M::Pending>)>,
+        entries: Vec<(StoredEntry, Option<M::Pending>)>,
     ) -> Result<(), ApplyError> {
         let bytes = weight(&entries);
         let mut compact_to = None;
@@ -290,7 +289,15 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
                 self.machine.batch_applied();
                 self.save_boundary(entry.position).await?;
             }
+            if let Some(membership) = conf_change::membership_in(&entry)
+                && !self.await_adoption(membership).await
+            {
+                // The next start applies the rest.
+                while self.work.try_recv().is_ok() {}
+                break;
+            }
             self.last = (entry.index, entry.term);
+            let entry = Committed::from(entry);
             #[cfg(madsim)]
             crate::hooks::observe::applied(&self.group, &entry);
             let ApplyOutcome { compact_to: asked } = self.machine.apply(entry, pending);
@@ -302,6 +309,20 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
             self.find_boundary(position);
         }
         Ok(())
+    }
+
+    /// Waits until the owner has stored a membership: a start does not read applied entries again. False if the owner
+    /// is gone.
+    async fn await_adoption(&mut self, membership: Membership) -> bool {
+        self.machine.batch_applied();
+        let (version, mut adopted) = (membership.version, self.roster.watch());
+        self.roster.hear(membership);
+        while timeout(OWNER_LOOK, adopted.wait_for(|now| now.version >= version)).await.is_err() {
+            if self.work.is_closed() {
+                return false;
+            }
+        }
+        true
     }
 
     /// Looks for the snapshot at which the log may begin when nothing before `position` is needed. Runs in the

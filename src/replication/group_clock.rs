@@ -8,10 +8,12 @@
 //! Invariant: while most of the known clocks are right, no other clock moves the group's time. The time of a leader
 //! begins where the log stands. It never goes back and never stands still.
 
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
-use super::peers::PeerTable;
+use super::peers::Roster;
 use crate::clock;
 
 /// Clocks show whole milliseconds.
@@ -94,14 +96,14 @@ impl LeaderTime {
 
 /// The group's clock as one member knows it.
 pub(super) struct GroupClock {
-    peers: PeerTable,
+    roster: Arc<Roster>,
     /// `None` while this member does not lead.
     leader_time: Mutex<Option<LeaderTime>>,
 }
 
 impl GroupClock {
-    pub fn new(peers: PeerTable) -> GroupClock {
-        GroupClock { peers, leader_time: Mutex::new(None) }
+    pub fn new(roster: Arc<Roster>) -> GroupClock {
+        GroupClock { roster, leader_time: Mutex::new(None) }
     }
 
     /// This member begins to serve as leader. The last entry of the log has this time.
@@ -134,7 +136,8 @@ impl GroupClock {
         let mut leader_time = self.leader_time.lock();
         let now = Instant::now();
         let own = Duration::from_millis(u64::try_from(clock::now_ms()).unwrap_or(0));
-        let readings = self.peers.values().filter_map(|peer| peer.clock());
+        let peers = self.roster.table();
+        let readings = peers.values().filter_map(|peer| peer.clock());
         let mut clocks: Vec<Duration> =
             readings.map(|reading| reading.shows_near(own, now)).collect();
         clocks.push(own);
@@ -154,10 +157,9 @@ fn milliseconds(time: Duration) -> i64 {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-    use std::sync::Arc;
 
     use super::*;
-    use crate::replication::peers::{self, PeerBounds};
+    use crate::replication::{Listen, ReplicaOptions};
 
     const HOUR_S: i64 = 3_600;
     /// The right time when a test begins.
@@ -217,9 +219,11 @@ mod tests {
     #[test]
     fn a_member_goes_by_its_peers_when_its_own_clock_is_wrong() {
         let addresses = BTreeMap::from([(2, "a:1".to_owned()), (3, "b:1".to_owned())]);
-        let bounds = PeerBounds { queue_messages_max: 1, queue_bytes_max: 1, frame_bytes_max: 1 };
-        let (table, _queues) = peers::table(&addresses, bounds);
-        let clock = GroupClock::new(Arc::clone(&table));
+        let mut options = ReplicaOptions::new("c", "g", 1, Listen::Address(String::new()));
+        options.peers = addresses;
+        let roster = Roster::new(&options, raft_log::Membership::default());
+        let table = roster.table();
+        let clock = GroupClock::new(roster);
         // The machine may be busy between two readings of its clocks.
         let nearly = |ms: i64, wanted_ms: i64| (ms - wanted_ms).abs() < 60_000;
         assert!(nearly(clock.now_ms(), clock::now_ms()), "it knows no other");

@@ -4,16 +4,19 @@
 //! last.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use raft_log::{LogIndex, Position, Term};
+use raft_log::{LogIndex, Membership, Position, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 
+use super::change::{ChangeError, MemberChange};
 use super::disks::{Disks, GroupDisks};
 use super::figures::ReplicaFigures;
 use super::group_clock::GroupClock;
 use super::machine::Refusal;
-use super::peers::PeerTable;
+use super::owner::ChangeReply;
+use super::peers::Roster;
 use super::queue::ProposalQueue;
 use crate::clock;
 
@@ -111,6 +114,7 @@ impl ReplicaStatus {
 pub(super) enum Command {
     ReadIndex(oneshot::Sender<Result<LogIndex, Refusal>>),
     TransferLeader { to: Option<u64>, reply: oneshot::Sender<Result<u64, Refusal>> },
+    ChangeMembers(MemberChange, ChangeReply),
     Shutdown(oneshot::Sender<()>),
 }
 
@@ -124,7 +128,7 @@ struct Inner<P> {
     weight: fn(&P) -> usize,
     commands: mpsc::Sender<Command>,
     status: watch::Receiver<ReplicaStatus>,
-    peers: PeerTable,
+    roster: Arc<Roster>,
     client_addr: String,
     figures: Arc<ReplicaFigures>,
     clock: Arc<GroupClock>,
@@ -145,7 +149,7 @@ pub(super) struct HandleParts<P> {
     pub weight: fn(&P) -> usize,
     pub commands: mpsc::Sender<Command>,
     pub status: watch::Receiver<ReplicaStatus>,
-    pub peers: PeerTable,
+    pub roster: Arc<Roster>,
     pub client_addr: String,
     pub figures: Arc<ReplicaFigures>,
     pub clock: Arc<GroupClock>,
@@ -161,7 +165,7 @@ impl<P> ReplicaHandle<P> {
             weight: parts.weight,
             commands: parts.commands,
             status: parts.status,
-            peers: parts.peers,
+            roster: parts.roster,
             client_addr: parts.client_addr,
             figures: parts.figures,
             clock: parts.clock,
@@ -175,13 +179,13 @@ impl<P> ReplicaHandle<P> {
     /// What a peer claimed about its own log.
     #[cfg(test)]
     pub(super) fn heard_of(&self, peer: u64) -> raft_log::Heard {
-        self.inner.peers[&peer].heard()
+        self.inner.roster.table()[&peer].heard()
     }
 
     /// Whether a peer has said what its clock shows.
     #[cfg(test)]
     pub(super) fn knows_clock_of(&self, peer: u64) -> bool {
-        self.inner.peers[&peer].clock().is_some()
+        self.inner.roster.table()[&peer].clock().is_some()
     }
 
     /// Hands in a proposal, from any thread, without waiting. The machine answers it when its entry is applied, or the
@@ -248,7 +252,7 @@ impl<P> ReplicaHandle<P> {
         if leader == own {
             return Some(self.inner.client_addr.clone());
         }
-        self.inner.peers.get(&leader)?.client_addr()
+        self.inner.roster.table().get(&leader)?.client_addr()
     }
 
     /// Waits until this member's state contains everything acknowledged before the call.
@@ -269,6 +273,38 @@ impl<P> ReplicaHandle<P> {
         self.ask(|reply| Command::TransferLeader { to, reply }).await
     }
 
+    /// The group's members as this member knows them, now and whenever they change.
+    pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
+        self.inner.roster.watch()
+    }
+
+    /// For how long this member has had no connection to a peer.
+    pub fn absence_of(&self, peer: u64) -> Duration {
+        self.inner.roster.table().get(&peer).map_or(Duration::ZERO, |peer| peer.absence())
+    }
+
+    /// Begins a change of members, and returns the membership once its goal is committed. Whoever leads finishes the
+    /// change. All members must run a program that knows such changes.
+    ///
+    /// # Errors
+    /// [`Refusal::Overloaded`] while an earlier step is in flight, and [`Refusal::Unknown`] when leadership was lost.
+    /// The request may be repeated after any refusal.
+    pub async fn change_members(
+        &self,
+        change: MemberChange,
+    ) -> Result<Arc<Membership>, ChangeError> {
+        let (mut members, mut status) = (self.members(), self.status());
+        let term = status.borrow().term;
+        let proposed = self.ask(|reply| Command::ChangeMembers(change, reply)).await?;
+        tokio::select! {
+            biased;
+            _ = members.wait_for(|adopted| adopted.version >= proposed.version) => {}
+            _ = status.wait_for(|status| !status.serving || status.term != term) => {}
+        }
+        let adopted = self.inner.roster.membership();
+        if adopted.goal == proposed.goal { Ok(adopted) } else { Err(Refusal::Unknown.into()) }
+    }
+
     /// Stops the member in order. It takes no more proposals, hands leadership over if another
     /// member can take it, and syncs everything. Returns when the member's tasks have ended.
     pub async fn shutdown(&self) {
@@ -279,15 +315,15 @@ impl<P> ReplicaHandle<P> {
         }
     }
 
-    async fn ask<T>(
+    async fn ask<T, E: From<Refusal>>(
         &self,
-        command: impl FnOnce(oneshot::Sender<Result<T, Refusal>>) -> Command,
-    ) -> Result<T, Refusal> {
+        command: impl FnOnce(oneshot::Sender<Result<T, E>>) -> Command,
+    ) -> Result<T, E> {
         let (reply, answer) = oneshot::channel();
         if self.inner.commands.send(command(reply)).await.is_err() {
-            return Err(Refusal::ShuttingDown);
+            return Err(Refusal::ShuttingDown.into());
         }
-        answer.await.unwrap_or(Err(Refusal::ShuttingDown))
+        answer.await.unwrap_or(Err(Refusal::ShuttingDown.into()))
     }
 
     /// Ends the member as a kill would: from now on it writes, syncs and sends nothing. For tests, and for a process

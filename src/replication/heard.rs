@@ -4,10 +4,12 @@
 //! about [`ENTRY_PATIENCE`].
 //! Nothing waits for these writes.
 
+use std::sync::Arc;
+
 use raft_log::{Disk, HeardFile, HeardOf};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::peers::PeerTable;
+use super::peers::{PeerTable, Roster};
 
 /// How often the claims are compared with the file.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -20,11 +22,11 @@ pub(super) fn all(table: &PeerTable) -> HeardOf {
 }
 
 /// Writes changed claims until the task is dropped. `kept` is the content of the file.
-pub(super) async fn keep<D: Disk>(table: PeerTable, file: HeardFile<D>, mut kept: HeardOf) {
+pub(super) async fn keep<D: Disk>(roster: Arc<Roster>, file: HeardFile<D>, mut kept: HeardOf) {
     let mut written_at = Instant::now();
     loop {
         sleep(LOOK_EVERY).await;
-        let now = all(&table);
+        let now = all(&roster.table());
         let much =
             now.iter().any(|(id, heard)| kept.get(id).is_none_or(|kept| heard.differs_much(kept)));
         if !much && (now == kept || written_at.elapsed() < ENTRY_PATIENCE) {

@@ -16,6 +16,11 @@ impl MemberName {
         let number = name.strip_prefix('n')?.parse::<u64>().ok()?;
         number.checked_add(1).map(MemberName)
     }
+
+    /// The names of several members, with commas.
+    pub(crate) fn list<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
+        Vec::from_iter(ids.into_iter().map(|id| MemberName(*id).to_string())).join(", ")
+    }
 }
 
 impl Display for MemberName {

@@ -11,6 +11,8 @@
 //! [`Machine`]: machine::Machine
 
 mod applier;
+mod change;
+mod conf_change;
 mod disks;
 mod fatal;
 mod figures;
@@ -35,11 +37,12 @@ mod wire;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::sync::Arc;
 
-use raft::RawNode;
-use raft_log::{Disk, Log, LogReader};
+use raft::{RawNode, Storage as _};
+use raft_log::{Disk, Log, LogReader, Membership};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 
+pub use change::{ChangeError, MemberChange};
 pub use disks::GroupDisks;
 pub use fatal::exit;
 pub use figures::ReplicaFigures;
@@ -57,7 +60,7 @@ use group_clock::GroupClock;
 use handle::HandleParts;
 use machine::{Machine, Sequencer};
 use owner::{Owner, OwnerParts};
-use peers::{Identity, PeerBounds, Peers};
+use peers::{Identity, PeerBounds, Peers, Roster};
 use queue::{ProposalQueue, QueueBounds};
 use repair::{LiveLog, Mender};
 
@@ -105,8 +108,13 @@ impl Replica {
         let heard_file = log.heard_file();
         let heard = heard_file.load();
         log.read_beside_raft();
-        let raft = RawNode::new(&config, log, &slog_bridge::logger(&options.group))?;
-        refuse_second_group(&options, |member| raft.raft.prs().get(member).is_some())?;
+        let membership = membership_of(&log, &options)?;
+        let mut raft = RawNode::new(&config, log, &slog_bridge::logger(&options.group))?;
+        match membership.version {
+            0 => refuse_second_group(&options, &membership)?,
+            _ => conf_change::configure(&mut raft.raft, &membership)?,
+        }
+        let roster = Roster::new(&options, membership);
         let listener = listen(&mut options).await?;
         let (status, status_seen) = watch::channel(ReplicaStatus {
             member: options.member,
@@ -118,19 +126,16 @@ impl Replica {
         });
         let source = LiveLog { reader: reader.clone(), status: status_seen.clone() };
         let (peers, events) = Peers::start(
-            Identity { level: machine.level(), ..identity_of(&options) },
+            Identity { level: machine.level(), ..identity_of(&options, Arc::clone(&roster)) },
             listener,
-            &options.peers,
             peer_bounds(&options),
             Arc::new(source),
             &heard,
         );
-        if !options.peers.is_empty() {
-            peers.spawn(heard::keep(Arc::clone(peers.table()), heard_file, heard));
-        }
+        peers.spawn(heard::keep(Arc::clone(&roster), heard_file, heard));
         keep_whole(&options, &peers, &reader);
 
-        let wake = Arc::new(Notify::new());
+        let wake = Arc::clone(&roster.news);
         let bounds = QueueBounds {
             proposals_max: options.waiting_proposals_max,
             bytes_max: options.waiting_bytes_max,
@@ -144,6 +149,7 @@ impl Replica {
             progress: applier.progress(),
             reader,
             snapshots,
+            roster: Arc::clone(&roster),
             read_bytes: usize::try_from(options.committed_bytes_max).unwrap_or(usize::MAX),
             last: (aligned.applied, aligned.term),
             #[cfg(madsim)]
@@ -159,8 +165,7 @@ impl Replica {
 
         let applying_abort = applying.abort_handle();
         let (commands, commanded) = mpsc::channel(COMMANDS_MAX);
-        let table = Arc::clone(peers.table());
-        let clock = Arc::new(GroupClock::new(Arc::clone(&table)));
+        let clock = Arc::new(GroupClock::new(Arc::clone(&roster)));
         let client_addr = options.client_addr.clone();
         let disks = Arc::new(Disks::new());
         let figures = Arc::new(ReplicaFigures::default());
@@ -186,7 +191,7 @@ impl Replica {
             weight: S::weight,
             commands,
             status: status_seen,
-            peers: table,
+            roster,
             client_addr,
             figures,
             clock,
@@ -197,20 +202,36 @@ impl Replica {
     }
 }
 
+/// The stored membership, or the group's first members with their configured addresses.
+fn membership_of<D: Disk>(
+    log: &Log<D>,
+    options: &ReplicaOptions,
+) -> Result<Membership, StartError> {
+    if let Some(changed) = log.members_file().load()? {
+        return Ok(changed);
+    }
+    let own = match &options.listen {
+        Listen::Address(address) => Some(address.clone()),
+        Listen::Bound(listener) => listener.local_addr().ok().map(|address| address.to_string()),
+    };
+    let mut addresses = options.peers.clone();
+    addresses.extend(own.map(|address| (options.member, address)));
+    Ok(Membership::first(log.initial_state()?.conf_state.voters.into_iter().collect(), addresses))
+}
+
 /// Refuses a start whose configured members are mostly unknown to the group of this directory. Those members could
 /// found a second group of the same name among themselves, and there would be two leaders.
 fn refuse_second_group(
     options: &ReplicaOptions,
-    is_member: impl Fn(u64) -> bool,
+    membership: &Membership,
 ) -> Result<(), StartError> {
-    let strangers = options.peers.keys().filter(|member| !is_member(**member)).count();
+    let strangers = options.peers.keys().filter(|member| !membership.is_member(**member)).count();
     if strangers * 2 <= options.peers.len() + 1 {
         return Ok(());
     }
     Err(StartError::Options(format!(
-        "{strangers} of the configured members are not in the group that this directory belongs to, and \
-         members cannot be added to a group; start this one with the members that its group has, or with an \
-         empty directory"
+        "{strangers} of the configured members are not in the group that this directory belongs to; start this \
+         one with the members that its group has, and add the others with raftmq admin addMember"
     )))
 }
 
@@ -234,15 +255,14 @@ fn keep_whole<D: Disk>(options: &ReplicaOptions, peers: &Peers, reader: &LogRead
     reader.on_damage(move || tell.notify_one());
     // Damage may have been found before the listener was set.
     hurt.notify_one();
-    let (identity, table) = (Arc::clone(peers.identity()), Arc::clone(peers.table()));
-    let mender = Mender { identity, peers: table, reader: reader.clone() };
+    let mender = Mender { identity: Arc::clone(peers.identity()), reader: reader.clone() };
     peers.spawn(mender.run(hurt));
     if let Some(pace) = options.scrub {
         peers.spawn(repair::scrub(reader.clone(), pace));
     }
 }
 
-fn identity_of(options: &ReplicaOptions) -> Identity {
+fn identity_of(options: &ReplicaOptions, roster: Arc<Roster>) -> Identity {
     Identity {
         cluster: options.cluster.clone(),
         group: options.group.clone(),
@@ -252,12 +272,12 @@ fn identity_of(options: &ReplicaOptions) -> Identity {
         instance: RandomState::new().build_hasher().finish(),
         level: 0,
         tls: options.tls.clone(),
+        roster,
     }
 }
 
 fn peer_bounds(options: &ReplicaOptions) -> PeerBounds {
     PeerBounds {
-        queue_messages_max: options.peer_queue_messages_max,
         queue_bytes_max: options.peer_queue_bytes_max,
         frame_bytes_max: options.entry_bytes_limit.max(ENTRY_BYTES_ACCEPTED)
             + usize::try_from(options.message_bytes_max).unwrap_or(usize::MAX / 2)

@@ -65,7 +65,7 @@ pub struct ReplicaOptions {
     pub client_addr: String,
     /// Where peers reach this member.
     pub listen: Listen,
-    /// The other members: raft id to `host:port`.
+    /// The other members with which the group begins: raft id to `host:port`.
     pub peers: BTreeMap<u64, String>,
     /// When an entry counts as stored.
     pub flush_mode: FlushMode,

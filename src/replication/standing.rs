@@ -13,13 +13,16 @@
 //! was acknowledged on the condition that a majority does not lose power at once. When a member stays away, a majority
 //! is enough after a while.
 //!
+//! A learner hears only a majority of the voters, so that a member can be replaced that is gone. While that majority
+//! still calls it a learner, nothing can have been decided without them.
+//!
 //! Invariant: every decision follows from the reports alone, without clock or I/O. As long as fewer than a majority of
 //! the members are without memory at a time, no group is founded twice, no member votes twice in a term, and no member
 //! is elected without all acknowledged entries.
 
 use std::collections::BTreeMap;
 
-use raft_log::{Claim, Past, Standing};
+use raft_log::{Claim, Membership, Past, Standing};
 
 use super::wire::{StandingKind, StandingReport};
 
@@ -71,9 +74,14 @@ impl StandingReport {
         !self.knows()
     }
 
+    /// Whether the member remembers all its promises.
+    pub fn is_whole(&self) -> bool {
+        self.kind() == StandingKind::Voter
+    }
+
     /// Whether leadership may be handed to the member.
     pub fn may_lead(&self) -> bool {
-        self.kind() == StandingKind::Voter && !self.yields
+        self.is_whole() && !self.yields
     }
 }
 
@@ -98,45 +106,68 @@ pub(super) struct Own {
     pub claimed: Claim,
 }
 
-/// The next standing, if the reports of the others allow or demand one.
+/// A member in its group.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Seat<'a> {
+    pub member: u64,
+    pub group: &'a Membership,
+}
+
+impl Seat<'_> {
+    /// Whether this member and those that `counts` accepts are a quorum.
+    pub fn has_quorum(self, counts: impl Fn(u64) -> bool) -> bool {
+        self.group.is_quorum(|id| id == self.member || counts(id))
+    }
+
+    /// Whether `counts` accepts every other member that has an address.
+    pub fn has_everybody(self, counts: impl Fn(u64) -> bool) -> bool {
+        let mut members = self.group.addresses.keys().filter(|id| self.group.is_member(**id));
+        members.all(|id| *id == self.member || counts(*id))
+    }
+}
+
+/// The next standing, if the reports of the others allow or demand one. They are of the same membership.
 pub(super) fn next(
     standing: Standing,
     reports: &Reports,
-    members: usize,
+    seat: Seat<'_>,
     patience: Patience,
     own: Own,
 ) -> Option<Standing> {
     let waited = patience >= Patience::Waited;
-    let everybody = reports.len() + 1 == members;
-    let quorum = members / 2 + 1;
-    let count = |is: fn(&StandingReport) -> bool| reports.values().filter(|r| is(r)).count();
+    let everybody = seat.has_everybody(|id| reports.contains_key(&id));
+    let says = |is: fn(&StandingReport) -> bool| move |id: u64| reports.get(&id).is_some_and(is);
+    let knows = says(StandingReport::knows);
     match standing {
+        Standing::New | Standing::Founding if seat.group.version > 0 => Some(Standing::Lost),
         // A member without peers decides alone.
-        _ if members == 1 && standing != Standing::Voter => Some(Standing::Voter),
-        Standing::New if count(|report| !report.is_new()) > 0 => Some(Standing::Lost),
+        _ if seat.has_everybody(|_| false) && standing != Standing::Voter => Some(Standing::Voter),
+        Standing::New if !reports.values().all(StandingReport::is_new) => Some(Standing::Lost),
         Standing::New => {
-            let new = 1 + count(StandingReport::is_new);
-            let founds = new == members || (new >= quorum && waited);
+            let founds = everybody || (seat.has_quorum(says(StandingReport::is_new)) && waited);
             founds.then_some(Standing::Founding)
         }
         Standing::Founding => {
             // A majority that takes part is enough. Connected members are still awaited for a while, because one that
             // is left behind would count as having lost its memory.
-            let founds = 1 + count(StandingReport::founds);
-            let nobody_is_left = founds == 1 + reports.len();
-            (founds >= quorum && (nobody_is_left || waited)).then_some(Standing::Voter)
+            let nobody_is_left = reports.values().all(StandingReport::founds);
+            let founds = seat.has_quorum(says(StandingReport::founds));
+            (founds && (nobody_is_left || waited)).then_some(Standing::Voter)
         }
         Standing::Lost => {
             // The members that know their past must be part of every majority that can have elected
             // a leader or committed entries.
-            let enough = count(StandingReport::knows) + quorum > members;
-            (everybody && enough)
-                .then(|| Standing::Recovering(beyond(past(reports, own.term), own)))
+            let has_witness = |voters| !Membership::is_majority(voters, |id| !knows(id));
+            let enough = match seat.group.votes(seat.member) {
+                true => everybody && seat.group.electorates().all(has_witness),
+                false => seat.group.is_quorum(knows),
+            };
+            enough.then(|| Standing::Recovering(beyond(past(reports, own.term), own)))
         }
         Standing::Doubtful => {
-            let remember = 1 + count(StandingReport::knows) + count(StandingReport::doubts);
+            let remember = seat.has_quorum(says(|report| report.knows() || report.doubts()));
             let heard = everybody || patience == Patience::Spent;
-            (heard && remember >= quorum).then(|| Standing::Recovering(past(reports, own.term)))
+            (heard && remember).then(|| Standing::Recovering(past(reports, own.term)))
         }
         Standing::Recovering(_) | Standing::Voter => None,
     }
@@ -157,9 +188,29 @@ fn beyond(past: Past, own: Own) -> Past {
     Past { term, ..past }
 }
 
+/// The first members of a group, with the ids from 1 on.
+#[cfg(test)]
+pub(super) fn group_of(members: u64) -> Membership {
+    Membership::first(
+        (1..=members).collect(),
+        (1..=members).map(|id| (id, String::new())).collect(),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The next standing of the first of so many members.
+    fn next(
+        standing: Standing,
+        reports: &Reports,
+        members: u64,
+        patience: Patience,
+        own: Own,
+    ) -> Option<Standing> {
+        super::next(standing, reports, Seat { member: 1, group: &group_of(members) }, patience, own)
+    }
 
     fn report(kind: StandingKind, term: u64, last_term: u64, last_index: u64) -> StandingReport {
         StandingReport { standing: kind as i32, term, last_term, last_index, ..Default::default() }
@@ -177,7 +228,7 @@ mod tests {
     fn a_group_is_founded_by_all_at_once_or_by_a_majority_that_waited() {
         let next = |standing, heard: &[(u64, StandingReport)], waited: bool| {
             let patience = if waited { Patience::Waited } else { Patience::Fresh };
-            super::next(standing, &reports(heard), 3, patience, Own::default())
+            self::next(standing, &reports(heard), 3, patience, Own::default())
         };
         assert_eq!(next(Standing::New, &[], true), None);
         assert_eq!(next(Standing::New, &[(2, new())], false), None, "the third may know more");
@@ -200,7 +251,7 @@ mod tests {
             "the others went on without it"
         );
         assert_eq!(
-            super::next(Standing::New, &Reports::new(), 1, Patience::Fresh, Own::default()),
+            self::next(Standing::New, &Reports::new(), 1, Patience::Fresh, Own::default()),
             Some(Standing::Voter)
         );
     }
@@ -255,6 +306,21 @@ mod tests {
     }
 
     #[test]
+    fn a_learner_founds_no_group_and_needs_only_a_majority() {
+        let group = Membership { version: 1, voters: [1, 2, 3].into(), ..group_of(4) };
+        let next = |standing, member, heard: &[u64]| {
+            let heard =
+                heard.iter().map(|id| (*id, report(StandingKind::Voter, 3, 3, 3))).collect();
+            let seat = Seat { member, group: &group };
+            super::next(standing, &heard, seat, Patience::Spent, Own::default())
+        };
+        assert_eq!(next(Standing::New, 4, &[]), Some(Standing::Lost));
+        assert_eq!(next(Standing::Lost, 4, &[1]), None);
+        assert!(next(Standing::Lost, 4, &[1, 2]).is_some());
+        assert_eq!(next(Standing::Lost, 3, &[1, 2]), None, "the learner may be a candidate by now");
+    }
+
+    #[test]
     fn too_many_without_memory_wait_for_ever() {
         let lost = || report(StandingKind::Lost, 0, 0, 0);
         let voter = || report(StandingKind::Voter, 3, 3, 3);
@@ -273,7 +339,7 @@ mod tests {
         let voter = || report(StandingKind::Voter, 7, 7, 50);
         let doubtful = || report(StandingKind::Doubtful, 7, 7, 40);
         let next = |heard: &[(u64, StandingReport)], patience| {
-            super::next(
+            self::next(
                 Standing::Doubtful,
                 &reports(heard),
                 3,
@@ -292,7 +358,7 @@ mod tests {
         let lost = report(StandingKind::Lost, 0, 0, 0);
         assert_eq!(next(&[(2, lost.clone()), (3, lost)], Patience::Spent), None);
         let heard = reports(&[(2, new()), (3, doubtful())]);
-        let told = super::next(Standing::New, &heard, 3, Patience::Fresh, Own::default());
+        let told = self::next(Standing::New, &heard, 3, Patience::Fresh, Own::default());
         assert_eq!(told, Some(Standing::Lost), "the group is not new");
     }
 }

@@ -68,6 +68,9 @@ pub(super) struct Hello {
     /// The highest feature level that the member knows.
     #[prost(uint32, tag = "12")]
     pub level: u32,
+    /// The member's membership; empty for the group's first members.
+    #[prost(string, tag = "13")]
+    pub members: String,
 }
 
 /// The answer to a [`Hello`].
@@ -100,6 +103,12 @@ pub(super) struct Welcome {
     /// The answering member's wall clock in milliseconds; zero from programs that do not say it.
     #[prost(uint64, tag = "11")]
     pub clock_ms: u64,
+    /// As in [`Hello`]. A member of the group gets it with a refusal too, so that it learns of its removal.
+    #[prost(string, tag = "12")]
+    pub members: String,
+    /// The answering member leads.
+    #[prost(bool, tag = "13")]
+    pub leads: bool,
 }
 
 /// A log entry.
@@ -209,6 +218,12 @@ pub(super) struct StandingReport {
     /// Used space of the member's disk in percent. Zero from programs that do not say it.
     #[prost(uint32, tag = "11")]
     pub disk_used_percent: u32,
+    /// The version of the membership that the member has adopted.
+    #[prost(uint64, tag = "12")]
+    pub members_version: u64,
+    /// That membership, unless the receiver has reported it.
+    #[prost(string, tag = "13")]
+    pub members: String,
 }
 
 impl Hello {
@@ -569,6 +584,8 @@ mod tests {
     #[test]
     fn a_report_survives_the_wire() {
         let report = StandingReport {
+            members_version: 4,
+            members: "text".to_owned(),
             standing: StandingKind::Lost as i32,
             term: 1,
             last_term: 2,

@@ -83,7 +83,7 @@ fn rocketmqs_own_file_starts_a_group_of_one_that_its_tools_can_read() {
     std::fs::write(directory.join("broker.conf"), format!("{file}{group}")).unwrap();
     let mut broker = raftmq(directory, "broker", &["broker.conf".to_owned()]);
     assert_eq!(broker.wait().code(), Some(1));
-    assert!(broker.said("members cannot be added to a group"), "{}", broker.tail());
+    assert!(broker.said("add the others with raftmq admin addMember"), "{}", broker.tail());
 }
 
 #[test]

@@ -21,6 +21,7 @@ use super::standing::Saying;
 use crate::replication::MemberName;
 use crate::replication::fatal::MemberError;
 use crate::replication::machine::Sequencer;
+use crate::replication::standing::Seat;
 
 /// The claims of this member, and those that the peers remember of it.
 pub(super) struct Claims {
@@ -106,16 +107,16 @@ impl Claims {
         self.own = self.own.max(self.under_way);
     }
 
-    fn judge(&mut self, members: usize, patience: Duration, now: Instant) -> Verdict {
+    fn judge(&mut self, seat: Seat<'_>, patience: Duration, now: Instant) -> Verdict {
         let mut heard = self.remembered.iter().map(|(&peer, &heard)| (peer, heard));
         let older = heard.find(|(_, heard)| *heard > self.floor).or(self.missed.take());
         if let Some((peer, heard)) = older {
             return Verdict::Older { peer, heard };
         }
-        let asked = self.remembered.len() + 1;
-        if asked * 2 > members {
+        let has_told = |id| self.remembered.contains_key(&id);
+        if seat.has_quorum(has_told) {
             let since = *self.since.get_or_insert(now);
-            if asked == members || now - since >= patience {
+            if seat.has_everybody(has_told) || now - since >= patience {
                 return Verdict::Newest;
             }
         }
@@ -165,10 +166,10 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if matches!(standing, Standing::New | Standing::Lost) {
             return Ok(());
         }
-        let members = self.options.peers.len() + 1;
+        let seat = Seat { member: self.options.member, group: &self.members.current };
         let patience = Duration::from_millis(self.options.election_timeout_ms);
         let claims = &mut self.memory.claims;
-        match claims.judge(members, patience, Instant::now()) {
+        match claims.judge(seat, patience, Instant::now()) {
             Verdict::Older { peer, heard } => self.give_up_directory(peer, heard).await,
             Verdict::Newest if !claims.settled => {
                 claims.settled = true;
@@ -237,9 +238,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::replication::standing::group_of;
     use raft_log::Past;
 
     const PATIENCE: Duration = Duration::from_secs(1);
+
+    fn judge(claims: &mut Claims, members: u64, patience: Duration, now: Instant) -> Verdict {
+        claims.judge(Seat { member: 1, group: &group_of(members) }, patience, now)
+    }
 
     fn claim(term: u64, index: u64) -> Claim {
         Claim { term, index }
@@ -250,15 +256,15 @@ mod tests {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         assert!(!claims.are_settled());
-        assert_eq!(claims.judge(1, PATIENCE, now), Verdict::Newest, "alone");
+        assert_eq!(judge(&mut claims, 1, PATIENCE, now), Verdict::Newest, "alone");
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
-        assert_eq!(claims.judge(3, PATIENCE, now + 9 * PATIENCE), Verdict::Wait);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now + 9 * PATIENCE), Verdict::Wait);
         claims.remembered.insert(2, claim(3, 9));
-        assert_eq!(claims.judge(3, PATIENCE, now), Verdict::Wait);
-        assert_eq!(claims.judge(5, PATIENCE, now), Verdict::Wait);
-        assert_eq!(claims.judge(3, PATIENCE, now + PATIENCE), Verdict::Newest);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Wait);
+        assert_eq!(judge(&mut claims, 5, PATIENCE, now), Verdict::Wait);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now + PATIENCE), Verdict::Newest);
         claims.remembered.insert(3, claim(3, 8));
-        assert_eq!(claims.judge(3, PATIENCE, now), Verdict::Newest);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Newest);
     }
 
     #[test]
@@ -266,20 +272,20 @@ mod tests {
         let now = Instant::now();
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         claims.remembered.insert(2, claim(3, 9));
-        assert_eq!(claims.judge(3, Duration::ZERO, now), Verdict::Newest);
+        assert_eq!(judge(&mut claims, 3, Duration::ZERO, now), Verdict::Newest);
         // Entries stored since the start do not make up for what the copy lacks.
         claims.sync_began(claim(5, 20));
         claims.synced();
         claims.remembered.insert(3, claim(4, 0));
         let older = Verdict::Older { peer: 3, heard: claim(4, 0) };
-        assert_eq!(claims.judge(3, PATIENCE, now), older);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), older);
         claims.make_up(claim(5, 0));
-        assert_eq!(claims.judge(3, PATIENCE, now), Verdict::Newest);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Newest);
         // A recovering member may hold less than it once claimed.
         let past = Past { term: 4, last_term: 4, last_index: 70 };
         let mut claims = Claims::new(Standing::Recovering(past), claim(3, 9), now);
         claims.remembered.insert(2, claim(4, 70));
-        assert_eq!(claims.judge(3, PATIENCE, now), Verdict::Wait);
+        assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Wait);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::Owner;
 use crate::replication::applier::Work;
 use crate::replication::figures::microseconds;
-use crate::replication::machine::{Committed, Refusal, Sequencer};
+use crate::replication::machine::{Refusal, Sequencer};
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Hands committed entries to the applier. Raft may return them without their payloads.
@@ -30,7 +30,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if let Some(held) = direct.then(|| self.reader.in_memory(first, last)).flatten() {
             let with_pending = |entry: raft_log::StoredEntry| {
                 let pending = self.who_waits(entry.index, entry.term, now);
-                (Committed::from(entry), pending)
+                (entry, pending)
             };
             let batch = held.into_iter().map(with_pending).collect();
             self.applying.applier.hand(Work::Entries(batch));

@@ -40,6 +40,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if self.leading.map(|leading| leading.term) != leads_in {
             let first_index = raft.raft_log.last_index();
             self.end_leading();
+            self.peers.roster().set_leads(leads_in.is_some());
             if let Some(term) = leads_in {
                 tracing::info!(group = %self.options.group, term, "elected leader");
                 self.election.hint = None;
@@ -132,7 +133,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// Whether raft would accept an entry of the largest size now, and the log's memory could hold it until it is
     /// committed.
-    fn may_propose(&self) -> bool {
+    pub(super) fn may_propose(&self) -> bool {
         let raft = &self.raft.raft;
         let uncommitted = raft.uncommitted_size();
         let entries = raft.raft_log.last_index() - raft.raft_log.committed + 1;
@@ -169,13 +170,17 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         assert!(payload.len() <= self.options.entry_bytes_limit, "payload within its limit");
         self.figures.entry_proposals.observe(count as u64);
         self.figures.entry_bytes.observe(payload.len() as u64);
-        let entry = Entry { data: payload, ..Entry::default() };
+        self.step_proposal(Entry { data: payload, ..Entry::default() });
+        assert_eq!(self.raft.raft.raft_log.last_index(), index, "the index the sequencer was told");
+        self.proposals.proposed(LogIndex(index), Term(leading.term), pending);
+    }
+
+    /// Gives raft an entry, after [`Self::may_propose`] has allowed it.
+    pub(super) fn step_proposal(&mut self, entry: Entry) {
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.options.member;
         message.set_entries(vec![entry].into());
         self.raft.step(message).expect("a leader with room, not handing over, takes a proposal");
-        assert_eq!(self.raft.raft.raft_log.last_index(), index, "the index the sequencer was told");
-        self.proposals.proposed(LogIndex(index), Term(leading.term), pending);
     }
 }

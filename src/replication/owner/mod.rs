@@ -13,6 +13,7 @@ mod committed;
 mod fetch;
 mod hint;
 mod lead;
+mod members;
 mod news;
 mod pace;
 mod persist;
@@ -52,6 +53,8 @@ use crate::replication::MemberName;
 use fetch::Fetches;
 use hint::Hint;
 use lead::Leading;
+pub(super) use members::ChangeReply;
+use members::Members;
 use news::CommitNews;
 use pace::Pace;
 use persist::Persist;
@@ -113,6 +116,7 @@ pub(super) struct Owner<D: Disk, S: Sequencer> {
     raft: RawNode<Log<D>>,
     reader: LogReader<D>,
     peers: Peers,
+    members: Members<D>,
     inbox: Inbox,
     proposals: Proposals<S>,
     leading: Option<Leading>,
@@ -164,7 +168,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             alarm: Alarm::new(),
         };
         let applied = parts.applier.applied();
+        let membership = parts.peers.roster().membership();
         Owner {
+            members: Members::new(membership, parts.raft.store().members_file(), now),
             status: StatusPublisher::new(parts.status, parts.options.member),
             pace: Pace::new(parts.options.slow_sync_ms),
             options: parts.options,
@@ -226,8 +232,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     async fn work(&mut self) -> Result<(), MemberError> {
+        self.log_members();
         self.take_up_standing().await?;
-        if self.options.peers.is_empty() {
+        if self.peers.table().is_empty() {
             // A group of one member need not wait for others. Before an election raft reads the
             // entries that it believes unapplied, and `ready` reports the applied ones.
             self.ready().await?;
@@ -244,6 +251,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// Runs one turn. Returns `true` when more work is ready.
     async fn turn(&mut self) -> Result<bool, MemberError> {
+        self.adopt_members()?;
         self.judge_standing().await?;
         let full = self.take_events();
         self.judge_claims().await?;
@@ -255,6 +263,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.stand_if_hinted();
         self.applied()?;
         self.ask_reads();
+        self.change_members();
         self.ready().await?;
         let more = self.propose().await?;
         self.begin_fetches();
@@ -338,6 +347,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         // are ignored.
         if is_local_msg(kind) || matches!(kind, MessageType::MsgPropose | MessageType::MsgReadIndex)
         {
+            return;
+        }
+        if !self.fits_members(&mut message) {
             return;
         }
         if !self.memory.is_whole() && !self.admit(&mut message) {
@@ -437,6 +449,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     fn campaign(&mut self) {
+        if !self.raft.raft.promotable() {
+            return;
+        }
         if let Err(error) = self.raft.campaign() {
             tracing::debug!(group = %self.options.group, reason = %error, "cannot stand now");
         }
@@ -460,9 +475,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     fn reachable(&mut self, peer: u64) {
-        let connected = self.peers.table().values().filter(|peer| peer.connected()).count();
-        let members = self.peers.table().len() + 1;
-        let assembled = (connected + 1) * 2 > members;
+        let assembled = self.members.current.is_quorum(|id| self.is_connected(id));
         if assembled && !self.election.assembled && self.raft.raft.leader_id == raft::INVALID_ID {
             self.election.hint = Some(Hint::group_assembled(Instant::now(), self.rank_without(0)));
         }
@@ -476,10 +489,11 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// This member's rank among the members that remain without `gone`.
+    /// This member's rank among the voters that remain without `gone`.
     fn rank_without(&self, gone: u64) -> u32 {
         let own = self.options.member;
-        let before = self.peers.table().keys().filter(|&&id| id < own && id != gone).count();
+        let before =
+            self.members.current.voters.iter().filter(|&&id| id < own && id != gone).count();
         u32::try_from(before).unwrap_or(u32::MAX)
     }
 
@@ -555,6 +569,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 let _ = reply.send(Err(self.not_leader()));
             }
             Some(Command::TransferLeader { to, reply }) => self.start_transfer(to, Some(reply)),
+            Some(Command::ChangeMembers(change, reply)) => self.members.ask(change, reply),
             Some(Command::Shutdown(reply)) => self.start_stop(Some(reply)),
             None => self.start_stop(None),
         }
@@ -564,8 +579,11 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Refusal::NotLeader { leader: self.known_leader() }
     }
 
-    /// The leader that raft knows, if it is another member.
+    /// The leader, if it is another member. A removed member knows it from handshakes.
     fn known_leader(&self) -> Option<u64> {
+        if !self.is_member() {
+            return self.peers.table().values().find(|peer| peer.leads()).map(|peer| peer.id);
+        }
         let leader = self.raft.raft.leader_id;
         (leader != raft::INVALID_ID && leader != self.options.member).then_some(leader)
     }

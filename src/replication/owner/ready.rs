@@ -227,8 +227,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     /// Reports entries to raft as applied as soon as the applier has them. Before an election raft reads all entries
-    /// that are not applied, to look for membership changes. This log has no such entries, reading them could exceed
-    /// the memory, and behind an installed snapshot they are not in the log.
+    /// that are not applied, to look for membership changes. Reading them could exceed the memory, and behind an
+    /// installed snapshot they are not in the log. The rules of [`super::members`] make that search unnecessary.
     fn handed(&mut self, index: LogIndex) {
         self.raft.advance_apply_to(index.0);
     }

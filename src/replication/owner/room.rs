@@ -103,11 +103,12 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Refuses the waiting proposals that this leader's disk, or those of a majority, have no room for. First tells the
     /// broker, so that it can name the reason.
     pub(super) fn refuse_less_urgent(&mut self) {
-        let peers = self.peers.table().values();
-        let others = peers.map(|peer| peer.connected().then(|| self.memory.room_of(peer.id)));
+        let voters = &self.members.current.voters;
+        let peers = self.peers.table().values().filter(|peer| voters.contains(&peer.id));
+        let others =
+            peers.clone().map(|peer| peer.connected().then(|| self.memory.room_of(peer.id)));
         let (own, others) = (self.own_room(), room_of_majority(others.collect()));
-        let peers = self.peers.table().keys();
-        let used = peers.map(|peer| self.memory.disk_used_percent_of(*peer)).collect();
+        let used = peers.map(|peer| self.memory.disk_used_percent_of(peer.id)).collect();
         self.disks.publish(GroupDisks {
             lacks_own_room: own != Room::Ample,
             lacks_majority: others != Room::Ample,

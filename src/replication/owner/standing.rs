@@ -9,7 +9,7 @@
 //! answers it.
 
 use raft::eraftpb::{Message, MessageType};
-use raft_log::{Disk, Log, LogError, Past, Standing, Term};
+use raft_log::{Disk, Log, LogError, Membership, Past, Standing, Term};
 use tokio::time::{Duration, Instant};
 
 use super::Owner;
@@ -19,7 +19,7 @@ use crate::replication::MemberName;
 use crate::replication::fatal::MemberError;
 use crate::replication::machine::Sequencer;
 use crate::replication::options::FlushMode;
-use crate::replication::standing::{self, NOBODY, Own, Patience, Reports};
+use crate::replication::standing::{self, NOBODY, Own, Patience, Reports, Seat};
 use crate::replication::wire::{Parcel, Room, StandingReport};
 
 /// How often a member that is not sure of its memory asks for reports.
@@ -105,11 +105,35 @@ impl Memory {
 
     /// The reports to judge by. A member that lost votes or entries uses only answers to its own questions: a peer
     /// forgets what it believed of this member before it answers.
-    fn heard(&self) -> &Reports {
-        match self.standing {
-            Standing::Lost | Standing::Doubtful => &self.answers,
-            _ => &self.reports,
-        }
+    fn heard(&self, group: &Membership) -> Reports {
+        let mut heard = match self.standing {
+            Standing::Lost | Standing::Doubtful => self.answers.clone(),
+            _ => self.reports.clone(),
+        };
+        // A peer with another membership may still follow a leader that this member does not ask.
+        heard.retain(|_, report| report.members_version == group.version);
+        heard
+    }
+
+    /// Forgets what former members said.
+    pub fn keep_members(&mut self, group: &Membership) {
+        self.reports.retain(|id, _| group.is_member(*id));
+    }
+
+    /// The version of a peer's membership, by its last report.
+    pub fn members_version_of(&self, peer: u64) -> u64 {
+        self.reports.get(&peer).map_or(0, |report| report.members_version)
+    }
+
+    /// Whether a peer has reported this membership in this term.
+    pub fn has_adopted(&self, peer: u64, term: u64, version: u64) -> bool {
+        let report = self.reports.get(&peer).filter(|report| !report.forgot());
+        report.is_some_and(|report| (report.term, report.members_version) == (term, version))
+    }
+
+    /// Whether a peer has reported that it remembers all its promises.
+    pub fn is_full_member(&self, peer: u64) -> bool {
+        self.reports.get(&peer).is_some_and(StandingReport::is_whole)
     }
 
     /// Whether leadership may be handed to this peer, by its last report.
@@ -174,7 +198,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     pub(super) fn say_that_it_asks(&self) {
-        if self.memory.asks() {
+        if self.memory.asks() && self.is_member() {
             tracing::info!(
                 group = %self.options.group, standing = ?self.memory.standing,
                 "asking the other members whether this member has lost votes or entries"
@@ -189,6 +213,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return Ok(());
         }
         while self.memory.claims.are_settled()
+            && self.is_member()
             && let Some(next) = self.next_standing().await?
         {
             self.change_standing(next).await?;
@@ -198,22 +223,23 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     async fn next_standing(&mut self) -> Result<Option<Standing>, MemberError> {
-        let members = self.options.peers.len() + 1;
         let standing = self.memory.standing;
         if let Standing::Recovering(past) = standing {
             return Ok(self.holds_durably(past).await?.then_some(Standing::Voter));
         }
         mistake!(LostDiskVotesAtOnce => if standing == Standing::Lost { return Ok(Some(Standing::Voter)) });
         let now = Instant::now();
-        let reports = self.memory.heard();
-        let since = match (reports.len() + 1) * 2 > members {
+        let seat = Seat { member: self.options.member, group: &self.members.current };
+        let reports = self.memory.heard(seat.group);
+        let has_reported = |id| reports.contains_key(&id);
+        let since = match seat.has_quorum(has_reported) {
             true => self.memory.since.or(Some(now)),
             false => None,
         };
         let patience = self.patience(since.map_or(Duration::ZERO, |since| now - since));
         let own = Own { term: self.raft.raft.term, claimed: self.memory.claims.remembered() };
-        let next = standing::next(standing, reports, members, patience, own);
-        if standing == Standing::Doubtful && next.is_some() && reports.len() + 1 < members {
+        let next = standing::next(standing, &reports, seat, patience, own);
+        if standing == Standing::Doubtful && next.is_some() && !seat.has_everybody(has_reported) {
             tracing::error!(
                 group = %self.options.group, heard = ?reports.keys().collect::<Vec<_>>(),
                 "going on without an answer of every member: messages that were acknowledged right \
@@ -271,6 +297,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 self.memory.answers.clear();
                 self.memory.ask_at = Instant::now();
             }
+            Standing::Lost if !self.members.current.votes(self.options.member) => {
+                tracing::info!(group = %self.options.group, "joining the group as a learner");
+            }
             Standing::Lost => tracing::warn!(
                 group = %self.options.group, member = %MemberName(self.options.member),
                 "this member's directory is new, but its group is not: the votes and entries of \
@@ -319,17 +348,19 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// Takes a peer's report.
     pub(super) fn take_report(&mut self, from: u64, report: StandingReport) {
+        self.peers.roster().hear_text(&report.members);
         if self.leading.is_some() && report.forgot() {
             self.forget_progress(from);
         }
-        if report.asks {
-            self.report_to(from, Saying::Answer);
-        }
+        let asks = report.asks;
         if report.answers {
             self.memory.answers.insert(from, report.clone());
         }
         self.observe_room_of(from, report.room());
         self.memory.reports.insert(from, report);
+        if asks {
+            self.report_to(from, Saying::Answer);
+        }
         self.memory.news = true;
     }
 
@@ -353,7 +384,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// While this member is not sure of its memory: asks for reports, and tells the operator which
     /// members are missing.
     pub(super) fn pursue_standing(&mut self) {
-        if !self.memory.asks() {
+        if !self.memory.asks() || !self.is_member() {
             return;
         }
         if let Standing::Recovering(_) = self.memory.standing {
@@ -376,8 +407,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// Logs what the operator can do.
     fn warn_of_waiting(&self) {
-        let heard = |id: &&u64| self.memory.heard().contains_key(id);
-        let silent = self.peers.table().keys().filter(|id| !heard(id));
+        let heard = self.memory.heard(&self.members.current);
+        let silent = self.peers.table().keys().filter(|id| !heard.contains_key(id));
         let missing: Vec<String> = silent.map(|id| MemberName(*id).to_string()).collect();
         let what = if self.memory.standing == Standing::Doubtful {
             "its machine lost power, and the missing members may have entries that it acknowledged \
@@ -397,6 +428,12 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// Sends a report of this member's standing to a peer.
     pub(super) fn report_to(&mut self, peer: u64, saying: Saying) {
+        let members_version = self.members.current.version;
+        if members_version == 0 && !self.is_member() {
+            // A member that waits to be added must not help to found a group.
+            return;
+        }
+        let is_behind = self.memory.members_version_of(peer) < members_version;
         let raft = &self.raft.raft;
         let mut end = (raft.raft_log.last_term(), raft.raft_log.last_index());
         if let Standing::Recovering(past) = self.memory.standing {
@@ -415,6 +452,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             claim_index: claim.index,
             room: self.memory.told_disk.0 as i32,
             disk_used_percent: self.memory.told_disk.1.into(),
+            members_version,
+            members: if is_behind { self.peers.roster().text() } else { String::new() },
         };
         let parcel = Parcel::Standing { from: self.options.member, to: peer, report };
         if !self.peers.send(parcel) {

@@ -114,7 +114,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 matched: LogIndex(progress.map_or(0, |progress| progress.matched)),
                 state: progress.map_or(PeerState::Unknown, |progress| peer_state(progress.state)),
                 connected: peer.connected(),
-                may_lead: self.memory.may_lead(peer.id),
+                may_lead: self.may_lead(peer.id),
                 client_addr: peer.client_addr(),
                 level: peer.level(),
             }
@@ -123,7 +123,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             member: self.status.member,
             role: if self.memory.is_lost() { Role::Recovering } else { role(raft.state) },
             term: Term(raft.term),
-            leader: (raft.leader_id != raft::INVALID_ID).then_some(raft.leader_id),
+            leader: if leads { Some(raft.id) } else { self.known_leader() },
             serving: self.leading.is_some_and(|leading| leading.serving),
             commit: LogIndex(raft.raft_log.committed),
             applied: self.applying.applier.applied(),

@@ -44,12 +44,12 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         reply: Option<oneshot::Sender<Result<u64, Refusal>>>,
     ) {
         let connected = |id: &u64| self.peers.table().get(id).is_some_and(|peer| peer.connected());
-        let to = to.filter(connected).or_else(|| {
+        let to = to.filter(|id| connected(id) && self.members.current.votes(*id)).or_else(|| {
             if to.is_some() {
                 return None;
             }
             let candidates = self.peers.table().keys().copied().filter(connected);
-            let candidates = candidates.filter(|&id| self.memory.may_lead(id));
+            let candidates = candidates.filter(|&id| self.may_lead(id));
             most_caught_up(self.raft.raft.prs(), candidates)
         });
         let refusal = match (self.leading, &self.transfer, to) {

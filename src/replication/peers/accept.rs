@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost::Message as _;
-use raft_log::Claim;
+use raft_log::{Claim, Membership};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,7 +20,7 @@ use super::dial::{HANDSHAKE_BYTES_MAX, WRITE_PATIENCE};
 use super::frame::{FrameReader, write_all};
 use super::strangers::{Stranger, Strangers};
 use super::tasks::Tasks;
-use super::{Identity, Inbound, Peer, PeerBounds, PeerEvent, PeerTable};
+use super::{Identity, Inbound, Peer, PeerBounds, PeerEvent};
 use crate::complaint::Complaint;
 use crate::open_files::{self, OpenFiles};
 use crate::replication::MemberName;
@@ -43,7 +43,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// What every incoming connection needs.
 pub(super) struct Acceptor {
     pub identity: Arc<Identity>,
-    pub table: PeerTable,
     /// The source of entries for peers that lost some.
     pub source: Arc<dyn EntrySource>,
     /// Where messages go; `None` while this member's log is being repaired.
@@ -84,7 +83,8 @@ impl Acceptor {
         // A port scan or a peer that gave up: nothing was said.
         let Some((mut reader, hello)) = introduced else { return };
         drop(stranger);
-        let admitted = self.admit(hello.as_ref());
+        let of_group = self.check_group(hello.as_ref());
+        let admitted = of_group.clone().and_then(|hello| self.admit(hello));
         let refusal = admitted.as_ref().err().cloned();
         if let Some(reason) = &refusal {
             self.log_refusal(from, reason);
@@ -93,7 +93,11 @@ impl Acceptor {
             (Ok(peer), Some(hello)) => peer.heard().before_that_of(hello.instance),
             _ => Claim::default(),
         };
-        let welcome = self.identity.welcome(refusal, heard);
+        let mut welcome = self.identity.welcome(refusal, heard);
+        if of_group.is_ok() {
+            welcome.members = self.identity.roster.text();
+            welcome.leads = self.identity.roster.leads();
+        }
         if answer(&mut reader, &welcome).await.is_err() {
             return;
         }
@@ -126,8 +130,8 @@ impl Acceptor {
         Some((reader, Hello::decode(frame).ok()))
     }
 
-    /// Returns the peer that sent the handshake, or the reason why it is refused.
-    fn admit(&self, hello: Option<&Hello>) -> Result<Arc<Peer>, String> {
+    /// Refuses a handshake that is not meant for this member of this group.
+    fn check_group<'a>(&self, hello: Option<&'a Hello>) -> Result<&'a Hello, String> {
         let own = &self.identity;
         let Some(hello) = hello.filter(|hello| hello.magic == MAGIC) else {
             return Err("this port is for raftmq members only".to_owned());
@@ -155,7 +159,19 @@ impl Acceptor {
                 MemberName(own.member)
             ));
         }
-        let Some(peer) = self.table.get(&hello.member) else {
+        Ok(hello)
+    }
+
+    /// Returns the peer that sent the handshake, or the reason why it is refused.
+    fn admit(&self, hello: &Hello) -> Result<Arc<Peer>, String> {
+        let roster = &self.identity.roster;
+        // A removed member may outlive its group, and must not change a later group of the same name.
+        let told = Membership::decode(hello.members.as_bytes());
+        if let Some(told) = told.filter(|told| told.is_member(hello.member)) {
+            roster.hear(told);
+        }
+        let table = roster.table();
+        let Some(peer) = table.get(&hello.member) else {
             return Err(format!("member {} is not one of this group's", MemberName(hello.member)));
         };
         if self.member.is_none() && hello.purpose != Purpose::Repair as i32 {

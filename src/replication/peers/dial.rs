@@ -3,6 +3,7 @@
 //! Invariant: messages queued for a broken connection are dropped, never sent on the next one. Raft
 //! repeats those that still matter.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -33,8 +34,8 @@ const KEEPALIVE: Duration = Duration::from_millis(500);
 const WRITE_BYTES: usize = 1 << 20;
 /// Shortest and longest pause between attempts.
 const BACKOFF_MS: std::ops::RangeInclusive<u64> = 50..=1000;
-/// Largest handshake frame.
-pub(super) const HANDSHAKE_BYTES_MAX: usize = 4096;
+/// Largest handshake frame. It holds a membership.
+pub(super) const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
 
 /// Why a connection was not established.
 #[derive(Debug, thiserror::Error)]
@@ -61,21 +62,23 @@ pub(super) async fn run(
     events: mpsc::Sender<PeerEvent>,
 ) {
     let mut backoff = Backoff::new(identity.instance ^ peer.id);
-    let mut last_failure = String::new();
+    let mut last_failures = BTreeMap::new();
     loop {
+        let address = peer.address();
         match connect(&identity, &peer, Purpose::Messages).await {
             Ok(stream) => {
                 tracing::info!(
                     group = %identity.group, peer = %MemberName(peer.id), level = peer.level(),
                     "connected to peer"
                 );
-                last_failure.clear();
+                last_failures.clear();
                 backoff.reset();
                 #[cfg(madsim)]
-                crate::hooks::mischief::connected(&peer.address);
+                crate::hooks::mischief::connected(&peer.address());
                 peer.connected.store(true, Ordering::Relaxed);
                 let _ = events.send(PeerEvent::Reachable { peer: peer.id }).await;
                 let broken = speak(stream, &peer, &mut queued).await;
+                *peer.seen_at.lock() = Instant::now();
                 peer.connected.store(false, Ordering::Relaxed);
                 tracing::warn!(
                     group = %identity.group, peer = %MemberName(peer.id), reason = %broken,
@@ -85,12 +88,12 @@ pub(super) async fn run(
             }
             Err(failure) => {
                 let failure = failure.to_string();
-                if failure != last_failure {
+                if last_failures.get(&address) != Some(&failure) {
                     tracing::warn!(
-                        group = %identity.group, peer = %MemberName(peer.id), address = %peer.address,
+                        group = %identity.group, peer = %MemberName(peer.id), %address,
                         reason = %failure, "cannot connect to peer, trying on"
                     );
-                    last_failure = failure;
+                    last_failures.insert(address, failure);
                 }
             }
         }
@@ -107,11 +110,12 @@ pub(in crate::replication) async fn connect(
     peer: &Peer,
     purpose: Purpose,
 ) -> Result<Stream, DialError> {
+    let (address, mut is_there) = (peer.address(), false);
     let attempt = async {
         let stream = match &identity.tls {
-            Some(tls) => tls.connect(&peer.address).await?,
+            Some(tls) => tls.connect(&address).await?,
             None => {
-                let stream = TcpStream::connect(peer.address.as_str()).await?;
+                let stream = TcpStream::connect(address.as_str()).await?;
                 stream.set_nodelay(true)?;
                 stream.into()
             }
@@ -124,6 +128,13 @@ pub(in crate::replication) async fn connect(
         let answer = reader.next().await?.ok_or(DialError::NoAnswer)?;
         let answered = Instant::now();
         let welcome = Welcome::decode(answer).map_err(|_| DialError::NotAMember)?;
+        // Only the wanted member of this group tells its membership.
+        if welcome.magic == MAGIC && !welcome.members.is_empty() {
+            is_there = true;
+            identity.roster.hear_text(&welcome.members);
+            peer.learn_client_addr(&welcome.client_addr);
+            peer.leads.store(welcome.leads, Ordering::Relaxed);
+        }
         check_welcome(&welcome, peer.id)?;
         peer.learn_client_addr(&welcome.client_addr);
         *peer.remembers.lock() = welcome.heard();
@@ -137,7 +148,11 @@ pub(in crate::replication) async fn connect(
         }
         Ok(reader.into_inner())
     };
-    timeout(CONNECT_PATIENCE, attempt).await.map_err(|_| DialError::NoAnswer)?
+    let connected = timeout(CONNECT_PATIENCE, attempt).await.unwrap_or(Err(DialError::NoAnswer));
+    if connected.is_err() && !is_there {
+        peer.is_not_at(&address);
+    }
+    connected
 }
 
 fn check_welcome(welcome: &Welcome, member: u64) -> Result<(), DialError> {
@@ -208,7 +223,7 @@ fn gather(
         frames.put_parcel(parcel);
         #[cfg(madsim)]
         match parcel {
-            Parcel::Raft(message) => crate::hooks::mischief::upset(&peer.address, message)
+            Parcel::Raft(message) => crate::hooks::mischief::upset(&peer.address(), message)
                 .into_iter()
                 .for_each(|one| frames.put_message(one)),
             standing @ Parcel::Standing { .. } => frames.put_parcel(standing),

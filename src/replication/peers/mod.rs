@@ -12,11 +12,12 @@ mod accept;
 mod clocks;
 pub(super) mod dial;
 pub(super) mod frame;
+mod roster;
 mod snapshot;
 mod strangers;
 mod tasks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
@@ -25,7 +26,7 @@ use raft::eraftpb;
 use raft_log::{Claim, Heard, HeardOf};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Duration, Instant};
 
 use super::group_clock::Reading;
 use super::repair::EntrySource;
@@ -33,6 +34,7 @@ use super::versions::{PROTOCOL_VERSION, SPOKEN};
 use super::wire::{self, Hello, MAGIC, Parcel, Purpose, Welcome};
 use crate::clock;
 use crate::tls::Members;
+pub(super) use roster::Roster;
 use tasks::Tasks;
 
 /// Messages from all peers that may wait for the owner. Beyond that, the connections are not read.
@@ -53,7 +55,7 @@ pub(super) enum PeerEvent {
 }
 
 /// The identity of this process in the handshake.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct Identity {
     pub cluster: String,
     pub group: String,
@@ -66,6 +68,7 @@ pub(super) struct Identity {
     pub level: u32,
     /// How members connect to each other; none for plain text.
     pub tls: Option<Members>,
+    pub roster: Arc<Roster>,
 }
 
 impl Identity {
@@ -83,6 +86,7 @@ impl Identity {
             version_least: SPOKEN.least,
             version_most: SPOKEN.most,
             level: self.level,
+            members: self.roster.text(),
         }
     }
 
@@ -99,6 +103,7 @@ impl Identity {
             version_most: SPOKEN.most,
             level: self.level,
             clock_ms: u64::try_from(clock::now_ms()).unwrap_or(0),
+            ..Welcome::default()
         }
     }
 }
@@ -115,8 +120,17 @@ struct Inbound {
 /// One peer. Shared by the owner and the tasks of the peer's connections.
 pub(super) struct Peer {
     pub id: u64,
-    pub address: String,
+    /// The address in this member's configuration and the one in the membership, if they differ. The first is in use.
+    addresses: Mutex<VecDeque<String>>,
     queue: mpsc::Sender<Parcel>,
+    /// The other end of the queue, until the task that connects to the peer takes it.
+    queued: Mutex<Option<mpsc::Receiver<Parcel>>>,
+    /// The tasks that open connections to the peer.
+    tasks: Tasks,
+    /// When this member's connection to the peer ended, or when the peer became known.
+    seen_at: Mutex<Instant>,
+    /// The peer said in the last handshake that it leads.
+    leads: AtomicBool,
     queued_bytes: AtomicUsize,
     connected: AtomicBool,
     /// The feature level that the peer announced last.
@@ -135,6 +149,53 @@ pub(super) struct Peer {
 }
 
 impl Peer {
+    fn new(id: u64, queue_messages_max: usize) -> Peer {
+        let (queue, queued) = mpsc::channel(queue_messages_max);
+        Peer {
+            id,
+            addresses: Mutex::default(),
+            queue,
+            queued: Mutex::new(Some(queued)),
+            tasks: Tasks::default(),
+            seen_at: Mutex::new(Instant::now()),
+            leads: AtomicBool::new(false),
+            queued_bytes: AtomicUsize::new(0),
+            connected: AtomicBool::new(false),
+            level: AtomicU32::new(0),
+            snapshot_under_way: AtomicBool::new(false),
+            client_addr: Mutex::new(None),
+            inbound: Mutex::new(None),
+            inbound_count: AtomicU64::new(0),
+            heard: Mutex::default(),
+            remembers: Mutex::default(),
+            clock: Mutex::default(),
+        }
+    }
+
+    /// Where this member tries to reach the peer.
+    fn address(&self) -> String {
+        self.addresses.lock().front().cloned().unwrap_or_default()
+    }
+
+    /// The peer did not answer at an address, so the next attempt goes to its other one.
+    fn is_not_at(&self, address: &str) {
+        self.leads.store(false, Ordering::Relaxed);
+        let mut addresses = self.addresses.lock();
+        if addresses.front().is_some_and(|first| first == address) {
+            addresses.rotate_left(1);
+        }
+    }
+
+    /// Whether the peer said in the last handshake that it leads.
+    pub fn leads(&self) -> bool {
+        self.leads.load(Ordering::Relaxed)
+    }
+
+    /// For how long this member has had no connection to the peer.
+    pub fn absence(&self) -> Duration {
+        if self.connected() { Duration::ZERO } else { self.seen_at.lock().elapsed() }
+    }
+
     /// Bytes of the messages that wait for the peer's connection.
     #[cfg(madsim)]
     pub fn queued_bytes(&self) -> usize {
@@ -183,7 +244,6 @@ impl Peer {
 /// Limits for the connections.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PeerBounds {
-    pub queue_messages_max: usize,
     pub queue_bytes_max: usize,
     /// Largest frame accepted on a message connection.
     pub frame_bytes_max: usize,
@@ -201,43 +261,12 @@ pub(super) struct Peers {
     tasks: Tasks,
 }
 
-/// The queues of messages to the peers, for the tasks that open the connections.
-type Queues = Vec<(Arc<Peer>, mpsc::Receiver<Parcel>)>;
-
-/// Creates the peers with these addresses, not connected yet.
-pub(super) fn table(addresses: &BTreeMap<u64, String>, bounds: PeerBounds) -> (PeerTable, Queues) {
-    let mut table = BTreeMap::new();
-    let mut queues = Vec::new();
-    for (&id, address) in addresses {
-        let (queue, queued) = mpsc::channel(bounds.queue_messages_max);
-        let peer = Arc::new(Peer {
-            id,
-            address: address.clone(),
-            queue,
-            queued_bytes: AtomicUsize::new(0),
-            connected: AtomicBool::new(false),
-            level: AtomicU32::new(0),
-            snapshot_under_way: AtomicBool::new(false),
-            client_addr: Mutex::new(None),
-            inbound: Mutex::new(None),
-            inbound_count: AtomicU64::new(0),
-            heard: Mutex::default(),
-            remembers: Mutex::default(),
-            clock: Mutex::default(),
-        });
-        queues.push((Arc::clone(&peer), queued));
-        table.insert(id, peer);
-    }
-    (Arc::new(table), queues)
-}
-
 impl Peers {
     /// Starts to listen and to connect. Peers that lost entries get them from `source`. `heard` holds the claims that
     /// earlier processes of this member heard from the peers.
     pub fn start(
         identity: Identity,
         listener: TcpListener,
-        addresses: &BTreeMap<u64, String>,
         bounds: PeerBounds,
         source: Arc<dyn EntrySource>,
         heard: &HeardOf,
@@ -245,22 +274,41 @@ impl Peers {
         let (events, received) = mpsc::channel(EVENTS_MAX);
         let identity = Arc::new(identity);
         let tasks = Tasks::default();
-        let (table, queues) = table(addresses, bounds);
-        for (peer, queued) in queues {
+        for peer in identity.roster.table().values() {
             *peer.heard.lock() = heard.get(&peer.id).copied().unwrap_or_default();
-            tasks.spawn(clocks::ask(Arc::clone(&identity), Arc::clone(&peer)));
-            tasks.spawn(dial::run(Arc::clone(&identity), peer, queued, events.clone()));
         }
         let acceptor = Arc::new(accept::Acceptor {
             identity: Arc::clone(&identity),
-            table: Arc::clone(&table),
             source,
             member: Some((events.clone(), bounds)),
             last_refusal: Mutex::default(),
         });
         let serving = tasks.clone();
         tasks.spawn(async move { accept::run(acceptor, &listener, &serving).await });
-        (Peers { identity, table, events, bounds, tasks }, received)
+        let mut peers = Peers { identity, table: PeerTable::default(), events, bounds, tasks };
+        peers.follow_roster();
+        (peers, received)
+    }
+
+    /// Connects to the peers that are new in the roster, and ends the connections of those that have left it.
+    pub fn follow_roster(&mut self) {
+        let before = std::mem::replace(&mut self.table, self.identity.roster.table());
+        for gone in before.values().filter(|peer| !self.table.contains_key(&peer.id)) {
+            gone.tasks.abort_all();
+            // The peer's own connection ends with its next frame. Its next handshake tells it why.
+            *gone.inbound.lock() = None;
+        }
+        for peer in self.table.values() {
+            let Some(queued) = peer.queued.lock().take() else { continue };
+            let (identity, events) = (&self.identity, self.events.clone());
+            peer.tasks.spawn(clocks::ask(Arc::clone(identity), Arc::clone(peer)));
+            peer.tasks.spawn(dial::run(Arc::clone(identity), Arc::clone(peer), queued, events));
+        }
+    }
+
+    /// The membership with its peers.
+    pub fn roster(&self) -> &Arc<Roster> {
+        &self.identity.roster
     }
 
     /// The identity of this process in the handshake.
@@ -313,6 +361,7 @@ impl Peers {
 
     /// Ends every connection and task.
     pub fn stop(&self) {
+        self.table.values().for_each(|peer| peer.tasks.abort_all());
         self.tasks.abort_all();
     }
 }
@@ -332,10 +381,9 @@ pub(super) struct RepairDoor {
 
 impl RepairDoor {
     /// Answers requests from `source`.
-    pub fn new(identity: &Arc<Identity>, table: &PeerTable, source: Arc<dyn EntrySource>) -> Self {
+    pub fn new(identity: &Arc<Identity>, source: Arc<dyn EntrySource>) -> Self {
         let acceptor = accept::Acceptor {
             identity: Arc::clone(identity),
-            table: Arc::clone(table),
             source,
             member: None,
             last_refusal: Mutex::default(),

@@ -18,8 +18,8 @@ use super::ask::{AskError, fetch_snapshot, mend_one};
 use crate::complaint::Complaint;
 use crate::replication::MemberName;
 use crate::replication::options::ScrubPace;
+use crate::replication::peers::Identity;
 use crate::replication::peers::dial::Backoff;
-use crate::replication::peers::{Identity, PeerTable};
 
 /// Bytes that a scrub reads at a time, if an entry is not larger: about a millisecond of the disk's
 /// time.
@@ -28,7 +28,6 @@ const STEP_BYTES: u64 = 256 << 10;
 /// Repairs the damaged entries of a log.
 pub(in crate::replication) struct Mender<D: Disk> {
     pub identity: Arc<Identity>,
-    pub peers: PeerTable,
     pub reader: LogReader<D>,
 }
 
@@ -118,7 +117,7 @@ impl<D: Disk> Mender<D> {
         let problem = self.reader.check_snapshot().await.err();
         let Some(position) = self.reader.lost_snapshot() else { return Vec::new() };
         let mut problems: Vec<String> = problem.iter().map(ToString::to_string).collect();
-        for peer in self.peers.values() {
+        for peer in self.identity.roster.table().values() {
             let renewed = match fetch_snapshot(&self.identity, peer, position).await {
                 Ok(encoded) => self.reader.renew_snapshot(encoded).await.map_err(AskError::from),
                 Err(problem) => Err(problem),
@@ -177,7 +176,8 @@ impl<D: Disk> Mender<D> {
     async fn ask_for(&self, damaged: DamagedEntry, waiting: &mut Waiting, round: &mut Round) {
         let mut compacted = 0;
         let mut problems = Vec::new();
-        for peer in self.peers.values() {
+        let peers = self.identity.roster.table();
+        for peer in peers.values() {
             match mend_one(&self.identity, peer, &self.reader, damaged.index).await {
                 Ok(Mended::Whole) => return self.tell_mended(&damaged, peer.id),
                 Ok(Mended::Waits) => {
@@ -196,7 +196,7 @@ impl<D: Disk> Mender<D> {
                 }
             }
         }
-        if compacted == self.peers.len() {
+        if compacted == peers.len() {
             problems.push(format!(
                 "entry {}: retention has removed it from all other members",
                 damaged.index

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use raft::Storage as _;
 use raft_log::{
     BoundarySnapshot, Damage, DamagedEntry, DamagedLog, Disk, HeadlessLog, Log, LogError, LogIndex,
-    LogOptions, Opened, Patch, Position,
+    LogOptions, MembersFile, Opened, Patch, Position,
 };
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -18,14 +18,14 @@ use tokio::time::sleep;
 
 use super::ask::{AskError, fetch_snapshot, fill};
 use super::mend::{Hopeless, Mender, check_unapplied};
-use super::source::LiveLog;
+use super::source::{EntrySource, LiveLog};
 use crate::complaint::Complaint;
 use crate::replication::MemberName;
 use crate::replication::handle::ReplicaStatus;
 use crate::replication::options::{Listen, ReplicaOptions, StartError};
 use crate::replication::peers::dial::Backoff;
-use crate::replication::peers::{Identity, PeerTable, RepairDoor};
-use crate::replication::{identity_of, listen, peer_bounds};
+use crate::replication::peers::{Identity, PeerTable, RepairDoor, Roster};
+use crate::replication::{identity_of, listen};
 
 /// Opens the log in `dir`. Damaged parts are fetched from the peers in `options`, for as long as
 /// that takes. The socket that was bound meanwhile is left in `options`.
@@ -38,11 +38,12 @@ pub async fn open_log<D: Disk>(
     log_options: LogOptions,
     options: &mut ReplicaOptions,
 ) -> Result<Log<D>, StartError> {
+    let members = MembersFile::new(disk.clone(), dir);
     let mut opened = match Log::examine(disk, dir, log_options)? {
         Opened::Whole(log) => return Ok(log),
         lacking => lacking,
     };
-    let stage = Stage::new(options);
+    let stage = Stage::new(options, members)?;
     let listener = listen(options).await?;
     // The position before which everything was found whole or repaired.
     let mut whole_to = None;
@@ -101,21 +102,16 @@ pub async fn mend_log<D: Disk>(
         let reason = format!("no member has the original entry {index}");
         StartError::Log(LogError::Corrupt { file, position, reason })
     };
-    if options.peers.is_empty() {
+    let stage = Stage::new(options, log.members_file())?;
+    if stage.identity.roster.table().is_empty() {
         return Err(error(first));
     }
     let listener = listen(options).await?;
-    let stage = Stage::new(options);
     let commit = LogIndex(log.initial_state()?.hard_state.commit);
     let (_status, status) = watch::channel(ReplicaStatus { commit, ..ReplicaStatus::default() });
     let source = LiveLog { reader: reader.clone(), status };
-    let door = RepairDoor::new(&stage.identity, &stage.peers, Arc::new(source));
-    let mender = Mender { identity: stage.identity.clone(), peers: stage.peers.clone(), reader };
-    let hopeless = tokio::select! {
-        biased;
-        hopeless = mender.mend(true) => hopeless,
-        () = door.keep(&listener) => unreachable!("a door is kept until it is dropped"),
-    };
+    let mender = Mender { identity: stage.identity.clone(), reader };
+    let hopeless = stage.serving(&listener, Arc::new(source), mender.mend(true)).await?;
     options.listen = Listen::Bound(listener);
     match hopeless {
         None => Ok(MendedLog::Whole),
@@ -142,20 +138,51 @@ enum Help {
     Anew,
 }
 
-struct Stage {
+struct Stage<D: Disk> {
     identity: Arc<Identity>,
-    peers: PeerTable,
+    members: MembersFile<D>,
 }
 
-impl Stage {
-    fn new(options: &ReplicaOptions) -> Stage {
-        let (peers, _) = crate::replication::peers::table(&options.peers, peer_bounds(options));
-        Stage { identity: Arc::new(identity_of(options)), peers }
+impl<D: Disk> Stage<D> {
+    fn new(options: &ReplicaOptions, members: MembersFile<D>) -> Result<Self, LogError> {
+        let roster = Roster::new(options, members.load()?.unwrap_or_default());
+        Ok(Stage { identity: Arc::new(identity_of(options, roster)), members })
+    }
+
+    /// Awaits a repair. Meanwhile gives peers entries from `source`, and follows changes of the group's members.
+    async fn serving<T>(
+        &self,
+        listener: &TcpListener,
+        source: Arc<dyn EntrySource>,
+        repair: impl Future<Output = T>,
+    ) -> Result<T, LogError> {
+        let door = RepairDoor::new(&self.identity, source);
+        let follow_members = async {
+            loop {
+                self.identity.roster.news.notified().await;
+                if let Err(error) = self.identity.roster.adopt(&self.members) {
+                    return error;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            // First, because a repair may remove the entries that changed the members.
+            error = follow_members => Err(error),
+            repaired = repair => Ok(repaired),
+            () = door.keep(listener) => unreachable!("a door is kept until it is dropped"),
+        }
+    }
+
+    /// Whether these are still all peers: their answers may have named other members.
+    fn are_all(&self, peers: &PeerTable) -> bool {
+        let roster = &self.identity.roster;
+        !roster.has_news() && Arc::ptr_eq(peers, &roster.table())
     }
 
     /// Repairs the first damage. When no member has the missing entries, the log begins behind the
     /// damage, or anew.
-    async fn repair<D: Disk>(
+    async fn repair(
         &self,
         listener: &TcpListener,
         log: Arc<DamagedLog<D>>,
@@ -170,12 +197,8 @@ impl Stage {
             reason = damage.reason,
             "the log is damaged; this member takes part again when peers have given what is missing"
         );
-        let door = RepairDoor::new(&self.identity, &self.peers, Arc::new(Arc::clone(&log)));
-        let help = tokio::select! {
-            biased;
-            help = self.ask(&log, &damage) => help?,
-            () = door.keep(listener) => unreachable!("a door is kept until it is dropped"),
-        };
+        let source = Arc::new(Arc::clone(&log));
+        let help = self.serving(listener, source, self.ask(&log, &damage)).await??;
         let (peer, patch) = match help {
             Help::Entries(peer, patch) => (peer, patch),
             Help::Start(snapshot) => return Ok(log.begin_at(&snapshot)?),
@@ -195,7 +218,7 @@ impl Stage {
     }
 
     /// Fetches the snapshot at the log's start. When no member has it, the log begins anew.
-    async fn find_head<D: Disk>(
+    async fn find_head(
         &self,
         listener: &TcpListener,
         log: Arc<HeadlessLog<D>>,
@@ -204,22 +227,18 @@ impl Stage {
             group = %self.identity.group, reason = %log.error(),
             "this member takes part again when a peer has given the snapshot"
         );
-        let door = RepairDoor::new(&self.identity, &self.peers, Arc::new(Arc::clone(&log)));
-        tokio::select! {
-            biased;
-            opened = self.ask_for_head(&log) => opened,
-            () = door.keep(listener) => unreachable!("a door is kept until it is dropped"),
-        }
+        self.serving(listener, Arc::new(Arc::clone(&log)), self.ask_for_head(&log)).await?
     }
 
     /// Asks one peer after the other for the snapshot, until one gives it or all have said that
     /// they lack it.
-    async fn ask_for_head<D: Disk>(&self, log: &HeadlessLog<D>) -> Result<Opened<D>, StartError> {
+    async fn ask_for_head(&self, log: &HeadlessLog<D>) -> Result<Opened<D>, StartError> {
         let position = log.position();
         let mut rounds = Rounds::new(&self.identity);
         loop {
             let (mut problems, mut lacking) = (Vec::new(), 0);
-            for peer in self.peers.values() {
+            let peers = self.identity.roster.table();
+            for peer in peers.values() {
                 let given = match fetch_snapshot(&self.identity, peer, position).await {
                     Ok(encoded) => log.put(encoded).map_err(AskError::from),
                     Err(problem) => Err(problem),
@@ -239,7 +258,7 @@ impl Stage {
                     }
                 }
             }
-            if lacking == self.peers.len() {
+            if lacking == peers.len() && self.are_all(&peers) {
                 return Ok(log.begin_anew()?);
             }
             let tell = |reason: &str| {
@@ -254,11 +273,12 @@ impl Stage {
 
     /// Asks one peer after the other for the missing entries, until one gives all of them, or no member has them any
     /// more and the log can begin elsewhere.
-    async fn ask<D: Disk>(&self, log: &DamagedLog<D>, damage: &Damage) -> Result<Help, StartError> {
+    async fn ask(&self, log: &DamagedLog<D>, damage: &Damage) -> Result<Help, StartError> {
         let mut rounds = Rounds::new(&self.identity);
         loop {
             let (mut problems, mut others_begin) = (Vec::new(), BTreeMap::new());
-            for peer in self.peers.values() {
+            let peers = self.identity.roster.table();
+            for peer in peers.values() {
                 match fill(&self.identity, peer, log).await {
                     Ok(patch) => return Ok(Help::Entries(peer.id, patch)),
                     Err(problem) => {
@@ -269,7 +289,7 @@ impl Stage {
                     }
                 }
             }
-            if others_begin.len() == self.peers.len() {
+            if others_begin.len() == peers.len() && self.are_all(&peers) {
                 // Every other member has applied the entries that are dropped.
                 if others_begin.values().min().is_some_and(|&first| log.reach() < first) {
                     return Ok(Help::Anew);
@@ -291,7 +311,7 @@ impl Stage {
 
     /// Asks the peers whose logs begin in an intact part of this log for the snapshot there. Returns `None` when a peer
     /// may still give it later.
-    async fn ask_for_start<D: Disk>(
+    async fn ask_for_start(
         &self,
         log: &DamagedLog<D>,
         damage: &Damage,
@@ -300,7 +320,8 @@ impl Stage {
         let mut may_come = false;
         for (id, &first) in others_begin {
             let Some(position) = log.start_at(first)? else { continue };
-            let given = fetch_snapshot(&self.identity, &self.peers[id], position).await;
+            let Some(peer) = self.identity.roster.table().get(id).cloned() else { return Ok(None) };
+            let given = fetch_snapshot(&self.identity, &peer, position).await;
             match given.map(|encoded| log.check_start(encoded)) {
                 Ok(Ok(snapshot)) => return Ok(Some(snapshot)),
                 // The peer's log differs from this one before that position, so nothing in this log

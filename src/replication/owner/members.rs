@@ -1,0 +1,240 @@
+//! Adopts the memberships that the group has committed, and on a leader proposes the next one.
+//!
+//! Members adopt a membership at different times. Two rules keep those that can lead at most one version apart, so that
+//! their quorums overlap:
+//! - A leader proposes a membership only after a quorum has reported the present one in the leader's term.
+//! - A member gives no vote to a candidate whose membership is older than its own.
+
+use std::sync::Arc;
+
+use raft::eraftpb::{Message, MessageType};
+use raft::{INVALID_ID, StateRole};
+use raft_log::{Disk, LogError, MembersFile, Membership};
+use tokio::sync::oneshot;
+use tokio::time::{Duration, Instant};
+
+use super::Owner;
+use super::standing::Saying;
+use crate::replication::change::{self, ChangeError, MemberChange};
+use crate::replication::fatal::MemberError;
+use crate::replication::machine::{Refusal, Sequencer};
+use crate::replication::{MemberName, conf_change};
+
+/// How often a leader tries the next step. A learner has caught up if it holds what was committed that long ago.
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Gets the membership that has the goal of a request. It may not be committed yet.
+pub(in crate::replication) type ChangeReply = oneshot::Sender<Result<Membership, ChangeError>>;
+
+/// The group's members, as the owner keeps them.
+pub(super) struct Members<D: Disk> {
+    /// The membership that raft has.
+    pub current: Arc<Membership>,
+    file: MembersFile<D>,
+    /// After the disk was full, the file is not written before this time.
+    store_at: Option<Instant>,
+    asked: Option<(MemberChange, ChangeReply)>,
+    /// The term and the version of this member's last proposal.
+    proposed: (u64, u64),
+    look_at: Instant,
+    /// The commit index at the last look of this change.
+    committed_before: Option<u64>,
+}
+
+impl<D: Disk> Members<D> {
+    pub fn new(current: Arc<Membership>, file: MembersFile<D>, now: Instant) -> Self {
+        Members {
+            current,
+            file,
+            store_at: None,
+            asked: None,
+            proposed: (0, 0),
+            look_at: now,
+            committed_before: None,
+        }
+    }
+
+    /// Keeps a request until raft can take a proposal.
+    pub fn ask(&mut self, change: MemberChange, reply: ChangeReply) {
+        if let Some((_, earlier)) = self.asked.replace((change, reply)) {
+            let _ = earlier.send(Err(Refusal::Overloaded.into()));
+        }
+    }
+}
+
+impl<D: Disk, S: Sequencer> Owner<D, S> {
+    /// False before this member is added to its group, and after it was removed. It then only watches the membership.
+    pub(super) fn is_member(&self) -> bool {
+        self.members.current.is_member(self.options.member)
+    }
+
+    /// Whether this is the member itself, or a peer to which it is connected.
+    pub(super) fn is_connected(&self, id: u64) -> bool {
+        id == self.options.member
+            || self.peers.table().get(&id).is_some_and(|peer| peer.connected())
+    }
+
+    /// Whether leadership may be handed to a peer.
+    pub(super) fn may_lead(&self, peer: u64) -> bool {
+        self.members.current.voters.contains(&peer) && self.memory.may_lead(peer)
+    }
+
+    /// Adopts a newer membership, if the applier or a peer has told one.
+    pub(super) fn adopt_members(&mut self) -> Result<(), MemberError> {
+        if self.members.store_at.is_some_and(|at| Instant::now() < at) {
+            return Ok(());
+        }
+        let adopted = self.peers.roster().adopt(&self.members.file);
+        let lacks_room = matches!(adopted, Err(LogError::NoSpace { .. }));
+        self.members.store_at = lacks_room.then(|| Instant::now() + LOOK);
+        if lacks_room || !adopted? {
+            return Ok(());
+        }
+        let current = self.peers.roster().membership();
+        let raft = &mut self.raft.raft;
+        // Votes that were asked for under one membership do not count under another.
+        let stands = matches!(raft.state, StateRole::Candidate | StateRole::PreCandidate);
+        let loses_leader = raft.leader_id != INVALID_ID && !current.votes(raft.leader_id);
+        if stands || loses_leader || !current.is_member(raft.id) {
+            raft.become_follower(raft.term, INVALID_ID);
+        }
+        conf_change::configure(raft, &current).expect("a membership has voters");
+        self.memory.keep_members(&current);
+        self.members.current = current;
+        self.members.committed_before = None;
+        self.peers.follow_roster();
+        self.observe_role();
+        self.report_to_all(Saying::News);
+        self.status.tick();
+        self.log_members();
+        Ok(())
+    }
+
+    pub(super) fn log_members(&self) {
+        let (group, current) = (&self.options.group, &self.members.current);
+        let (member, voters) = (MemberName(self.options.member), MemberName::list(&current.voters));
+        if current.has_removed(member.0) {
+            tracing::warn!(
+                %group, %member, voters,
+                "this member was removed from its group and takes no part: stop it"
+            );
+        } else if !self.is_member() {
+            tracing::warn!(
+                %group, %member, voters,
+                "this member is not in the group yet: run raftmq admin addMember or replaceMember"
+            );
+        } else if current.version > 0 {
+            tracing::info!(
+                %group, version = current.version, voters, joint = current.is_joint(),
+                goal = MemberName::list(&current.goal), "the group's members"
+            );
+        }
+    }
+
+    /// Whether raft may receive a message, as far as the membership is concerned.
+    pub(super) fn fits_members(&mut self, message: &mut Message) -> bool {
+        let current = &self.members.current;
+        if !self.is_member() || !current.is_member(message.from) {
+            return false;
+        }
+        match message.get_msg_type() {
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
+                let is_informed = self.memory.members_version_of(message.from) >= current.version;
+                if !is_informed {
+                    self.report_to(message.from, Saying::Question);
+                }
+                is_informed
+            }
+            MessageType::MsgSnapshot => {
+                // Raft would go back to the members at the log's start.
+                let conf_state = conf_change::conf_state(&self.raft.raft);
+                message.mut_snapshot().mut_metadata().set_conf_state(conf_state);
+                // The snapshot may replace entries that changed the members. Its handshake has told the result.
+                !self.peers.roster().has_news()
+            }
+            _ => true,
+        }
+    }
+
+    /// Answers an operator's request, and takes a change one step further.
+    pub(super) fn change_members(&mut self) {
+        if let Some((change, reply)) = self.members.asked.take() {
+            let _ = reply.send(self.begin_change(&change));
+        }
+        if self.leading.is_none() || !self.members.current.is_changing() {
+            self.members.committed_before = None;
+            return;
+        }
+        let now = Instant::now();
+        if now < self.members.look_at {
+            return;
+        }
+        self.members.look_at = now + LOOK;
+        let committed = self.members.committed_before.replace(self.raft.raft.raft_log.committed);
+        if !self.may_change() {
+            return;
+        }
+        let current = &self.members.current;
+        if !current.voters.contains(&self.options.member) {
+            // The last step removes this leader, so its successor takes it.
+            self.start_transfer(None, None);
+        } else if current.is_joint() || committed.is_some_and(|index| self.goal_holds(index)) {
+            self.propose_members(&change::next_step(current));
+        }
+    }
+
+    fn begin_change(&mut self, change: &MemberChange) -> Result<Membership, ChangeError> {
+        if self.leading.is_none() {
+            return Err(self.not_leader().into());
+        }
+        if !self.may_change() {
+            return Err(Refusal::Overloaded.into());
+        }
+        let current = &self.members.current;
+        match change.begin(current, |id| self.is_connected(id)).map_err(ChangeError::Unfit)? {
+            None => Ok(Membership::clone(current)),
+            Some(next) => {
+                self.propose_members(&next);
+                Ok(next)
+            }
+        }
+    }
+
+    /// Whether this leader may propose a membership. Asks for reports if too few members have sent theirs.
+    fn may_change(&mut self) -> bool {
+        // A leader that serves has adopted every membership that earlier leaders left in its log.
+        let Some(leading) = self.leading.filter(|leading| leading.serving) else { return false };
+        let current = &self.members.current;
+        let is_pending = self.members.proposed > (leading.term, current.version);
+        let has_room = self.may_propose() && self.raft.store().check_space().is_ok();
+        if is_pending || self.raft.raft.has_pending_conf() || !has_room {
+            return false;
+        }
+        let is_adopted = current.is_quorum(|id| {
+            id == self.options.member || self.memory.has_adopted(id, leading.term, current.version)
+        });
+        if !is_adopted {
+            self.report_to_all(Saying::Question);
+        }
+        is_adopted
+    }
+
+    /// Whether all learners, and a majority of the goal, hold an entry. Then joint consensus delays no commit.
+    fn goal_holds(&self, index: u64) -> bool {
+        let (raft, current) = (&self.raft.raft, &self.members.current);
+        let holds = |id: u64| {
+            let takes_part = self.is_connected(id)
+                && self.memory.has_adopted(id, raft.term, current.version)
+                && self.memory.is_full_member(id);
+            let matched = raft.prs().get(id).map_or(0, |progress| progress.matched);
+            id == raft.id || (takes_part && matched >= index)
+        };
+        current.goal.difference(&current.voters).all(|id| holds(*id))
+            && Membership::is_majority(&current.goal, holds)
+    }
+
+    fn propose_members(&mut self, next: &Membership) {
+        self.members.proposed = (self.raft.raft.term, next.version);
+        self.step_proposal(conf_change::entry(&self.members.current, next));
+    }
+}

@@ -1,0 +1,134 @@
+//! The membership by which this member goes, with a peer for each other member. All of the member's tasks share it.
+//!
+//! A committed membership is a fact, whoever tells it. The applier finds it in the log, and peers pass it on in
+//! handshakes and reports. So a member that was away finds its group as long as it reaches one peer that it knows.
+//!
+//! Invariant: the version only grows, and a membership is durable before it is adopted.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use raft_log::{Disk, LogError, MembersFile, Membership};
+use tokio::sync::{Notify, watch};
+
+use super::{Peer, PeerTable};
+use crate::replication::options::ReplicaOptions;
+
+/// See the module.
+pub(in crate::replication) struct Roster {
+    member: u64,
+    /// The peers' addresses in this member's configuration.
+    configured: BTreeMap<u64, String>,
+    queue_messages_max: usize,
+    adopted: watch::Sender<Arc<Membership>>,
+    table: Mutex<PeerTable>,
+    /// The newest membership of which this member has heard.
+    newest: Mutex<Arc<Membership>>,
+    /// Wakes the task that adopts memberships.
+    pub news: Arc<Notify>,
+    leads: AtomicBool,
+}
+
+impl Roster {
+    pub fn new(options: &ReplicaOptions, membership: Membership) -> Arc<Roster> {
+        let membership = Arc::new(membership);
+        let roster = Roster {
+            member: options.member,
+            configured: options.peers.clone(),
+            queue_messages_max: options.peer_queue_messages_max,
+            adopted: watch::Sender::new(Arc::clone(&membership)),
+            table: Mutex::default(),
+            newest: Mutex::new(Arc::clone(&membership)),
+            news: Arc::default(),
+            leads: AtomicBool::new(false),
+        };
+        roster.seat_peers(&membership);
+        Arc::new(roster)
+    }
+
+    /// The adopted membership.
+    pub fn membership(&self) -> Arc<Membership> {
+        Arc::clone(&self.adopted.borrow())
+    }
+
+    /// The adopted membership, now and whenever it changes.
+    pub fn watch(&self) -> watch::Receiver<Arc<Membership>> {
+        self.adopted.subscribe()
+    }
+
+    /// The peers at this moment.
+    pub fn table(&self) -> PeerTable {
+        Arc::clone(&self.table.lock())
+    }
+
+    /// The adopted membership for a peer; empty for the first members, which each member has from its configuration.
+    pub fn text(&self) -> String {
+        let membership = self.membership();
+        if membership.version == 0 { String::new() } else { membership.encode() }
+    }
+
+    /// Notes a committed membership.
+    pub fn hear(&self, membership: Membership) {
+        let mut newest = self.newest.lock();
+        if membership.version > newest.version {
+            *newest = Arc::new(membership);
+            self.news.notify_one();
+        }
+    }
+
+    /// Notes the [`Roster::text`] of a peer.
+    pub fn hear_text(&self, text: &str) {
+        if let Some(membership) = Membership::decode(text.as_bytes()) {
+            self.hear(membership);
+        }
+    }
+
+    /// Whether this member has heard of a membership that it has not adopted.
+    pub fn has_news(&self) -> bool {
+        self.newest.lock().version > self.adopted.borrow().version
+    }
+
+    /// Stores and adopts the newest membership, if it is new. Only one task calls this.
+    pub fn adopt<D: Disk>(&self, file: &MembersFile<D>) -> Result<bool, LogError> {
+        if !self.has_news() {
+            return Ok(false);
+        }
+        let newest = Arc::clone(&self.newest.lock());
+        let stored = &*newest;
+        mistake!(ForgetsMembers => let stored = &*self.membership());
+        file.store(stored)?;
+        self.seat_peers(&newest);
+        self.adopted.send_replace(newest);
+        Ok(true)
+    }
+
+    fn seat_peers(&self, membership: &Membership) {
+        let mut ids = match membership.version {
+            0 => self.configured.keys().copied().collect(),
+            _ => membership.members(),
+        };
+        ids.remove(&self.member);
+        let mut table = self.table.lock();
+        let peer = |id: u64| {
+            let known = [&self.configured, &membership.addresses].map(|all| all.get(&id).cloned());
+            let mut addresses: Vec<String> = known.into_iter().flatten().collect();
+            addresses.dedup();
+            let peer = table.get(&id).cloned();
+            let peer = peer.unwrap_or_else(|| Arc::new(Peer::new(id, self.queue_messages_max)));
+            *peer.addresses.lock() = addresses.into();
+            (id, peer)
+        };
+        *table = Arc::new(ids.into_iter().map(peer).collect());
+    }
+
+    /// Whether this member leads. A removed member learns from it where to forward its clients' requests.
+    pub fn leads(&self) -> bool {
+        self.leads.load(Ordering::Relaxed)
+    }
+
+    pub fn set_leads(&self, leads: bool) {
+        self.leads.store(leads, Ordering::Relaxed);
+    }
+}
