@@ -241,6 +241,7 @@ impl<'a> Gatherer<'a> {
             | request::COMPARE_STATE
             | request::TRANSFER_LEADER
             | request::RAISE_FEATURE_LEVEL
+            | request::CHANGE_MEMBERS
             | request::AUTH_CREATE_USER
             | request::AUTH_UPDATE_USER
             | request::AUTH_DELETE_USER

@@ -86,6 +86,7 @@ fn is_change(code: i32) -> bool {
             | request::RESUME_CHECK_HALF_MESSAGE
             | request::TRANSFER_LEADER
             | request::RAISE_FEATURE_LEVEL
+            | request::CHANGE_MEMBERS
             | request::AUTH_CREATE_USER
             | request::AUTH_UPDATE_USER
             | request::AUTH_DELETE_USER

@@ -129,6 +129,11 @@ impl Core {
         self.replica.leader_client_addr()
     }
 
+    /// The group's members, as far as this member knows.
+    pub fn members(&self) -> Arc<raft_log::Membership> {
+        Arc::clone(&self.replica.members().borrow())
+    }
+
     /// The client addresses of the other members, as far as they are known.
     pub fn members_elsewhere(&self) -> Vec<String> {
         let status = self.status.borrow();

@@ -124,6 +124,7 @@ impl Duty {
             | request::BATCH_ACK_MESSAGE
             | request::CHANGE_MESSAGE_INVISIBLETIME
             | request::RAISE_FEATURE_LEVEL
+            | request::CHANGE_MEMBERS
             | request::AUTH_CREATE_USER
             | request::AUTH_UPDATE_USER
             | request::AUTH_DELETE_USER
@@ -350,6 +351,7 @@ async fn carry_out(
         request::RAFT_STATUS => broker::raft_status(core),
         request::COMPARE_STATE => lead::comparison::answer(core, command).await,
         request::RAISE_FEATURE_LEVEL => lead::feature_level::raise_on_request(core).await,
+        request::CHANGE_MEMBERS => lead::members::change_on_request(core, command).await,
         request::GET_BROKER_CONFIG => broker::config(core),
         request::UPDATE_BROKER_CONFIG => settings::update(core, &command.body).await,
         request::AUTH_CREATE_USER

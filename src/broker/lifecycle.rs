@@ -10,7 +10,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
-use raft_log::{Disk, Log, LogError, LogOptions, Position};
+use raft_log::{Disk, Log, LogError, LogOptions, Membership, Position};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant, sleep, timeout};
@@ -336,6 +336,11 @@ impl Broker {
         self.core.status.clone()
     }
 
+    /// The group's members, now and after every change.
+    pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
+        self.core.replica.members()
+    }
+
     /// Waits until this member's state is found to differ from the group's. The broker then has to be shut down,
     /// which hands leadership over, and started again with [`Broker::start_again`].
     pub async fn distrusted(&self) -> Distrust {
@@ -428,6 +433,9 @@ fn log_options(config: &BrokerConfig, boot: String) -> LogOptions {
     let cluster = &config.broker_cluster_name;
     let mut options =
         LogOptions::new(cluster, &config.dleger_group, config.member_id(), config.voters());
+    if config.raft_joins_group {
+        options.voters.retain(|id| *id != config.raft_id());
+    }
     options.segment_bytes = config.mapped_file_size_commit_log;
     options.tail_bytes_max = config.memory_shares().tail_bytes;
     mistake!(KeepsWholeTail => options.tail_bytes_max = usize::MAX / 2);

@@ -256,7 +256,17 @@ fn check_members(config: &BrokerConfig) -> Result<(), Problem> {
             "set it to one of the members, or add this member to dLegerPeers in every file",
         ));
     }
-    if let Some(stranger) = config.preferred_leader_id.0.iter().find(|name| !known(name)) {
+    if config.raft_joins_group && config.dleger_peers.len() == 1 {
+        return Err(contradiction(
+            "raftJoinsGroup",
+            "true",
+            "dLegerPeers names no other member",
+            "list the group's members in dLegerPeers too",
+        ));
+    }
+    // Where members change, a preferred one may have been removed.
+    let stranger = config.preferred_leader_id.0.iter().find(|name| !known(name));
+    if let Some(stranger) = stranger.filter(|_| !config.raft_joins_group) {
         return Err(contradiction(
             "preferredLeaderId",
             stranger,

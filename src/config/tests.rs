@@ -114,6 +114,15 @@ fn every_default_reads_and_lies_in_its_range() {
 }
 
 #[test]
+fn a_joining_member_needs_peers_and_may_prefer_a_removed_leader() {
+    let joining =
+        |lines: &str| BrokerConfig::from_text(&with(&format!("raftJoinsGroup=true\n{lines}")));
+    assert_eq!(joining("preferredLeaderId=n9;n1").unwrap().preferred_raft_ids(), [2]);
+    let refused = joining("dLegerPeers=n0-127.0.0.1:40911").unwrap_err().to_string();
+    assert!(refused.contains("names no other member"), "{refused}");
+}
+
+#[test]
 fn what_is_printed_starts_the_same_broker() {
     let text = with("mappedFileSizeCommitLog=65536\nmaxMessageSize=4096\npreferredLeaderId=n1;n0");
     let config = BrokerConfig::from_text(&text).unwrap();

@@ -164,6 +164,8 @@ pub mod request {
         /// raftmq's own: a front end for another protocol tells which clients use it. No fields. The body is
         /// [`crate::protocol::body::FrontEndClients`] as JSON. Every member notes it for itself.
         TELL_FRONT_END_CLIENTS = 9008,
+        /// raftmq's own: the group's leader adds, removes or replaces a member.
+        CHANGE_MEMBERS = 9020,
         POP_MESSAGE = 200_050,
         ACK_MESSAGE = 200_051,
         PEEK_MESSAGE = 200_052,

@@ -112,6 +112,9 @@ fn unready(status: &ReplicaStatus, core: &Core) -> Option<&'static str> {
     if core.is_stopping() {
         return Some("the broker is stopping");
     }
+    if !core.members().votes(status.member) {
+        return Some("this broker is not a voter of its group: see raftmq admin raftStatus");
+    }
     match (status.role, status.leader) {
         (Role::Recovering, _) => {
             Some("this member may have lost votes or entries and is recovering")

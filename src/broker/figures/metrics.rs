@@ -17,7 +17,7 @@ use crate::metrics::traffic::{GroupTraffic, TopicTraffic};
 use crate::protocol::heartbeat::ConsumeType;
 use crate::protocol::{names, version};
 use crate::remoting::Connection;
-use crate::replication::{ReplicaStatus, Role};
+use crate::replication::{MemberName, ReplicaStatus, Role};
 use crate::state::LEVEL;
 
 const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
@@ -422,8 +422,14 @@ fn peers(core: &Core, own: Labels<'_>, page: &mut Page) {
     let status = core.status.borrow().clone();
     let name = |id: u64| {
         let known = core.config.dleger_peers.iter().find(|peer| peer.raft_id() == id);
-        known.map_or_else(String::new, |peer| peer.name.clone())
+        known.map_or_else(|| MemberName(id).to_string(), |peer| peer.name.clone())
     };
+    let members = core.members();
+    let learners = members.goal.difference(&members.voters).count();
+    let help = "Members of the group, as far as this member knows.";
+    let mut family = page.family("raftmq_raft_members", Gauge, help, own);
+    family.sample(&[("kind", "voter")], members.members().len() - learners);
+    family.sample(&[("kind", "learner")], learners);
     let help = "Entries that another member does not have yet, as far as the leader knows.";
     let mut family = page.family("raftmq_raft_peer_lag_entries", Gauge, help, own);
     for peer in status.peers.iter().filter(|_| status.role == Role::Leader) {

@@ -171,7 +171,7 @@ async fn look(core: &Core, index: LogIndex) -> bool {
 /// Asks the other members for their state behind an entry, until the answers suffice or the time has passed.
 async fn judge(core: &Core, index: LogIndex, until: Instant) -> Judgement {
     let own = core.view.verdict(index);
-    let members = core.agreement.role.borrow().peers.len() + 1;
+    let members = core.members().voters.len();
     let others = core.members_elsewhere().into_iter();
     let mut asked: FuturesUnordered<_> =
         others.map(|address| ask(core, address, index, own)).collect();

@@ -32,14 +32,15 @@ pub fn start(core: &Arc<Core>) -> Vec<tokio::task::JoinHandle<()>> {
 
 /// Unregisters this broker from every name server.
 pub async fn unregister(core: &Core) {
-    let broker_id = broker_id(core);
-    let each = core.registrar.name_servers.iter().map(|(address, _)| async move {
-        let command = identified(core, request::UNREGISTER_BROKER, broker_id);
-        if let Err(error) = core.client.invoke(address, command, GOODBYE).await {
-            tracing::debug!(name_server = address, %error, "not unregistered");
-        }
-    });
+    let each = core.registrar.name_servers.iter().map(|(address, _)| unregister_at(core, address));
     futures_util::future::join_all(each).await;
+}
+
+async fn unregister_at(core: &Core, address: &str) {
+    let command = identified(core, request::UNREGISTER_BROKER, broker_id(core));
+    if let Err(error) = core.client.invoke(address, command, GOODBYE).await {
+        tracing::debug!(name_server = address, %error, "not unregistered");
+    }
 }
 
 async fn keep_registered(core: Arc<Core>, at: usize) {
@@ -50,7 +51,14 @@ async fn keep_registered(core: Arc<Core>, at: usize) {
     let mut retry = RETRY_MIN;
     let mut failing = false;
     let mut told = Told::default();
+    let (own, mut members) = (core.config.raft_id(), core.replica.members());
     loop {
+        // A broker outside of its group gets no messages, so routes must not name it.
+        while !members.borrow_and_update().is_member(own) {
+            unregister_at(&core, address).await;
+            told = Told::default();
+            let _ = members.changed().await;
+        }
         let number = *wanted.borrow_and_update();
         let outcome = tell(&core, address, &mut told, number).await;
         if let Err(error) = &outcome
@@ -69,6 +77,7 @@ async fn keep_registered(core: Arc<Core>, at: usize) {
             biased;
             // The sender belongs to `core`, so this does not fail.
             _ = wanted.changed() => {}
+            _ = members.changed() => {}
             () = closed_to(&mut closed, address), if !failing => told = Told::default(),
             () = sleep(pause) => {}
         }

@@ -1,7 +1,5 @@
 //! The broker itself: its settings, figures and role in the Raft group, and the transfer of leadership.
 
-use std::collections::BTreeMap;
-
 use crate::broker::answer::{Failure, Outcome, success, success_with};
 use crate::broker::core::Core;
 use crate::broker::figures::counters::{Mornings, shown_rates};
@@ -68,10 +66,17 @@ pub fn raft_status(core: &Core) -> Outcome {
         client_addr: peer.client_addr.clone(),
         known_feature_level: peer.level,
     });
+    let members = core.members();
+    let role = match status.member {
+        own if members.votes(own) => format!("{:?}", status.role),
+        own if members.is_member(own) => "Learner".to_owned(),
+        own if members.has_removed(own) => "Removed".to_owned(),
+        _ => "Joining".to_owned(),
+    };
     let body = RaftStatus {
         broker_name: core.config.broker_name.clone(),
         member: status.member,
-        role: format!("{:?}", status.role),
+        role,
         term: status.term.0,
         leader: status.leader,
         serving: status.serving,
@@ -87,7 +92,9 @@ pub fn raft_status(core: &Core) -> Outcome {
         known_feature_level: LEVEL,
         peers: peers.collect(),
     };
-    Ok(success_with(body.encode()))
+    let mut answer = success_with(body.encode());
+    answer.ext_fields.insert("members", members.encode().as_str());
+    Ok(answer)
 }
 
 /// Transfers leadership to another member. If the named member already leads, it keeps leadership.
@@ -100,6 +107,13 @@ pub async fn transfer_leader(core: &Core, asked: &TransferLeaderHeader) -> Outco
         let mut answer = success();
         answer.ext_fields.insert("target", status.member);
         return Ok(answer);
+    }
+    let members = core.members();
+    if let Some(learner) = target.filter(|id| members.is_member(*id) && !members.votes(*id)) {
+        let name = MemberName(learner);
+        return Err(Failure::unavailable(format!(
+            "{name} is a learner: wait until it has the log"
+        )));
     }
     core.consuming.commits.settled(None).await;
     let leader =
@@ -144,7 +158,7 @@ fn why_nobody(status: &ReplicaStatus, target: Option<u64>) -> Option<String> {
 /// one is missing.
 pub async fn runtime_info(core: &Core) -> Outcome {
     let certificates = ends_of_certificates(&core.config).await;
-    let mut table = BTreeMap::new();
+    let mut table = super::replication::members_info(core);
     let mut put = |key: &str, value: String| {
         table.insert(key.to_owned(), value);
     };

@@ -3,6 +3,8 @@
 //!
 //! Invariant: each member reports its own state. Only the leader reports that of the others.
 
+use std::collections::BTreeMap;
+
 use raft_log::{LogIndex, Position};
 
 use crate::broker::answer::{Outcome, success_with};
@@ -11,7 +13,7 @@ use crate::protocol::body::{
     EpochEntry, EpochEntryCache, HaClientInfo, HaConnectionInfo, HaRuntimeInfo,
 };
 use crate::protocol::fastjson::JsonBody;
-use crate::replication::{PeerStatus, ReplicaStatus, Role};
+use crate::replication::{MemberName, PeerStatus, ReplicaStatus, Role};
 
 /// The most terms in an answer; the newest are listed.
 const TERMS_MAX: usize = 64;
@@ -42,6 +44,28 @@ pub fn ha_status(core: &Core) -> Outcome {
         };
     }
     Ok(success_with(info.encode()))
+}
+
+/// What `doctor` needs to know of the group's members, as a part of the runtime information.
+pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
+    let members = core.members();
+    let highest_id = members.addresses.keys().max().copied().unwrap_or(0);
+    let mut info = BTreeMap::from([
+        ("raftMembersVersion".to_owned(), members.version.to_string()),
+        ("raftUnusedName".to_owned(), MemberName(highest_id.saturating_add(1)).to_string()),
+    ]);
+    if members.is_changing() {
+        info.insert("raftMembersGoal".to_owned(), MemberName::list(&members.goal));
+        let learners = members.goal.difference(&members.voters);
+        info.insert("raftLearners".to_owned(), MemberName::list(learners));
+    }
+    for id in members.members() {
+        let absent_s = core.replica.absence_of(id).as_secs();
+        if absent_s > 0 {
+            info.insert(format!("raftAbsentSeconds.{}", MemberName(id)), absent_s.to_string());
+        }
+    }
+    info
 }
 
 fn connection(core: &Core, status: &ReplicaStatus, peer: &PeerStatus) -> HaConnectionInfo {
