@@ -118,6 +118,11 @@ async fn dispatch(arguments: AdminArgs) -> Result<(), AdminError> {
         C::RaftStatus(a) => raft::status(admin, a).await,
         C::TransferLeader(a) => raft::transfer_leader(admin, a).await,
         C::RaiseFeatureLevel(a) => raft::raise_feature_level(admin, a).await,
+        C::AddMember(a) => raft::members::change(admin, &a.change, &a.member, "").await,
+        C::RemoveMember(a) => raft::members::change(admin, &a.change, "", &a.member).await,
+        C::ReplaceMember(a) => {
+            raft::members::change(admin, &a.old.change, &a.with, &a.old.member).await
+        }
         C::CreateUser(a) => access::users::create(admin, a).await,
         C::UpdateUser(a) => access::users::update(admin, a).await,
         C::DeleteUser(a) => access::users::delete(admin, a).await,

@@ -18,6 +18,7 @@ mod error;
 mod gateway;
 mod instance;
 mod leader;
+mod members;
 mod message;
 mod operate;
 mod options;

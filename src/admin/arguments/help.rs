@@ -84,6 +84,9 @@ const HEADINGS: [(&str, &[&str]); 8] = [
         "Who leads",
         &[
             "transferLeader",
+            "addMember",
+            "removeMember",
+            "replaceMember",
             "raiseFeatureLevel",
             "getBrokerEpoch",
             "getSyncStateSet",

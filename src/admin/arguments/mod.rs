@@ -4,6 +4,7 @@ mod access;
 pub mod charset;
 mod controller;
 mod help;
+mod members;
 mod messages;
 mod operate;
 pub mod retry_policy;
@@ -13,6 +14,7 @@ use clap::{ArgAction, Args, Subcommand, ValueEnum};
 
 pub use access::*;
 pub use controller::*;
+pub use members::*;
 pub use messages::*;
 pub use operate::*;
 use settings::changes;
@@ -212,6 +214,14 @@ pub enum AdminCommand {
     ///
     /// No member can go back to the earlier version after that.
     RaiseFeatureLevel(RaiseFeatureLevelArgs),
+    /// Adds members to a group while it serves.
+    ///
+    /// Start each new member with an empty directory and raftJoinsGroup=true. It votes once it has the log.
+    AddMember(AddMemberArgs),
+    /// Removes members from a group, whether they run or not.
+    RemoveMember(RemoveMemberArgs),
+    /// Puts a new member in the place of one, as soon as the new one has the log.
+    ReplaceMember(ReplaceMemberArgs),
     /// Creates a user.
     CreateUser(CreateUserArgs),
     /// Changes a user's password, type or status.
@@ -284,6 +294,9 @@ impl AdminCommand {
             C::RaftStatus(a) => (&a.common.namesrv, &a.broker),
             C::TransferLeader(a) => (&a.common.namesrv, &a.broker),
             C::RaiseFeatureLevel(a) => (&a.common.namesrv, &a.place.broker),
+            C::AddMember(a) => (&a.change.common.namesrv, &None),
+            C::RemoveMember(a) => (&a.change.common.namesrv, &None),
+            C::ReplaceMember(a) => (&a.old.change.common.namesrv, &None),
             C::UpdateSubGroup(a) => (&a.common.namesrv, &a.place.broker),
             C::DeleteSubGroup(a) => (&a.common.namesrv, &a.place.broker),
             C::BrokerStatus(a) | C::GetBrokerConfig(a) => (&a.common.namesrv, &a.place.broker),

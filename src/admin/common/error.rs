@@ -61,6 +61,8 @@ pub enum AdminError {
     SilentMembers(usize),
     #[error("{0} runs an earlier version: upgrade all members of its group first")]
     EarlierVersion(String),
+    #[error("somebody else has changed the members to {0} meanwhile: see auditLog")]
+    OtherMembers(String),
     #[error("{errors} errors and {warnings} warnings")]
     Unwell { errors: usize, warnings: usize },
     #[error("output: {0}")]

@@ -101,6 +101,7 @@ pub(super) fn examine(facts: &Facts) -> Vec<Finding> {
     }
     for group in groups {
         group.members(&mut findings);
+        group.change(&mut findings);
         group.leader(&mut findings);
         group.progress(&mut findings);
         group.clocks(&mut findings);
@@ -194,8 +195,12 @@ impl<'a> Group<'a> {
         }
     }
 
+    fn voters_among<'b>(&self, members: impl Iterator<Item = &'b u64>) -> usize {
+        members.filter(|member| !self.is_learner(**member)).count()
+    }
+
     fn quorum(&self) -> usize {
-        self.members.len() / 2 + 1
+        self.voters_among(self.members.iter()) / 2 + 1
     }
 
     /// Why a member did not answer that others know.
@@ -218,7 +223,7 @@ impl<'a> Group<'a> {
             }
             return;
         }
-        let works = self.said.len() >= self.quorum();
+        let works = self.voters_among(self.said.keys()) >= self.quorum();
         for member in self.members.iter().filter(|member| !self.said.contains_key(member)) {
             if self.why_silent(*member).is_some_and(is_sent_away) {
                 findings.push(warning(self.place(*member), SENDS_AWAY, MORE_ROOM));
@@ -227,22 +232,22 @@ impl<'a> Group<'a> {
             let what = match works {
                 true => format!(
                     "does not answer: {} of {} members are left, and {} must be",
-                    self.said.len(),
-                    self.members.len(),
+                    self.voters_among(self.said.keys()),
+                    self.voters_among(self.members.iter()),
                     self.quorum()
                 ),
                 false => "does not answer, and a majority is missing: sends are refused".to_owned(),
             };
             let place = self.place(*member);
             findings.push(if works {
-                warning(place, what, START_IT)
+                warning(place, what, self.replacement(*member).as_deref().unwrap_or(START_IT))
             } else {
                 error(place, what, START_IT)
             });
         }
         if self.members.len() == 1 {
             let what = "the group has one member: when its machine is lost, so are its messages";
-            let advice = "for data that must survive, run groups of three (dLegerPeers)";
+            let advice = "for data that must survive, run groups of three (dLegerPeers, addMember)";
             findings.push(warning(self.name, what, advice));
         }
     }
@@ -276,7 +281,7 @@ impl<'a> Group<'a> {
 
     fn leader(&self, findings: &mut Vec<Finding>) {
         let (newest, serving) = (self.newest_term(), self.leaders().count());
-        if serving == 0 && self.said.len() >= self.quorum() {
+        if serving == 0 && self.voters_among(self.said.keys()) >= self.quorum() {
             let what = "no member leads: the group's queues can be neither written nor read";
             let advice = "an election takes about a second; if there is still no leader, run \
                           raftStatus and check that the members reach each other on the ports in \
@@ -402,7 +407,9 @@ impl<'a> Group<'a> {
         let keys: BTreeSet<&String> =
             self.said.values().flat_map(|(_, said)| said.config.keys()).collect();
         let own = |key: &&String| {
-            MEMBER_KEYS.contains(&key.as_str()) || ROLE_FACTS.contains(&key.as_str())
+            MEMBER_KEYS.contains(&key.as_str())
+                || ROLE_FACTS.contains(&key.as_str())
+                || (*key == "dLegerPeers" && self.has_changed())
         };
         for key in keys.into_iter().filter(|key| !own(key)) {
             let mut members: BTreeMap<&str, Vec<String>> = BTreeMap::new();

@@ -6,6 +6,7 @@
 
 mod access;
 mod examine;
+mod members;
 pub(super) mod status;
 
 use std::collections::{BTreeMap, BTreeSet};

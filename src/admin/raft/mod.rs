@@ -3,6 +3,7 @@
 
 pub mod controller;
 pub mod ha;
+pub mod members;
 pub mod terms;
 
 use serde_json::json;
