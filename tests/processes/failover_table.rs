@@ -1,19 +1,23 @@
 //! What stock Java clients notice when one of three nodes with three groups is killed, is paused until its
 //! watchdog kills it, or is stopped. `tests/official/failover-table N` repeats each fault N times and prints
-//! the table; this test runs each fault once.
+//! the table; this test runs each fault once. A second test replaces all three nodes.
 //!
 //! Whatever the times are, no acknowledged message is lost. A message is stored twice only if its producer did
 //! not learn the outcome of its first attempt.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::support::nodes::Nodes;
-use crate::support::official;
+use crate::support::fleet::Fleet;
+use crate::support::nodes::{GROUPS, Nodes};
 use crate::support::process::Process;
+use crate::support::{official, poll};
 
 /// From the fault to the end of a round. Longer than every timeout of a producer.
 const ROUND: Duration = Duration::from_secs(5);
+/// Stock clients ask for routes every 30 s.
+const ROUTES_RENEWED: Duration = Duration::from_secs(35);
 const ANSWER_LIMIT: Duration = Duration::from_secs(300);
 const FAULTS: [&str; 3] = ["kill -9", "SIGSTOP", "SIGTERM"];
 const SIDES: [&str; 2] = ["default", "tuned"];
@@ -28,6 +32,8 @@ const HEAP_MIB: usize = 256;
 const HEAP_MIB_A_TIME: usize = 32;
 
 type Figures = BTreeMap<String, u64>;
+/// By fault and settings.
+type Rounds = BTreeMap<(&'static str, String), Vec<Figures>>;
 
 #[test]
 fn producers_and_consumers_hardly_notice_that_a_node_dies() {
@@ -37,29 +43,85 @@ fn producers_and_consumers_hardly_notice_that_a_node_dies() {
     for side in SIDES {
         nodes.create_topic(&format!("FailoverTable-{side}"), "2");
     }
-    let directory = nodes.directory().join("client");
-    std::fs::create_dir(&directory).unwrap();
-    let heap_mib = HEAP_MIB + times * HEAP_MIB_A_TIME;
-    let name_servers = nodes.name_servers();
-    let command =
-        official::java_within(heap_mib, &home, "FailoverTable", &directory, &name_servers);
-    let mut clients = Process::spawn("Java client", command, &directory.join("table.log"));
-    clients.await_line("READY", ANSWER_LIMIT);
-
-    let mut rounds: BTreeMap<(&str, String), Vec<Figures>> = BTreeMap::new();
+    let mut clients = start_clients(&home, nodes.directory(), &nodes.name_servers(), times);
+    let mut rounds = Rounds::new();
     for round in 0..times * FAULTS.len() {
         let fault = FAULTS[round % FAULTS.len()];
         for (side, figures) in strike(&mut nodes, &mut clients, fault, round / FAULTS.len() % 3) {
             rounds.entry((fault, side)).or_default().push(figures);
         }
     }
-    let ends = ask(&mut clients, "end", "END");
-    print(&rounds, &ends);
+    judge(&mut clients, &rounds);
+}
+
+#[test]
+fn all_nodes_are_replaced_while_leaders_die() {
+    let Some(home) = official::prepared_java() else { return };
+    let mut fleet = Fleet::found(&GROUPS, 3);
+    for side in SIDES {
+        fleet.order(&format!("updateTopic -c RaftCluster -t FailoverTable-{side} -r 2 -w 2"));
+    }
+    // A producer whose route names only one machine has nowhere to send again.
+    for (machine, group) in GROUPS.iter().enumerate() {
+        fleet.order(&format!("transferLeader -g {group} -m n{machine}"));
+    }
+    let mut clients = start_clients(&home, fleet.directory(), &fleet.name_servers(), 4);
+    let mut rounds = Rounds::new();
+    for old in 0..3 {
+        clients.say("mark");
+        clients.await_line("MARKED", ANSWER_LIMIT);
+        replace(&mut fleet, old);
+        for (side, figures) in ask(&mut clients, "report", "ROUND") {
+            rounds.entry(("replaced", side)).or_default().push(figures);
+        }
+    }
+    judge(&mut clients, &rounds);
+}
+
+/// Replaces a machine in all groups, and kills a leader in the middle of that.
+fn replace(fleet: &mut Fleet, old: usize) {
+    let new = old + 3;
+    fleet.start(new);
+    let commands = GROUPS.map(|group| {
+        format!("replaceMember -g {group} -m n{old} --with {}", fleet.peers(group, [new]))
+    });
+    // The group of the killed leader begins last, so that its change has not ended.
+    let leader = fleet.await_leader(GROUPS[old]);
+    for later in 1..=3 {
+        fleet.order(&format!("{} --noWait", commands[(old + later) % 3]));
+    }
+    fleet.kill(leader);
+    fleet.await_leader(GROUPS[old]);
+    fleet.start(leader);
+    for (group, command) in GROUPS.iter().zip(commands) {
+        fleet.order(&command);
+        fleet.await_members(group, &[old + 1, old + 2, new]);
+    }
+    fleet.order(&format!("transferLeader -g {} -m n{new}", GROUPS[old]));
+    poll::until_time(Instant::now() + ROUTES_RENEWED);
+    fleet.kill(old);
+}
+
+/// Starts the clients with memory for so many times of three faults.
+fn start_clients(home: &Path, directory: &Path, name_servers: &str, times: usize) -> Process {
+    let directory = directory.join("client");
+    std::fs::create_dir(&directory).unwrap();
+    let heap_mib = HEAP_MIB + times * HEAP_MIB_A_TIME;
+    let command = official::java_within(heap_mib, home, "FailoverTable", &directory, name_servers);
+    let clients = Process::spawn("Java client", command, &directory.join("table.log"));
+    clients.await_line("READY", ANSWER_LIMIT);
+    clients
+}
+
+/// Ends the clients, prints the table and checks it.
+fn judge(clients: &mut Process, rounds: &Rounds) {
+    let ends = ask(clients, "end", "END");
+    print(rounds, &ends);
     for (side, end) in &ends {
         assert_eq!(end["lost"], 0, "{side}: acknowledged and lost\n{}", clients.tail());
         assert_eq!(end["unexplained"], 0, "{side}: stored twice without a cause");
     }
-    for ((fault, side), rounds) in &rounds {
+    for ((fault, side), rounds) in rounds {
         let failed = rounds.iter().filter(|round| round["gap_ms"] < SEND_MS);
         let failed: u64 = failed.map(|round| round["failed"]).sum();
         assert_eq!(failed, 0, "{fault}, {side}\n{}", clients.tail());
@@ -84,7 +146,7 @@ fn strike(
         _ => nodes.process_mut(node).terminate(),
     }
     nodes.await_deposed(node);
-    crate::support::poll::until_or_none(ROUND, || (Instant::now() >= end).then_some(()));
+    poll::until_or_none(ROUND, || (Instant::now() >= end).then_some(()));
     let figures = ask(clients, "report", "ROUND");
     // The watchdog kills a paused process, so every fault ends the process.
     nodes.process_mut(node).wait();
@@ -127,7 +189,7 @@ fn sum(rounds: &[Figures], name: &str) -> u64 {
     rounds.iter().map(|round| round[name]).sum()
 }
 
-fn print(rounds: &BTreeMap<(&str, String), Vec<Figures>>, ends: &[(String, Figures)]) {
+fn print(rounds: &Rounds, ends: &[(String, Figures)]) {
     let say = official::say;
     say(
         "| fault | settings | times | failed sends | longest gap of a producer, p50 / max | consumers go on, p50 / max | messages later than 2 s |",

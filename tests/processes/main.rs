@@ -30,6 +30,7 @@ mod lite_topics;
 mod log_files;
 mod long_polls;
 mod lost_disk;
+mod members;
 mod metrics;
 mod mqadmin;
 mod official;

@@ -8,6 +8,7 @@ pub mod admin;
 pub mod certificates;
 pub mod cluster;
 pub mod disk;
+pub mod fleet;
 pub mod grpc;
 pub mod line;
 pub mod load;
