@@ -79,11 +79,32 @@ services:
     volumes: ["broker-2:/var/lib/raftmq"]
     ports: ["8083:8081"]
 
+  # With `--profile five` these two start too, and wait for addMember (docs/members.md).
+  broker-3:
+    <<: *broker
+    profiles: [five]
+    hostname: broker-3
+    command: [broker, -c, /etc/raftmq/broker.conf]
+    configs: [{source: broker-3, target: /etc/raftmq/broker.conf}]
+    volumes: ["broker-3:/var/lib/raftmq"]
+    ports: ["8084:8081"]
+
+  broker-4:
+    <<: *broker
+    profiles: [five]
+    hostname: broker-4
+    command: [broker, -c, /etc/raftmq/broker.conf]
+    configs: [{source: broker-4, target: /etc/raftmq/broker.conf}]
+    volumes: ["broker-4:/var/lib/raftmq"]
+    ports: ["8085:8081"]
+
 volumes:
   namesrv:
   broker-0:
   broker-1:
   broker-2:
+  broker-3:
+  broker-4:
 
 configs:
   namesrv:
@@ -123,6 +144,34 @@ configs:
       dLegerGroup=broker-a
       dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911
       dLegerSelfId=n2
+      listenPort=10911
+      grpcServerPort=8081
+      namesrvAddr=namesrv:9876
+      storePathRootDir=/var/lib/raftmq/store
+      metricsExporterType=PROM
+      metricsPromExporterPort=5557
+  broker-3:
+    content: |
+      brokerClusterName=RaftCluster
+      brokerName=broker-a
+      dLegerGroup=broker-a
+      dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911;n3-broker-3:40911
+      dLegerSelfId=n3
+      raftJoinsGroup=true
+      listenPort=10911
+      grpcServerPort=8081
+      namesrvAddr=namesrv:9876
+      storePathRootDir=/var/lib/raftmq/store
+      metricsExporterType=PROM
+      metricsPromExporterPort=5557
+  broker-4:
+    content: |
+      brokerClusterName=RaftCluster
+      brokerName=broker-a
+      dLegerGroup=broker-a
+      dLegerPeers=n0-broker-0:40911;n1-broker-1:40911;n2-broker-2:40911;n4-broker-4:40911
+      dLegerSelfId=n4
+      raftJoinsGroup=true
       listenPort=10911
       grpcServerPort=8081
       namesrvAddr=namesrv:9876

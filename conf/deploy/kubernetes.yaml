@@ -135,6 +135,33 @@ data:
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
     metricsPromExporterPort=5557
+  # For a group that grows to five.
+  raftmq-broker-3.conf: |
+    brokerClusterName=RaftCluster
+    brokerName=broker-a
+    dLegerGroup=broker-a
+    dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911;n3-raftmq-broker-3.raftmq-broker.raftmq.svc.cluster.local:40911
+    dLegerSelfId=n3
+    raftJoinsGroup=true
+    listenPort=10911
+    grpcServerPort=8081
+    namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
+    storePathRootDir=/var/lib/raftmq/store
+    metricsExporterType=PROM
+    metricsPromExporterPort=5557
+  raftmq-broker-4.conf: |
+    brokerClusterName=RaftCluster
+    brokerName=broker-a
+    dLegerGroup=broker-a
+    dLegerPeers=n0-raftmq-broker-0.raftmq-broker.raftmq.svc.cluster.local:40911;n1-raftmq-broker-1.raftmq-broker.raftmq.svc.cluster.local:40911;n2-raftmq-broker-2.raftmq-broker.raftmq.svc.cluster.local:40911;n4-raftmq-broker-4.raftmq-broker.raftmq.svc.cluster.local:40911
+    dLegerSelfId=n4
+    raftJoinsGroup=true
+    listenPort=10911
+    grpcServerPort=8081
+    namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
+    storePathRootDir=/var/lib/raftmq/store
+    metricsExporterType=PROM
+    metricsPromExporterPort=5557
 ---
 apiVersion: v1
 kind: Service
@@ -164,7 +191,7 @@ kind: StatefulSet
 metadata: {name: raftmq-broker, namespace: raftmq}
 spec:
   serviceName: raftmq-broker
-  # The members of dLegerPeers; a group's members do not change with this number.
+  # Raise this number before addMember, and lower it after removeMember (docs/members.md).
   replicas: 3
   # One after the other would never begin: the first is ready only when there is a majority.
   podManagementPolicy: Parallel

@@ -9,13 +9,13 @@ use super::program::{self, InForce, check_group, raft_port, store};
 use super::yaml::{at, check_keys, documents, keys, list, number, text, texts};
 use super::{Problems, STOP_SECONDS_MIN, expect, root};
 
-const SERVICES: [&str; 4] = ["namesrv", "broker-0", "broker-1", "broker-2"];
+const SERVICES: [&str; 6] = ["namesrv", "broker-0", "broker-1", "broker-2", "broker-3", "broker-4"];
 const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
 const TOP_KEYS: &str = "name x-broker services volumes configs";
 const SERVICE_KEYS: &str = "\
     << image build context dockerfile depends_on namesrv condition restart stop_grace_period \
     cap_drop security_opt ulimits healthcheck test interval timeout retries start_period \
-    start_interval hostname command configs source target volumes ports";
+    start_interval hostname command configs source target volumes ports profiles";
 
 pub fn check(file: &str) -> Problems {
     let mut problems = Problems::new();
@@ -114,6 +114,11 @@ fn check_ports(document: &Yaml, namesrv: &InForce, brokers: &[InForce], problems
         expect(problems, awaited == "service_healthy", || format!("{name} awaits {awaited}"));
         let hostname = text(document, &format!("services/{name}/hostname"));
         expect(problems, hostname == *name, || format!("{name} is called {hostname}"));
+        let is_optional = !texts(document, &format!("services/{name}/profiles")).is_empty();
+        let joins = broker["raftJoinsGroup"] == "true";
+        expect(problems, is_optional == joins, || {
+            format!("{name}: only founders start by default")
+        });
         let retries = number(document, &format!("services/{name}/healthcheck/retries"));
         expect(problems, retries > 0, || format!("{name}: {retries} retries"));
     }

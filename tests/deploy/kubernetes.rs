@@ -12,6 +12,8 @@ const NAMESPACE: &str = "raftmq";
 const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
 /// The StatefulSets. Their Services, ConfigMaps and PodDisruptionBudgets have the same names.
 const SETS: [&str; 2] = ["raftmq-namesrv", "raftmq-broker"];
+/// The ConfigMap has files for so many more brokers than the manifest starts.
+const SPARE_BROKERS: i64 = 2;
 const KEYS: &str = "\
     accessModes affinity allowPrivilegeEscalation apiVersion args automountServiceAccountToken \
     capabilities clusterIP configMap containerPort containers cpu data drop enableServiceLinks \
@@ -128,7 +130,7 @@ fn check_set(objects: &Objects, name: &str, problems: &mut Problems) -> Vec<(Str
     expect(problems, text(container, "image") == IMAGE, || format!("{name}: not {IMAGE}"));
     check_ports(name, container, service, problems);
     let files = at(object("ConfigMap"), "data");
-    let pods = 0..number(set, "replicas");
+    let pods = 0..number(set, "replicas") + if name == SETS[1] { SPARE_BROKERS } else { 0 };
     let mut members = Vec::new();
     let mut unread: BTreeSet<&str> =
         files.as_hash().into_iter().flat_map(|data| data.keys()).filter_map(Yaml::as_str).collect();

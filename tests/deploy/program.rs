@@ -11,6 +11,8 @@ use super::{Problems, expect, root};
 pub const PATH: &str = env!("CARGO_BIN_EXE_raftmq");
 /// The keys in which members of one group may differ.
 const OWN_KEYS: &[&str] = &["dLegerSelfId", "storePathDLedgerCommitLog"];
+/// So many members found a group. Further ones join it.
+const FOUNDERS: usize = 3;
 
 /// Every key with its value in force.
 pub type InForce = BTreeMap<String, String>;
@@ -62,13 +64,16 @@ pub fn check_group(
     let peers: Vec<_> =
         hosts.iter().enumerate().map(|(i, host)| format!("n{i}-{host}:{port}")).collect();
     let required = [
-        ("dLegerPeers", peers.join(";")),
         ("namesrvAddr", name_servers.join(";")),
         ("brokerName", first["dLegerGroup"].clone()),
         ("metricsExporterType", "PROM".to_owned()),
     ];
     for (number, member) in members.iter().enumerate() {
-        for (key, wanted) in &required {
+        let joins = number >= FOUNDERS;
+        let listed = peers.iter().take(FOUNDERS).chain(peers.get(number).filter(|_| joins));
+        let listed = Vec::from_iter(listed.cloned()).join(";");
+        let place = [("dLegerPeers", listed), ("raftJoinsGroup", joins.to_string())];
+        for (key, wanted) in required.iter().chain(&place) {
             let value = &member[*key];
             expect(problems, value == wanted, || {
                 format!("member {number}: {key}={value}, not {wanted}")
@@ -77,7 +82,7 @@ pub fn check_group(
         let own = &member["dLegerSelfId"];
         expect(problems, *own == format!("n{number}"), || format!("member {number}: is {own}"));
         for (key, value) in member.iter().filter(|(key, _)| !OWN_KEYS.contains(&key.as_str())) {
-            let same = *value == first[key];
+            let same = *value == first[key] || place.iter().any(|(own, _)| own == key);
             expect(problems, same, || format!("member {number}: {key}={value} differs"));
         }
     }
