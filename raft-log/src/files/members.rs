@@ -133,6 +133,8 @@ impl<D: Disk> MembersFile<D> {
         if !files::exists(&self.disk, &path)? {
             return Ok(None);
         }
+        // The last process may have ended between the rename and this sync.
+        files::sync_dir(&self.disk, &self.dir)?;
         let content = files::read_if_readable(&self.disk, &path)?.unwrap_or_default();
         let reason = "the list of members cannot be read; copy this file from the group's leader";
         Membership::decode(&content).map(Some).ok_or_else(|| LogError::corrupt(&path, 0, reason))
