@@ -79,6 +79,15 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.members.current.voters.contains(&peer) && self.memory.may_lead(peer)
     }
 
+    /// Whether this member is the only voter and must not stand yet. It would win at once, and raft requires that a new
+    /// leader's log is synced.
+    pub(super) fn would_lead_unsynced(&self) -> bool {
+        let raft = &self.raft.raft;
+        raft.state != StateRole::Leader
+            && raft.raft_log.persisted < raft.raft_log.last_index()
+            && self.members.current.is_quorum(|id| id == raft.id)
+    }
+
     /// Adopts a newer membership, if the applier or a peer has told one.
     pub(super) fn adopt_members(&mut self) -> Result<(), MemberError> {
         if self.members.store_at.is_some_and(|at| Instant::now() < at) {

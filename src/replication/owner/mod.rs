@@ -414,7 +414,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         #[cfg(madsim)]
         let tick_ms = crate::hooks::buggify::tick_ms(tick_ms);
         self.timers.next_tick = now + Duration::from_millis(tick_ms);
-        if self.memory.is_whole() {
+        if self.memory.is_whole() && !self.would_lead_unsynced() {
             self.raft.tick();
         }
         self.pursue_standing();
@@ -449,7 +449,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     fn campaign(&mut self) {
-        if !self.raft.raft.promotable() {
+        if !self.raft.raft.promotable() || self.would_lead_unsynced() {
             return;
         }
         if let Err(error) = self.raft.campaign() {

@@ -40,7 +40,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     async fn handle_ready(&mut self) -> Result<(), MemberError> {
         let mut ready = self.raft.ready();
-        let messages = ready.take_messages();
+        // The only voter of a group leads before its term is durable. Its learners must not hear of that term yet.
+        let is_term_durable = self.raft.raft.term <= self.promises.durable_term();
+        let messages = if is_term_durable { ready.take_messages() } else { Vec::new() };
         let carries_entries = messages.iter().any(|message| !message.entries.is_empty());
         self.send(messages);
         if carries_entries {
@@ -64,6 +66,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let number = ready.number();
         let mut messages = ready.take_persisted_messages();
+        messages.extend(ready.take_messages());
         self.raft.advance_append_async(ready);
         if need != Need::Nothing || !self.persist.is_clear() {
             self.send_ahead(&mut messages);
