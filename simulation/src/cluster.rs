@@ -21,7 +21,7 @@ use futures_util::future::join_all;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use raft_log::fault::BusError;
-use raft_log::{Fatal, LogOptions};
+use raft_log::{Fatal, LogOptions, Membership};
 use raftmq::broker::group::GroupView;
 use raftmq::broker::{Broker, BrokerError, Distrust, keep};
 use raftmq::config::{BrokerConfig, Configuration, MemoryShares, NamesrvConfig};
@@ -32,6 +32,7 @@ use tokio::time::{sleep, timeout};
 
 use self::settings::{broker_settings, with_memory};
 use crate::invariants::Findings;
+use crate::invariants::one_membership::Memberships;
 use crate::machine::{Flaw, Machine};
 use crate::network::Network;
 use crate::parameters::Parameters;
@@ -62,6 +63,8 @@ pub struct Live {
     pub status: watch::Receiver<ReplicaStatus>,
     /// The member's replicated state.
     pub view: GroupView,
+    /// The membership by which the member goes.
+    pub members: watch::Receiver<Arc<Membership>>,
 }
 
 /// The state of a machine's process.
@@ -177,6 +180,8 @@ impl Member {
 pub struct Cluster {
     /// The machines.
     pub members: Vec<Member>,
+    /// Which of them are members of the groups.
+    pub memberships: Memberships,
     /// The name server's node.
     pub name_server: NodeId,
     /// The node of the client that sends operators' requests.
@@ -215,7 +220,10 @@ impl Cluster {
         network.set_latency_ms(parameters.network_ms);
         let name_server_up = AtomicBool::new(true);
         let given_up = Mutex::new(vec![0; parameters.groups]);
+        let changing = members.iter().filter(|_| parameters.changes_members());
+        let files = changing.map(|one| (one.machine.clone(), one.log_dirs[0].join("members")));
         let cluster = Arc::new(Cluster {
+            memberships: Memberships::new(parameters.founders(), files.collect(), findings.clone()),
             members,
             name_server,
             operator,
@@ -549,6 +557,11 @@ pub fn client_address(group: usize, number: usize) -> String {
     format!("{}:{}", member_ip(number), port(CLIENT_PORT, group))
 }
 
+/// A machine's member of a group, as `dLegerPeers` names it.
+pub fn peer(group: usize, number: usize) -> String {
+    format!("n{number}-{}:{}", member_ip(number), port(PEER_PORT, group))
+}
+
 /// The number of the group with this name.
 pub fn group_of(broker_name: &str) -> Option<usize> {
     GROUPS.iter().position(|group| *group == broker_name)
@@ -618,7 +631,11 @@ async fn serve(
 ) {
     let slot = || slot.lock().unwrap_or_else(PoisonError::into_inner);
     let mut brokers = Vec::new();
-    let live = |broker: &Broker| Live { status: broker.status(), view: broker.view().clone() };
+    let live = |broker: &Broker| Live {
+        status: broker.status(),
+        view: broker.view().clone(),
+        members: broker.members(),
+    };
     for config in &configs {
         let listen = Listen::Address(config.own_peer().address());
         match Broker::start_on(&machine.boot(), config.clone(), listen).await {

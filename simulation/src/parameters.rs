@@ -124,6 +124,7 @@ impl Parameters {
             Kind::ShortOfFiles,
             Kind::WrongHour,
             Kind::FullFollowers,
+            Kind::Members,
         ];
         let others = Kind::ALL.iter().copied().filter(|kind| !apart.contains(kind));
         let mut faults = dice.some(&others.collect::<Vec<_>>());
@@ -231,7 +232,23 @@ impl Parameters {
         if begins_later && (lean || Dice::of(seed, "snapshots").one_in(2)) {
             parameters.faults.push(Kind::UnreadableSnapshot);
         }
+        let may_change = groups == 1 && !flush_async && !keeps_all && !KEPT.contains(&seed);
+        if may_change && Dice::of(seed, "members").one_in(3) {
+            parameters.members = 5;
+            parameters.faults.retain(|kind| !kind.needs_fixed_members());
+            parameters.faults.push(Kind::Members);
+        }
         parameters
+    }
+
+    /// Whether members are added and removed.
+    pub fn changes_members(&self) -> bool {
+        self.faults.contains(&Kind::Members)
+    }
+
+    /// The number of machines that found the groups. The others wait to be added.
+    pub fn founders(&self) -> usize {
+        if self.changes_members() { 3 } else { self.members }
     }
 
     /// Whether retention may remove messages before consumers have them.

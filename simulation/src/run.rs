@@ -47,6 +47,8 @@ pub use liveness::Took;
 const VIRTUAL_LIMIT: Duration = Duration::from_secs(3_600);
 /// The longest time for a producer to stop.
 const PRODUCERS_STOP: Duration = Duration::from_secs(30);
+/// By then the network has delivered what was sent during the faults.
+const REQUESTS_ARRIVE: Duration = Duration::from_secs(13);
 /// How often the run checks the state of its members.
 const LOOK: Duration = Duration::from_millis(25);
 
@@ -411,6 +413,7 @@ impl World {
         let logs = members.map(|member| (member.machine.clone(), member.log_dirs[group].clone()));
         QuorumDurable::new(
             logs.collect(),
+            self.cluster.memberships.clone(),
             self.parameters.segment_bytes,
             self.parameters.body_bytes_max,
             self.findings.clone(),
@@ -448,6 +451,12 @@ impl World {
         self.history.calm_down();
         faults::heal(&self.cluster, &self.consumers, &self.parameters);
         let members = self.cluster.members.len();
+        if self.parameters.changes_members() {
+            // The checks at the end compare all machines.
+            (0..members).for_each(|number| self.cluster.start_again(number));
+            sleep(REQUESTS_ARRIVE).await;
+            self.cluster.change_members(&(0..members).collect()).await;
+        }
         let mut dice = Dice::of(self.parameters.seed, "liveness");
         let missing = dice.below(members.div_ceil(2));
         // A member that lost its disk needs all other members until it has everything again.

@@ -88,6 +88,17 @@ pub const ALL: &[Scenario] = &[
         play: |stage| Box::pin(lost_disk(stage)),
     },
     Scenario {
+        name: "replaced-machines",
+        question: "All three machines are replaced by new ones, and the leader is killed in the middle of \
+                   each change: does the change end, and is anything lost?",
+        parameters: |seed| Parameters {
+            members: 6,
+            faults: vec![Kind::Members],
+            ..Parameters::calm(seed)
+        },
+        play: |stage| Box::pin(replaced_machines(stage)),
+    },
+    Scenario {
         name: "older-copy",
         question: "A member's disk is put back from a copy that is some time old, later the leader's while \
                    another member is away: who notices, and is anything lost?",
@@ -405,6 +416,28 @@ async fn older_copy(stage: Stage) {
     stage.cluster.kill(away);
     stage.put_back(leader, &backup);
     stage.back_without_the_newest(leader, away).await;
+}
+
+async fn replaced_machines(stage: Stage) {
+    let cluster = &stage.cluster;
+    for old in 0..3 {
+        stage.pass(3).await;
+        stage.counts.struck(Kind::Members);
+        let wanted = (old + 1..old + 4).collect();
+        // Each change loses its leader one step later than the change before.
+        let version = cluster.memberships.newest().version + old as u64;
+        cluster.ask_for_members(stage.leader().await, &wanted);
+        let has_stepped = || (cluster.memberships.newest().version > version).then_some(());
+        stage.until(Instant::now(), has_stepped).await;
+        let leader = stage.leader().await;
+        cluster.kill(leader);
+        stage.acknowledgement().await;
+        cluster.start_again(leader);
+        cluster.change_members(&wanted).await;
+        cluster.kill(old);
+    }
+    stage.acknowledgement().await;
+    stage.tell("none of the first machines runs");
 }
 
 async fn full_followers(stage: Stage) {

@@ -10,8 +10,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// (seed, what it found)
-const FOUND: [(u64, &str); 53] = [
+const FOUND: [(u64, &str); 55] = [
+    (111, "the only voter of a group led before its term was durable"),
     (264, "a commit that came by a detour took a newer one back"),
+    (698, "a durable file of members was read with the length of its successor"),
     (10_695, "a disk that nobody had used was taken for a foreign one"),
     (10_873, "a disk that nobody had used was taken for a foreign one"),
     (11_407, "a disk that nobody had used was taken for a foreign one"),

@@ -2,7 +2,7 @@
 
 use raftmq::config::BrokerConfig;
 
-use super::{CLIENT_PORT, CLUSTER, GROUPS, NAME_SERVER, PEER_PORT, member_ip, port};
+use super::{CLIENT_PORT, CLUSTER, GROUPS, NAME_SERVER, member_ip, peer, port};
 use crate::parameters::Parameters;
 
 /// A client that loses its connection keeps its locks for as long as it relies on them.
@@ -20,10 +20,9 @@ pub(super) fn with_memory(mut config: BrokerConfig, parameters: &Parameters) -> 
 /// The configuration of a machine's member of a group.
 pub(super) fn broker_settings(parameters: &Parameters, group: usize, number: usize) -> String {
     let (name, client_port) = (GROUPS[group], port(CLIENT_PORT, group));
-    let peer_port = port(PEER_PORT, group);
-    let peers: Vec<String> = (0..parameters.members)
-        .map(|number| format!("n{number}-{}:{peer_port}", member_ip(number)))
-        .collect();
+    let joins = number >= parameters.founders();
+    let listed = (0..parameters.founders()).chain(joins.then_some(number));
+    let peers: Vec<String> = listed.map(|number| peer(group, number)).collect();
     // With several groups each machine prefers to lead another group, which spreads the load.
     let preferred = match parameters.groups {
         1 => String::new(),
@@ -48,7 +47,7 @@ pub(super) fn broker_settings(parameters: &Parameters, group: usize, number: usi
          storePathRootDir=/n{number}/{name}\nmappedFileSizeCommitLog={}\nextentBytes={}\n\
          transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=1000000\n\
          dedupWindowMs={DEDUP_WINDOW_MS}\n\
-         recallMessageEnable=true\n\
+         recallMessageEnable=true\nraftJoinsGroup={joins}\n\
          raftElectionTimeoutMs={}\nraftHeartbeatIntervalMs={}\nraftEntryBytesMax={}\n\
          defaultTopicQueueNums={}\nlogScrubIntervalMs=3000\nmessageDelayLevel={}\n\
          queueLockReturnMs={LOCK_RETURN_MS}\n",

@@ -52,7 +52,12 @@ impl Cluster {
         for (number, member) in lacking.filter(|(_, member)| !member.machine.remembers_all()) {
             let machine = &member.machine;
             for group in (0..self.groups()).filter(|group| !machine.remembers(*group)) {
-                let whole = !self.lacks_head(number, group)
+                // A machine outside of the group knows the leader too.
+                let is_member = member
+                    .live(group)
+                    .is_some_and(|live| live.members.borrow().is_member(number as u64 + 1));
+                let whole = is_member
+                    && !self.lacks_head(number, group)
                     && member.status(group).is_some_and(|status| {
                         status.role != Role::Recovering && status.leader.is_some()
                     });

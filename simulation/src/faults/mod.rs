@@ -7,6 +7,7 @@ mod derived;
 mod disks;
 mod full_followers;
 mod lost_disk;
+mod members;
 mod messages;
 mod nemesis;
 mod older_copy;
@@ -108,6 +109,8 @@ pub enum Kind {
     NameServer,
     /// A consumer's process is killed, stopped or paused, so its queues go to other consumers.
     Rebalance,
+    /// Members are added, removed and replaced.
+    Members,
 }
 
 impl Kind {
@@ -155,12 +158,29 @@ impl Kind {
         Kind::ShortOfFiles,
         Kind::WrongHour,
         Kind::FullFollowers,
+        Kind::Members,
     ];
 
     /// Whether a machine loses what it had not synced.
     pub fn takes_power(self) -> bool {
         use Kind::{HalfOpen, PowerAll, PowerAtCall, PowerOne, PowerWhileStalled};
         matches!(self, PowerOne | PowerAll | PowerAtCall | PowerWhileStalled | HalfOpen)
+    }
+
+    /// Whether this fault counts on every machine being a member with the whole log.
+    pub fn needs_fixed_members(self) -> bool {
+        matches!(
+            self,
+            Kind::OlderCopy
+                | Kind::NoSpace
+                | Kind::FullFollowers
+                | Kind::BitRot
+                | Kind::Unreadable
+                | Kind::UnreadableTail
+                | Kind::UnreadableSnapshot
+                | Kind::FalseState
+                | Kind::WrongHour
+        )
     }
 
     /// The name on the command line.
@@ -208,6 +228,7 @@ impl Kind {
             Kind::WrongHour => "wrong-hour",
             Kind::NameServer => "name-server",
             Kind::Rebalance => "rebalance",
+            Kind::Members => "members",
         }
     }
 }

@@ -28,10 +28,14 @@ pub async fn torment(
     stop: watch::Receiver<bool>,
 ) {
     let mut nemesis = Nemesis { cluster, consumers, parameters, counts, stop };
+    if nemesis.parameters.changes_members() {
+        // Other faults are to strike in the middle of changes.
+        tokio::spawn(nemesis.clone().keep_changing_members(Dice::of(dice.roll(), "members")));
+    }
     loop {
         let pause = dice.between(50, nemesis.parameters.fault_pause_ms);
         nemesis.wait_ms(pause).await;
-        if *nemesis.stop.borrow() {
+        if nemesis.is_stopped() {
             return;
         }
         if nemesis.parameters.faults.is_empty() {
@@ -60,6 +64,7 @@ pub fn heal(cluster: &Cluster, consumers: &Consumers, parameters: &Parameters) {
     consumers.start_all();
 }
 
+#[derive(Clone)]
 pub(super) struct Nemesis {
     pub(super) cluster: Arc<Cluster>,
     pub(super) consumers: Consumers,
@@ -69,6 +74,10 @@ pub(super) struct Nemesis {
 }
 
 impl Nemesis {
+    pub(super) fn is_stopped(&self) -> bool {
+        *self.stop.borrow()
+    }
+
     /// Waits, but returns at once when told to stop.
     pub(super) async fn wait_ms(&mut self, duration_ms: u64) {
         tokio::select! {
@@ -152,6 +161,7 @@ impl Nemesis {
                 self.cluster.start_again(victim);
             }
             Kind::Transfer => self.transfer(dice),
+            Kind::Members => self.change_members(dice),
             Kind::PowerAll => self.power_all(dice, long_ms).await,
             Kind::PowerAtCall => {
                 let victim = self.any(dice);

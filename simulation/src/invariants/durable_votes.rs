@@ -12,6 +12,7 @@ use raft_log::fault::SimDisk;
 use raftmq::replication::{ReplicaStatus, Role};
 
 use super::Findings;
+use super::one_membership::Memberships;
 use crate::machine::Machine;
 
 const INVARIANT: &str = "a leader's votes are durable on a majority";
@@ -37,14 +38,19 @@ impl DurableVotes {
         &mut self,
         status: &ReplicaStatus,
         disks: impl ExactSizeIterator<Item = (&'a Machine, &'a Path)>,
+        memberships: &Memberships,
         findings: &Findings,
     ) {
         if status.role != Role::Leader {
             return;
         }
+        // The only voter wins without a message. Nothing rests on its vote before it serves.
+        if !status.serving && memberships.is_quorum(|number| number as u64 + 1 == status.member) {
+            return;
+        }
         let count = self.seen.entry((status.member, status.term.0)).or_default();
         if count.is_multiple_of(AGAIN_AFTER) {
-            check(status, disks, findings);
+            check(status, disks, memberships, findings);
         }
         *count += 1;
     }
@@ -54,16 +60,15 @@ impl DurableVotes {
 fn check<'a>(
     status: &ReplicaStatus,
     disks: impl ExactSizeIterator<Item = (&'a Machine, &'a Path)>,
+    memberships: &Memberships,
     findings: &Findings,
 ) {
-    let quorum = disks.len() / 2 + 1;
     let promised: Vec<Vec<(u64, u64)>> =
         disks.map(|(machine, dir)| promised(machine, dir)).collect();
     let (leader, term) = (status.member, status.term.0);
-    let bound = promised.iter().filter(|promised| is_bound(promised, leader, term)).count();
-    if bound < quorum {
+    if !memberships.was_quorum(|number| is_bound(&promised[number], leader, term)) {
         let what = format!(
-            "{leader} leads in term {term}, and {bound} of {quorum} are bound by it; (term, vote) on \
+            "{leader} leads in term {term}, and no quorum is bound by it; (term, vote) on \
              disks: {promised:?}"
         );
         findings.report(INVARIANT, what);

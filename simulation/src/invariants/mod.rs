@@ -21,6 +21,7 @@ pub mod not_mistaken;
 pub mod one_courier;
 pub mod one_holder;
 pub mod one_leader;
+pub mod one_membership;
 pub mod one_outcome;
 pub mod ordered_time;
 pub mod quorum_durable;

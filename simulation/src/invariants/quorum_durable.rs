@@ -10,6 +10,7 @@ use raft_log::fault::SimDisk;
 use raftmq::protocol::record::RecordView;
 
 use super::Findings;
+use super::one_membership::Memberships;
 use crate::machine::Machine;
 use crate::workload::message;
 
@@ -28,6 +29,7 @@ pub struct QuorumDurable {
 struct Inner {
     /// Each member's machine and the directory of its log.
     logs: Vec<(Machine, PathBuf)>,
+    memberships: Memberships,
     segment_bytes: u64,
     body_bytes_max: u64,
     findings: Findings,
@@ -37,11 +39,12 @@ impl QuorumDurable {
     /// A check of the logs of a group's members.
     pub fn new(
         logs: Vec<(Machine, PathBuf)>,
+        memberships: Memberships,
         segment_bytes: u64,
         body_bytes_max: u64,
         findings: Findings,
     ) -> QuorumDurable {
-        let inner = Inner { logs, segment_bytes, body_bytes_max, findings };
+        let inner = Inner { logs, memberships, segment_bytes, body_bytes_max, findings };
         QuorumDurable { inner: Arc::new(inner) }
     }
 
@@ -57,17 +60,15 @@ impl QuorumDurable {
     }
 
     fn check(&self, message: u64, position: i64) {
-        let Inner { logs, findings, .. } = &*self.inner;
+        let Inner { logs, memberships, findings, .. } = &*self.inner;
         // A disk that was lost a moment ago counts if it had the record.
-        let holders = logs.iter().filter(|(machine, dir)| {
+        let holds = |number: usize| {
+            let (machine, dir) = &logs[number];
             machine.disks().iter().any(|disk| self.holds(disk, dir, message, position))
-        });
-        let quorum = logs.len() / 2 + 1;
-        let holders = holders.take(quorum).count();
-        if holders < quorum {
-            let what = format!(
-                "message {message} at position {position} is on {holders} disks, not on {quorum}"
-            );
+        };
+        if !memberships.is_quorum(holds) {
+            let holders = Vec::from_iter((0..logs.len()).filter(|number| holds(*number)));
+            let what = format!("message {message} at position {position} is only on {holders:?}");
             findings.report(INVARIANT, what);
         }
     }

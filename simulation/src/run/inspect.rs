@@ -258,7 +258,10 @@ impl Group {
             not_mistaken::seen(&member.machine, group, &status, findings);
             let disks = cluster.members.iter();
             let disks = disks.map(|member| (&member.machine, member.log_dirs[group].as_path()));
-            self.durable_votes.seen(&status, disks, findings);
+            self.durable_votes.seen(&status, disks, &cluster.memberships, findings);
+            if let Some(live) = member.live(group) {
+                cluster.memberships.is_used(number, &live.members.borrow());
+            }
             let place = (status.term.0, status.leader, status.serving);
             if self.noted.insert(number, place) != Some(place) {
                 let group = cluster::group_name(group);

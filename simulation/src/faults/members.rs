@@ -1,0 +1,90 @@
+//! An operator adds, removes and replaces members while other faults strike. Such a run has one group.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use madsim::runtime::Handle;
+use raftmq::protocol::code::request;
+use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use tokio::time::{Instant, sleep};
+
+use super::Kind;
+use super::nemesis::Nemesis;
+use crate::cluster::{self, Cluster};
+use crate::dice::Dice;
+
+const GROUP: usize = 0;
+const ASK_AGAIN: Duration = Duration::from_millis(500);
+/// Enough for several new members to get the whole log of a run.
+const CHANGE_LIMIT: Duration = Duration::from_secs(300);
+
+impl Cluster {
+    /// Asks a machine to make these machines the group's members. The request may be refused or have no effect.
+    pub fn ask_for_members(&self, asked: usize, wanted: &BTreeSet<usize>) {
+        self.trace.tell(format_args!("n{asked} is asked for the members {wanted:?}"));
+        let present = self.memberships.newest().members().into_iter().map(|id| id as usize - 1);
+        let leave = present.filter(|number| !wanted.contains(number));
+        let remove = Vec::from_iter(leave.map(|number| format!("n{number}")));
+        let add = Vec::from_iter(wanted.iter().map(|number| cluster::peer(GROUP, *number)));
+        let command = RemotingCommand::request(request::CHANGE_MEMBERS)
+            .with_ext("add", add.join(";").as_str())
+            .with_ext("remove", remove.join(";").as_str());
+        let operator = Handle::current().get_node(self.operator).expect("it was made");
+        drop(operator.spawn(async move {
+            let client = RemotingClient::new(ClientOptions::default(), None);
+            let _ = client.invoke(&cluster::client_address(GROUP, asked), command, ASK_AGAIN).await;
+        }));
+    }
+
+    /// Asks until these machines are the group's members and know it. Reports it if that takes too long.
+    pub async fn change_members(&self, wanted: &BTreeSet<usize>) {
+        let goal: BTreeSet<u64> = wanted.iter().map(|number| *number as u64 + 1).collect();
+        let began = Instant::now();
+        while self.findings.is_empty() {
+            let newest = self.memberships.newest();
+            let knows = |number: &usize| {
+                let live = self.members[*number].live(GROUP);
+                live.is_some_and(|live| live.members.borrow().version == newest.version)
+            };
+            if newest.goal == goal && !newest.is_changing() && wanted.iter().all(knows) {
+                return self.trace.tell(format_args!("the members are {wanted:?}"));
+            }
+            if began.elapsed() >= CHANGE_LIMIT {
+                self.findings.report("a change of members ends", format!("it stays at {newest:?}"));
+            }
+            if let Some(leader) = self.leader(GROUP).filter(|_| !newest.is_changing()) {
+                self.ask_for_members(leader, wanted);
+            }
+            sleep(ASK_AGAIN).await;
+        }
+    }
+}
+
+impl Nemesis {
+    pub(super) fn change_members(&self, dice: &mut Dice) {
+        let machines = self.cluster.members.len();
+        // A smaller group does not survive the loss of a disk.
+        let least = if self.parameters.faults.contains(&Kind::LostDisk) { 3 } else { 1 };
+        let count = dice.pick(&[1, 2, 3, 3, 3, 4, machines]).max(least);
+        let mut wanted = BTreeSet::new();
+        if dice.one_in(5) {
+            // This takes back a change that has begun.
+            wanted
+                .extend(self.cluster.memberships.newest().voters.iter().map(|id| *id as usize - 1));
+        } else {
+            while wanted.len() < count {
+                wanted.insert(self.any(dice));
+            }
+        }
+        self.cluster.ask_for_members(self.any(dice), &wanted);
+    }
+
+    /// Asks for other members again and again, until it is told to stop.
+    pub(super) async fn keep_changing_members(mut self, mut dice: Dice) {
+        while !self.is_stopped() {
+            self.counts.struck(Kind::Members);
+            self.change_members(&mut dice);
+            self.wait_ms(dice.between(50, 2_000)).await;
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! A group has one history of memberships. The quorums of two that follow each other overlap, and a member goes only by
+//! a membership that its disk would keep.
+//!
+//! Other checks ask here which members are a quorum.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use raft_log::Membership;
+
+use super::Findings;
+use crate::machine::Machine;
+
+const ONE_HISTORY: &str = "a group has one history of members";
+const OVERLAP: &str = "quorums overlap while members change";
+const DURABLE: &str = "a membership is durable before it is used";
+
+/// The memberships that were seen on a group's disks, by version. Clones share them.
+#[derive(Clone)]
+pub struct Memberships {
+    seen: Arc<Mutex<BTreeMap<u64, Membership>>>,
+    /// Each machine with its file of members. Empty in a run whose members do not change.
+    files: Arc<[(Machine, PathBuf)]>,
+    findings: Findings,
+}
+
+impl Memberships {
+    /// The history of a group that the first `founders` machines begin.
+    pub fn new(founders: usize, files: Vec<(Machine, PathBuf)>, findings: Findings) -> Memberships {
+        let first = Membership::first((1..=founders as u64).collect(), BTreeMap::new());
+        Memberships {
+            seen: Arc::new(Mutex::new([(0, first)].into())),
+            files: files.into(),
+            findings,
+        }
+    }
+
+    /// The newest membership.
+    pub fn newest(&self) -> Membership {
+        self.look().values().next_back().cloned().unwrap_or_default()
+    }
+
+    /// Whether these machines may hold all committed entries. The newest membership was committed by the one before.
+    pub fn is_quorum(&self, counts: impl Fn(usize) -> bool) -> bool {
+        self.look().values().rev().take(2).any(|members| is_quorum_of(members, &counts))
+    }
+
+    /// Whether these machines were a quorum at any time.
+    pub fn was_quorum(&self, counts: impl Fn(usize) -> bool) -> bool {
+        self.look().values().any(|members| is_quorum_of(members, &counts))
+    }
+
+    /// Takes the membership by which a running member goes.
+    pub fn is_used(&self, number: usize, used: &Membership) {
+        if used.version > 0 && self.on_disk(number).is_none_or(|kept| kept.version < used.version) {
+            self.findings.report(DURABLE, format!("n{number} goes by {used:?}"));
+        }
+    }
+
+    fn on_disk(&self, number: usize) -> Option<Membership> {
+        let (machine, path) = &self.files[number];
+        machine.disk.durable(path, 0..u32::MAX.into(), Membership::decode)?
+    }
+
+    fn look(&self) -> MutexGuard<'_, BTreeMap<u64, Membership>> {
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = (0..self.files.len()).filter_map(|number| self.on_disk(number));
+        for found in found.filter(|found| found.version > 0) {
+            match (seen.get(&found.version), seen.get(&(found.version - 1))) {
+                (Some(known), _) if *known != found => {
+                    self.findings.report(ONE_HISTORY, format!("{known:?} and {found:?}"));
+                }
+                (None, Some(before)) if can_split(before, &found, self.files.len()) => {
+                    self.findings.report(OVERLAP, format!("{before:?}, then {found:?}"));
+                }
+                _ => {}
+            }
+            seen.entry(found.version).or_insert(found);
+        }
+        seen
+    }
+}
+
+fn is_quorum_of(members: &Membership, counts: impl Fn(usize) -> bool) -> bool {
+    members.is_quorum(|id| counts(id as usize - 1))
+}
+
+/// Whether some machines are a quorum of one membership, and the rest a quorum of the other.
+fn can_split(one: &Membership, other: &Membership, machines: usize) -> bool {
+    (0..1_u32 << machines).any(|side| {
+        let is_here = |number: usize| side & (1 << number) != 0;
+        is_quorum_of(one, is_here) && is_quorum_of(other, |number| !is_here(number))
+    })
+}
