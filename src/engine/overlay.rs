@@ -9,7 +9,7 @@ use std::sync::Arc;
 use raft_log::Position;
 
 use super::light_queues::LightOverlay;
-use crate::state::{Command, Kind, State, Timers, level};
+use crate::state::{Command, CommittedOffset, Kind, State, Timers, level};
 use crate::store::hash::FastMap;
 
 /// Applied transactions are removed from `ended` only when it has at least this many.
@@ -47,6 +47,10 @@ struct TopicOverlay {
     /// An entry of this term deleted or created the topic, and no earlier life of the topic counts. Its queues
     /// begin at zero, whatever the applied state says.
     fresh: bool,
+    /// An entry of this term created the topic, so the applied state may still show a former one.
+    created: bool,
+    /// By queue id: whether the present topic has got messages in this term.
+    used: Vec<bool>,
     /// The next queue for messages that name no queue.
     turn: u32,
 }
@@ -70,6 +74,8 @@ impl Overlay {
             write_queue_nums: write_queue_nums.unwrap_or(0),
             next: Vec::new(),
             fresh: false,
+            created: false,
+            used: Vec::new(),
             turn: 0,
         });
         self.ids.insert(name, id);
@@ -108,7 +114,9 @@ impl Overlay {
         let at = usize::try_from(queue_id).expect("a negative one was replaced");
         if topic.next.len() <= at {
             topic.next.resize(at + 1, None);
+            topic.used.resize(at + 1, false);
         }
+        topic.used[at] |= count > 0;
         let first = match topic.next[at] {
             Some(next) => next,
             None if topic.fresh => 0,
@@ -116,6 +124,16 @@ impl Overlay {
         };
         topic.next[at] = Some(first + count as i64);
         first
+    }
+
+    /// Whether [`Command::begin_queue`] will have an effect behind all entries in flight.
+    pub(super) fn can_begin(&mut self, id: u32, begin: &CommittedOffset, state: &State) -> bool {
+        let (topics, queue_id) = (state.topics(), begin.queue_id);
+        let next = self.assign(id, queue_id, 0, &|topic, id| topics.next_offset(topic, id));
+        let topic = &self.topics[id as usize];
+        let was_unused = topics.get(&topic.name).is_none_or(|known| known.is_unused(queue_id));
+        let is_unused = (topic.created || was_unused) && !topic.used[queue_id as usize];
+        topic.exists && is_unused && begin.offset > next && self.level(state) >= level::QUEUE_BEGINS
     }
 
     /// The offset at which a delay level will stand, if an entry of this term moves it.
@@ -187,6 +205,13 @@ impl Overlay {
                     topic.begin_anew();
                 }
             }
+            Some(Kind::ResetOffsets(_)) => {
+                let Some(begin) = command.queue_begin() else { return };
+                let id = self.topic(&begin.topic, || known(&begin.topic));
+                if self.can_begin(id, begin, state) {
+                    self.topics[id as usize].next[begin.queue_id as usize] = Some(begin.offset);
+                }
+            }
             Some(Kind::ForgetTopics(forget)) => {
                 for name in &forget.topics {
                     let id = self.topic(name, || known(name));
@@ -221,6 +246,8 @@ impl Overlay {
         let topic = &mut self.topics[id as usize];
         if !topic.exists {
             topic.exists = true;
+            topic.created = true;
+            topic.used.fill(false);
             if !continues {
                 topic.begin_anew();
             }

@@ -125,14 +125,15 @@ impl GroupSequencer {
                 self.stamp(&mut command);
                 let bytes = encoded_bytes(&command);
                 // Commands come before the records of their entry. If this entry holds messages that were sent
-                // before the topic's deletion, the deletion has to wait for the next entry.
-                let deletes = matches!(command.kind, Some(Kind::DeleteTopic(_)));
+                // before the topic's deletion, the deletion has to wait for the next entry. So has a queue's begin.
+                let follows_sends = matches!(command.kind, Some(Kind::DeleteTopic(_)))
+                    || command.queue_begin().is_some();
                 if plan.exceeds(bytes, slot.payload_bytes_limit, true) {
                     Proposal::Command { command, reply }.refused(Refusal::TooLarge);
                     return Taken::Yes;
                 }
                 if plan.exceeds(bytes, slot.payload_bytes_target, false)
-                    || (deletes && !plan.sends.is_empty())
+                    || (follows_sends && !plan.sends.is_empty())
                 {
                     return Taken::NextEntry(Proposal::Command { command, reply });
                 }

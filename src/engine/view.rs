@@ -177,8 +177,8 @@ impl GroupView {
         }
     }
 
-    /// Offset of the first message that the queue ever had or will have: zero, or the end of a deleted topic of
-    /// that name.
+    /// Offset of the first message that the queue ever had or will have: zero, the end of a deleted topic of
+    /// that name, or the offset at which it continues a queue of another store.
     pub fn first_offset(&self, topic: &str, queue_id: i32) -> i64 {
         let state = self.shared.state.read();
         match state.topics().get(topic) {

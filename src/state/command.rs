@@ -64,7 +64,7 @@ pub enum Kind {
     /// Takes a client's locks.
     #[prost(message, tag = "11")]
     ReleaseLocks(ReleaseLocks),
-    /// Sets consumers' progress, which stays until the group pulls from there.
+    /// Sets consumers' progress, which stays until the group pulls from there. Also [`Command::begin_queue`].
     #[prost(message, tag = "12")]
     ResetOffsets(CommitOffsets),
     /// The group pulls from where these resets put it.
@@ -621,6 +621,7 @@ impl Command {
             Some(Kind::EnterLightQueues(_) | Kind::ForgetLightQueues(_)) => level::LIGHT_QUEUES,
             Some(Kind::SetAccount(_)) => level::ACCOUNTS,
             Some(Kind::NoteChange(_)) => level::AUDIT,
+            _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
             _ => 0,
         }
     }

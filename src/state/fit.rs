@@ -231,7 +231,7 @@ fn topic_of(command: &Command) -> Option<&str> {
             Some(&settings.topic)
         }
         Some(Kind::DeleteTopic(delete)) => Some(&delete.topic),
-        _ => None,
+        _ => command.queue_begin().map(|begin| begin.topic.as_str()),
     }
 }
 

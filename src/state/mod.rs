@@ -6,6 +6,7 @@
 
 mod accounts;
 pub mod audit;
+mod begins;
 pub mod command;
 mod defaults;
 mod fit;
@@ -205,7 +206,10 @@ impl State {
             Some(Kind::CreateGroupIfAbsent(settings)) => self.set_group(settings, false, effects),
             Some(Kind::DeleteGroup(delete)) => self.delete_group(delete, effects),
             Some(Kind::CommitOffsets(commit)) => self.commit_offsets(commit),
-            Some(Kind::ResetOffsets(reset)) => self.reset_offsets(reset),
+            Some(Kind::ResetOffsets(reset)) => match command.queue_begin() {
+                Some(begin) if self.level >= level::QUEUE_BEGINS => self.begin_queue(begin),
+                _ => self.reset_offsets(reset),
+            },
             Some(Kind::ResetsTaken(taken)) => self.resets_taken(taken),
             Some(Kind::LockQueues(lock)) => self.lock_queues(lock),
             Some(Kind::ReleaseLocks(release)) => self.release_locks(release),

@@ -31,6 +31,13 @@ impl QueueOffsets {
         *next += i64::from(count);
     }
 
+    /// Makes `offset` the next one of a queue.
+    pub(super) fn set(&mut self, queue_id: i32, offset: i64) {
+        let Ok(id) = usize::try_from(queue_id) else { return };
+        self.0.resize(self.0.len().max(id + 1), 0);
+        self.0[id] = offset;
+    }
+
     /// Next offsets, index = queue id.
     pub fn as_slice(&self) -> &[i64] {
         &self.0

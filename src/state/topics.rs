@@ -24,7 +24,7 @@ pub struct Topic {
     pub created_position: Position,
     /// Next offset of each queue.
     pub queues: QueueOffsets,
-    /// Where its queues began: next offsets of a former topic of that name, empty if none counts.
+    /// Where its queues began, if not at zero: behind a former topic of that name, or where a command said.
     pub(super) begins: QueueOffsets,
     /// Changed since the last checkpoint. No part of the replicated state.
     pub(super) dirty: bool,
@@ -34,6 +34,11 @@ impl Topic {
     /// Offset that the queue's first message got, or will get.
     pub fn first_offset(&self, queue_id: i32) -> i64 {
         self.begins.next(queue_id)
+    }
+
+    /// Whether the queue has never had a message.
+    pub(crate) fn is_unused(&self, queue_id: i32) -> bool {
+        self.queues.next(queue_id) == self.first_offset(queue_id)
     }
 }
 

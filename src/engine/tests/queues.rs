@@ -259,3 +259,28 @@ fn arrivals_are_told_once_a_batch_with_the_last_offset() {
     assert_eq!(seen, [("t", 0, 2), ("t", 1, 1)]);
     assert_eq!(*node.heard.topics.lock(), [Arc::from("t")]);
 }
+
+#[test]
+fn only_a_queue_without_messages_begins_at_another_offset() {
+    // With all proposals in flight at once, and with each applied before the next.
+    for settles in [false, true] {
+        let mut node = Node::new();
+        node.command(Command::raise_level(crate::state::level::QUEUE_BEGINS));
+        node.create_topic("t");
+        node.offer("t", 0, &[message("early", "", "")]);
+        for (queue_id, offset) in [(0, 50), (1, 60), (1, 70), (1, 65), (2, 80)] {
+            if settles {
+                node.settle();
+            }
+            let command = Command::begin_queue("t", queue_id, offset);
+            node.propose(Proposal::Command { command, reply: Box::new(drop) });
+        }
+        assert_eq!(node.send("t", 1, "first").first_queue_offset, 70);
+        assert_eq!(node.send("t", 0, "late").first_queue_offset, 1);
+        assert_eq!([0, 1, 2].map(|id| node.bounds("t", id)), [(0, 2), (70, 71), (80, 80)]);
+        assert_eq!(node.fetch("t", 1, 0).next_begin_offset, 70);
+        let visible = node.visible();
+        assert_eq!(Node::start(node.disk.log_only()).visible(), visible);
+        assert_eq!(node.restart().visible(), visible);
+    }
+}
