@@ -42,7 +42,7 @@ pub struct OpenExtent {
     /// `hash << 32 | distance from start` of each key, in log order.
     pub(super) keys: Vec<u64>,
     pub(super) last_entry: EntryMark,
-    /// Store timestamps of the first and the last record.
+    /// The earliest and the latest store timestamp.
     pub(super) store_times_ms: Option<(i64, i64)>,
     topic_ids: FastMap<Arc<str>, u32>,
     queue_ids: FastMap<u64, u32>,
@@ -90,8 +90,9 @@ impl OpenExtent {
             tag_hash: record.tag_hash(&indexed),
         };
         let topic = self.append(record.topic, record.queue_id, record.queue_offset, unit);
-        let first_ms = self.store_times_ms.map_or(record.store_timestamp_ms, |(first, _)| first);
-        self.store_times_ms = Some((first_ms, record.store_timestamp_ms));
+        let stored_ms = record.store_timestamp_ms;
+        let (first_ms, last_ms) = self.store_times_ms.unwrap_or((stored_ms, stored_ms));
+        self.store_times_ms = Some((first_ms.min(stored_ms), last_ms.max(stored_ms)));
         if indexed.unique_key.is_some() || indexed.keys.is_some() {
             let seed = self.topics[topic as usize].seed;
             let distance = record.position.0 - self.start;

@@ -190,12 +190,9 @@ impl Extents {
         let closed = Arc::clone(&self.closed.read());
         for extent in closed.iter().rev() {
             let Some((first_ms, last_ms)) = extent.store_times_ms() else { continue };
-            if first_ms > end_ms {
+            // Store times of imported messages may go backwards, so an older extent may still be in the range.
+            if first_ms > end_ms || last_ms < begin_ms {
                 continue;
-            }
-            if last_ms < begin_ms {
-                // Store times never go backwards, so all older extents are out of the range too.
-                return Ok(());
             }
             if !self.index_of(extent)?.find_key(hash).into_iter().rev().all(&mut *visit) {
                 return Ok(());
