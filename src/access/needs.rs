@@ -193,6 +193,16 @@ impl<'a> Gatherer<'a> {
             request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG | request::GET_BROKER_CONSUME_STATS => {
                 self.all(ResourceKind::Group, LIST);
             }
+            request::VIEW_BROKER_STATS_DATA => {
+                self.cluster(GET);
+                // The console's tables name topics and groups.
+                match &*self.field("statsName") {
+                    "TOPIC_TABLE" => self.all(ResourceKind::Topic, LIST),
+                    "GROUP_TABLE" | "CLIENT_TABLE" => self.all(ResourceKind::Group, LIST),
+                    "GROUP_TIMELINE" => self.group(self.field("statsKey"), GET),
+                    _ => {}
+                }
+            }
             _ => return Ok(self.cluster_row()),
         }
         Ok(true)
@@ -205,7 +215,6 @@ impl<'a> Gatherer<'a> {
             | request::GET_BROKER_RUNTIME_INFO
             | request::GET_PRODUCER_CONNECTION_LIST
             | request::GET_ALL_PRODUCER_INFO
-            | request::VIEW_BROKER_STATS_DATA
             | request::GET_BROKER_HA_STATUS
             | request::GET_BROKER_EPOCH_CACHE
             | request::GET_BROKER_CLUSTER_INFO
