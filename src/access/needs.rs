@@ -136,6 +136,7 @@ impl<'a> Gatherer<'a> {
             | request::GET_EARLIEST_MSG_STORETIME => self.topic(self.field("topic"), SUB_OR_GET),
             request::GET_TOPIC_STATS_INFO
             | request::GET_TOPIC_CONFIG
+            | request::GET_MIRROR_PROGRESS
             | request::QUERY_CONSUME_QUEUE
             | request::QUERY_TOPIC_CONSUME_BY_WHO => self.topic(self.field("topic"), GET),
             // An offset alone may name a message of any topic.
@@ -143,6 +144,11 @@ impl<'a> Gatherer<'a> {
                 Some(topic) => self.topic(topic.into(), SUB_OR_GET),
                 None => self.all(ResourceKind::Topic, SUB_OR_GET),
             },
+            // Copies may set where a queue begins, and enter topics that are closed to producers.
+            request::STORE_COPIES => {
+                self.topic(self.field("topic"), PUB);
+                self.topic(self.field("topic"), UPDATE);
+            }
             request::RESUME_CHECK_HALF_MESSAGE => self.topic(self.field("topic"), UPDATE),
             request::UPDATE_AND_CREATE_TOPIC | request::REGISTER_TOPIC_IN_NAMESRV => {
                 self.topic(self.field("topic"), CREATE);
@@ -190,7 +196,9 @@ impl<'a> Gatherer<'a> {
             | request::GET_UNIT_TOPIC_LIST
             | request::GET_HAS_UNIT_SUB_TOPIC_LIST
             | request::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => self.all(ResourceKind::Topic, LIST),
-            request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG | request::GET_BROKER_CONSUME_STATS => {
+            request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG
+            | request::GET_ALL_CONSUMER_OFFSET
+            | request::GET_BROKER_CONSUME_STATS => {
                 self.all(ResourceKind::Group, LIST);
             }
             request::VIEW_BROKER_STATS_DATA => {
@@ -442,11 +450,7 @@ mod tests {
             request::PUSH_REPLY_MESSAGE_TO_CLIENT,
             request::NOTIFY_UNSUBSCRIBE_LITE,
         ];
-        let unanswered = [
-            request::GET_ALL_CONSUMER_OFFSET,
-            request::GET_ALL_DELAY_OFFSET,
-            request::QUERY_CORRECTION_OFFSET,
-        ];
+        let unanswered = [request::GET_ALL_DELAY_OFFSET, request::QUERY_CORRECTION_OFFSET];
         for code in request::ALL {
             // A body that does not decode shows that there is a row.
             let has_row = !matches!(of(&RemotingCommand::request(*code), "c"), Ok(None));

@@ -93,6 +93,9 @@ impl Duty {
             | request::END_TRANSACTION
             | request::RESUME_CHECK_HALF_MESSAGE
             | request::RECALL_MESSAGE
+            | request::STORE_COPIES
+            | request::GET_MIRROR_PROGRESS
+            | request::GET_ALL_CONSUMER_OFFSET
             | request::SEARCH_OFFSET_BY_TIMESTAMP
             | request::GET_MAX_OFFSET
             | request::GET_MIN_OFFSET
@@ -239,6 +242,9 @@ async fn carry_out(
             Ok(success().with_ext("msgId", id))
         }
         request::CHECK_TRANSACTION_STATE => lead::transactions::pass_on(core, command),
+        request::STORE_COPIES => produce::mirrored::store(core, command).await,
+        request::GET_MIRROR_PROGRESS => produce::mirrored::progress(core, command).await,
+        request::GET_ALL_CONSUMER_OFFSET => Ok(success_with(offsets::all(core).await?.encode())),
         request::QUERY_CONSUMER_OFFSET => {
             at_offset(offsets::query(core, header(command)?, connection.id()).await)
         }

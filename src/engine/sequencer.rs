@@ -13,6 +13,7 @@ use raft_log::{Position, Term};
 
 use super::dedup::KeysInFlight;
 use super::light_queues::{self, Ahead, NUMBER_BYTES_MAX};
+use super::mirrored::CopiesInFlight;
 use super::overlay::Overlay;
 use super::popped::PoppedInFlight;
 use super::proposal::{
@@ -21,6 +22,7 @@ use super::proposal::{
 };
 use super::shared::Shared;
 use super::timers;
+use crate::protocol::mirror;
 use crate::protocol::topic::TopicConfig;
 use crate::replication::machine::{Refusal, Sequencer, Slot, Urgency};
 use crate::state::{Command, CommandBatch, Kind, payload};
@@ -38,6 +40,7 @@ pub struct GroupSequencer {
     pub(super) overlay: Overlay,
     pub(super) keys_in_flight: KeysInFlight,
     pub(super) popped: PoppedInFlight,
+    pub(super) copies_in_flight: CopiesInFlight,
     last_store_timestamp_ms: i64,
     /// Ordinal of each queue in the entry under construction, in order of appearance.
     ordinals: FastMap<u64, u32>,
@@ -109,6 +112,7 @@ impl GroupSequencer {
             overlay: Overlay::default(),
             keys_in_flight: KeysInFlight::default(),
             popped: PoppedInFlight::default(),
+            copies_in_flight: CopiesInFlight::new(),
             last_store_timestamp_ms: 0,
             ordinals: FastMap::default(),
         }
@@ -119,6 +123,9 @@ impl GroupSequencer {
             Proposal::Messages(messages) => self.take_messages(plan, messages, slot),
             Proposal::Delivery(delivery) => self.take_delivery(plan, delivery, slot),
             Proposal::Transaction(transaction) => self.take_transaction(plan, transaction, slot),
+            Proposal::Keyed(keyed) if mirror::is_progress(&keyed.topic) => {
+                self.take_mirrored(plan, keyed, slot)
+            }
             Proposal::Keyed(keyed) => self.take_keyed(plan, keyed, slot),
             Proposal::Noted(noted) => self.take_noted(plan, *noted, slot),
             Proposal::Command { mut command, reply } => {
@@ -332,6 +339,7 @@ impl Sequencer for GroupSequencer {
         *self.shared.new_timers.lock() = None;
         self.keys_in_flight = KeysInFlight::default();
         self.popped = PoppedInFlight::default();
+        self.copies_in_flight.clear();
         let state = self.shared.state.read();
         self.last_store_timestamp_ms = state.last_store_timestamp_ms();
         self.shared.lease_clock.begin(state.locks().lease_time_ms());

@@ -8,6 +8,7 @@ mod derived;
 mod filters;
 mod leases;
 mod light_queues;
+mod mirrored;
 mod popped;
 mod queues;
 mod real_log;

@@ -15,7 +15,7 @@ use super::shared::{Shared, TopicRef};
 use crate::metrics::traffic::Traffic;
 use crate::protocol::data_version::DataVersion;
 use crate::protocol::group::SubscriptionGroupConfig;
-use crate::protocol::light_queue;
+use crate::protocol::{light_queue, mirror};
 use crate::state::{QueueLock, QueueProgress, State};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
@@ -150,7 +150,7 @@ impl GroupView {
     /// All committed offsets, and their version.
     pub fn offsets(&self) -> (Vec<GroupProgress>, DataVersion) {
         let state = self.shared.state.read();
-        let offsets = state.offsets().iter();
+        let offsets = state.offsets().iter().filter(|(group, ..)| !mirror::is_progress(group));
         let offsets = offsets.map(|(g, t, queues)| (Arc::clone(g), Arc::clone(t), queues.clone()));
         (offsets.collect(), state.offsets_version())
     }
@@ -162,7 +162,13 @@ impl GroupView {
 
     /// Groups that committed offsets in a topic.
     pub fn groups_of_topic(&self, topic: &str) -> Vec<Arc<str>> {
-        self.shared.state.read().offsets().groups_of(topic).cloned().collect()
+        let state = self.shared.state.read();
+        state
+            .offsets()
+            .groups_of(topic)
+            .filter(|group| !mirror::is_progress(group))
+            .cloned()
+            .collect()
     }
 
     /// Offset that the queue's next message gets; zero for a queue or topic that does not exist.

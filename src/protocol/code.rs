@@ -179,6 +179,12 @@ pub mod request {
         /// A broker tells a client that another one has taken its subscription to a lite topic over.
         NOTIFY_UNSUBSCRIBE_LITE = 200_073,
         BATCH_ACK_MESSAGE = 200_151,
+        /// raftmq's own: a mirror stores the records of the body in queue `queueId` of `topic`. They are what the
+        /// broker `origin` has between the offsets `from` and `until`. The answer has `queueOffset`, that of the first
+        /// copy, unless other messages reached the queue meanwhile.
+        STORE_COPIES = 9030,
+        /// raftmq's own: how far queue `queueId` of `topic` is copied from `origin`. The answer has `offset`.
+        GET_MIRROR_PROGRESS = 9031,
     }
 }
 

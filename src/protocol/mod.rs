@@ -17,6 +17,7 @@ mod lenient;
 pub mod light_queue;
 pub mod lite_topic;
 pub mod message_id;
+pub(crate) mod mirror;
 pub mod names;
 pub mod outline;
 pub mod pop;

@@ -20,6 +20,7 @@ use crate::broker::fields::header;
 use crate::broker::forward::{hand_over, is_forwarded, no_leader};
 use crate::engine::Boundary;
 use crate::protocol::code::response;
+use crate::protocol::mirror::AllOffsets;
 use crate::protocol::names;
 use crate::remoting::header::{
     self, GetMaxOffsetHeader, QueryConsumerOffsetHeader, QueueHeader, SearchOffsetHeader,
@@ -232,6 +233,15 @@ pub async fn query(
     }
     let remark = "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first";
     Err(Failure::new(response::QUERY_NOT_FOUND, remark))
+}
+
+/// The applied offsets of all groups.
+pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
+    core.read_barrier().await?;
+    let rows = core.view.offsets().0.into_iter();
+    let rows = rows
+        .map(|(group, topic, queues)| (format!("{}@{group}", core.whole_topic(&topic)), queues));
+    Ok(AllOffsets { offset_table: rows.collect() })
 }
 
 /// The first offset of a young queue. A group without an offset in the queue begins there, whatever its clients'

@@ -8,6 +8,7 @@ use crate::protocol::message_id::UniqueIdGenerator;
 
 pub mod delayed;
 pub mod light_queues;
+pub(crate) mod mirrored;
 pub mod priority;
 pub mod recall;
 pub mod reply;

@@ -485,7 +485,7 @@ fn batch_messages(
     elements.into_iter().map(message).collect()
 }
 
-fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
+pub(super) fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
     let bytes_max = core.config.max_message_size;
     if bytes > bytes_max {
         let remark =
