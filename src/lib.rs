@@ -30,6 +30,8 @@ mod host;
 #[cfg(not(madsim))]
 pub mod logging;
 pub mod metrics;
+#[cfg(not(madsim))]
+pub mod mirror;
 pub mod namesrv;
 pub mod open_files;
 pub mod output;

@@ -57,6 +57,8 @@ enum Command {
     Bench(Tool<bench::BenchArgs>),
     /// Starts a name server and a group of three brokers, each a child process of this one.
     Quickstart(Tool<quickstart::QuickstartArgs>),
+    /// Copies the messages and offsets of a running cluster into another one.
+    Mirror(Tool<raftmq::mirror::MirrorArgs>),
     /// Kills the process that started it when that stands still; brokers run it by themselves.
     #[command(name = watchdog::SUBCOMMAND, hide = true)]
     Watchdog(WatchdogArgs),
@@ -174,6 +176,7 @@ fn main() -> ExitCode {
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))
         }
+        Command::Mirror(tool) => tool.run(raftmq::mirror::run),
         Command::Completion(arguments) => completion(&arguments),
     }
 }

@@ -37,16 +37,27 @@ pub enum SignInError {
 /// # Errors
 /// When only a half is given, or the file cannot be read.
 pub fn credentials() -> Result<Option<Credentials>, SignInError> {
-    let given = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    match VARIABLES.map(given) {
-        [Some(access_key), Some(secret_key)] => Ok(Some(Credentials::new(access_key, secret_key))),
-        [None, Some(_)] => Err(SignInError::Half(VARIABLES[0], VARIABLES[1])),
-        [Some(_), None] => Err(SignInError::Half(VARIABLES[1], VARIABLES[0])),
-        [None, None] => {
-            let file = given(HOME).map(|home| PathBuf::from(home).join(FILE));
-            file.filter(|file| file.exists()).map_or(Ok(None), |file| of_file(&file))
-        }
+    if let Some(credentials) = of_variables(VARIABLES)? {
+        return Ok(Some(credentials));
     }
+    let file = given(HOME).map(|home| PathBuf::from(home).join(FILE));
+    file.filter(|file| file.exists()).map_or(Ok(None), |file| of_file(&file))
+}
+
+/// The user whose name and secret are in two variables; none if neither is set.
+pub(crate) fn of_variables(
+    variables: [&'static str; 2],
+) -> Result<Option<Credentials>, SignInError> {
+    match variables.map(given) {
+        [Some(access_key), Some(secret_key)] => Ok(Some(Credentials::new(access_key, secret_key))),
+        [None, Some(_)] => Err(SignInError::Half(variables[0], variables[1])),
+        [Some(_), None] => Err(SignInError::Half(variables[1], variables[0])),
+        [None, None] => Ok(None),
+    }
+}
+
+fn given(variable: &str) -> Option<String> {
+    std::env::var(variable).ok().filter(|value| !value.is_empty())
 }
 
 fn of_file(file: &Path) -> Result<Option<Credentials>, SignInError> {

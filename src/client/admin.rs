@@ -105,7 +105,7 @@ impl Admin {
 
     /// As [`Admin::ask`], for requests that may take longer than usual. With a common limit, the server first has to
     /// answer a quick request, so that a slow server is not mistaken for a silent one.
-    pub(super) async fn ask_within(
+    pub(crate) async fn ask_within(
         &self,
         address: &str,
         ask: &Ask,

@@ -32,6 +32,7 @@ mod long_polls;
 mod lost_disk;
 mod members;
 mod metrics;
+mod mirror;
 mod mqadmin;
 mod official;
 mod official_v5;

@@ -1,0 +1,175 @@
+//! Which messages of a queue are copies of which on the other side, and what a group's offset therefore means there.
+//!
+//! Once producers write to both sides, the two queues have their messages in different orders. A group has consumed a
+//! beginning of the source's queue. Its offset at the target is that of the first message which is not among them.
+//!
+//! Invariant: a translated offset passes no message that the group has not consumed. Ledgers only repeat what the
+//! marks of messages say, so any part may be forgotten and read again.
+
+use std::collections::BTreeMap;
+
+/// A ledger with more runs is forgotten. Each change between copies and other messages begins a run.
+const RUNS_MAX: usize = 8192;
+/// How far below a group's offset the source is read to find a copy from the target.
+const LOOK_BACK_MESSAGES: i64 = 2048;
+/// In steps of what RocketMQ returns at once.
+const STEP_BACK_MESSAGES: i64 = 32;
+
+/// What neighbouring messages have in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Run {
+    /// They did not come from the other side.
+    Own,
+    /// They are copies, whose offsets on the other side are higher by `shift`.
+    Copies { shift: i64 },
+}
+
+/// What is known of one side's queue.
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    /// By first offset, each with the offset behind it.
+    runs: BTreeMap<i64, (i64, Run)>,
+    /// Retention has removed the messages below.
+    pub first: i64,
+}
+
+impl Ledger {
+    /// Notes a message, with its offset on the other side if it came from there.
+    pub fn note(&mut self, offset: i64, origin: Option<i64>) {
+        let run = origin.map_or(Run::Own, |origin| Run::Copies { shift: origin - offset });
+        match self.runs.range_mut(..=offset).next_back() {
+            Some((_, (end, _))) if offset < *end => {}
+            Some((_, (end, before))) if offset == *end && run == *before => *end += 1,
+            _ => {
+                if self.runs.len() >= RUNS_MAX {
+                    self.runs.clear();
+                }
+                self.runs.insert(offset, (offset + 1, run));
+            }
+        }
+    }
+
+    /// The run around an offset: its first offset, the one behind it, and its kind.
+    fn around(&self, offset: i64) -> Option<(i64, i64, Run)> {
+        let (first, (end, run)) = self.runs.range(..=offset).next_back()?;
+        (offset < *end).then_some((*first, *end, *run))
+    }
+}
+
+/// Why a translation stops.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    /// The next message is not known to be consumed.
+    Done,
+    /// The target must be read at the offset that was reached.
+    ReadTarget,
+    /// The source must be read from this offset on.
+    ReadSource(i64),
+}
+
+/// Both sides of one queue.
+#[derive(Debug, Default)]
+pub(super) struct Ledgers {
+    pub source: Ledger,
+    pub target: Ledger,
+}
+
+impl Ledgers {
+    /// Moves an offset of the target over the messages that the source has below `consumed`.
+    pub fn translate(&self, consumed: i64, offset: &mut i64) -> Stop {
+        *offset = self.target.first.max(*offset);
+        while let Some((_, end, run)) = self.target.around(*offset) {
+            let until = match run {
+                Run::Copies { shift } => consumed.saturating_sub(shift),
+                Run::Own => match self.returned_below(consumed) {
+                    Ok(until) => until,
+                    Err(unknown) => return Stop::ReadSource(unknown),
+                },
+            };
+            *offset = until.clamp(*offset, end);
+            if *offset < end {
+                return Stop::Done;
+            }
+        }
+        Stop::ReadTarget
+    }
+
+    /// The offset of the target below which its own messages are in the source below `consumed`. They were copied in
+    /// order, so the last one tells. The error is an offset of the source that must be read first.
+    fn returned_below(&self, consumed: i64) -> Result<i64, i64> {
+        let mut below = consumed;
+        while below > self.source.first {
+            match self.source.around(below - 1) {
+                Some((_, _, Run::Copies { shift })) => return Ok(below + shift),
+                Some((first, _, Run::Own)) => below = first,
+                None if consumed - below >= LOOK_BACK_MESSAGES => break,
+                None => {
+                    let step = (below - STEP_BACK_MESSAGES).max(self.source.first)..below;
+                    let mut unknown = step.filter(|offset| self.source.around(*offset).is_none());
+                    return Err(unknown.next().unwrap_or(below - 1));
+                }
+            }
+        }
+        Ok(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Each message with its number, and its offset on the other side if it is a copy.
+    type Messages = Vec<(usize, Option<i64>)>;
+
+    /// In each step a side gets a new message, or the mirror takes one from it.
+    fn queues(steps: &[(usize, bool)]) -> [Messages; 2] {
+        let (mut sides, mut copied) = ([Messages::new(), Messages::new()], [0, 0]);
+        for (number, &(side, is_new)) in steps.iter().enumerate() {
+            if is_new {
+                sides[side].push((number, None));
+            } else if let Some(&(number, origin)) = sides[side].get(copied[side]) {
+                if origin.is_none() {
+                    sides[1 - side].push((number, Some(copied[side] as i64)));
+                }
+                copied[side] += 1;
+            }
+        }
+        sides
+    }
+
+    proptest! {
+        #[test]
+        fn an_offset_is_translated_to_the_first_message_that_was_not_consumed(
+            steps in prop::collection::vec((0..2usize, prop::bool::weighted(0.3)), 0..300),
+            consumed: prop::sample::Index,
+        ) {
+            let [source, target] = queues(&steps);
+            let consumed = &source[..consumed.index(source.len() + 1)];
+            let (mut ledgers, mut offset) = (Ledgers::default(), 0);
+            loop {
+                match ledgers.translate(consumed.len() as i64, &mut offset) {
+                    Stop::ReadSource(at) => ledgers.source.note(at, source[at as usize].1),
+                    Stop::ReadTarget if offset < target.len() as i64 => {
+                        ledgers.target.note(offset, target[offset as usize].1);
+                    }
+                    _ => break,
+                }
+            }
+            let passed = target.iter().take_while(|one| consumed.iter().any(|other| one.0 == other.0));
+            prop_assert_eq!(offset, passed.count() as i64);
+        }
+    }
+
+    #[test]
+    fn a_ledger_stays_small() {
+        let (mut equal, mut mixed) = (Ledger::default(), Ledger::default());
+        for offset in 0..3 * RUNS_MAX as i64 {
+            equal.note(offset, Some(offset));
+            mixed.note(offset, (offset % 2 == 0).then_some(offset));
+        }
+        assert_eq!(equal.runs.len(), 1);
+        assert!(mixed.runs.len() <= RUNS_MAX);
+    }
+}
