@@ -248,6 +248,11 @@ impl ReceivedMessage {
         properties::iter(&self.properties).filter_map(text)
     }
 
+    /// Removes the properties with these names.
+    pub(crate) fn remove_properties(&mut self, names: &[&str]) {
+        self.properties = properties::without(&self.properties, names).freeze();
+    }
+
     /// The tag of the message.
     pub fn tag(&self) -> Option<&str> {
         self.property(properties::TAGS)
@@ -287,7 +292,7 @@ impl ReceivedMessage {
     }
 
     /// The system flags for the compression of the body; zero if the body was decompressed.
-    pub(super) fn compression(&self) -> i32 {
+    pub(crate) fn compression(&self) -> i32 {
         if is_inflated(self.sys_flag) {
             return 0;
         }

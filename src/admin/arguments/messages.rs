@@ -395,4 +395,16 @@ pub struct ConsumeMessageArgs {
     /// Messages at most.
     #[arg(short = 'c', long = "messageNumber", value_name = "COUNT", default_value_t = 128)]
     pub count: usize,
+    /// Send these dead letters again, instead of showing them. They also stay in the dead letter topic.
+    #[arg(long = "resendTo", value_enum, value_name = "WHOM")]
+    pub resend_to: Option<ResendTo>,
+}
+
+/// Who gets a dead letter that is sent again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum ResendTo {
+    /// The consumer group that gave it up, through its retry topic.
+    Group,
+    /// All groups of the topic to which it was first sent. It gets a new id.
+    Topic,
 }

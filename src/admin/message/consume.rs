@@ -5,6 +5,7 @@
 use serde_json::json;
 
 use super::contents::{line, name_of};
+use super::dead_letters;
 use crate::admin::arguments::charset::Charset;
 use crate::admin::arguments::{ConsumeMessageArgs, OutputFormat};
 use crate::admin::common::time::moment;
@@ -15,6 +16,9 @@ use crate::output;
 use crate::protocol::queue::MessageQueue;
 
 pub async fn some(admin: &Admin, arguments: &ConsumeMessageArgs) -> Result<(), AdminError> {
+    if let Some(to) = arguments.resend_to {
+        return dead_letters::resend(admin, arguments, to).await;
+    }
     let as_table = arguments.common.output == OutputFormat::Table;
     let charset = Charset::default();
     let mut left = arguments.count;
@@ -64,7 +68,7 @@ pub async fn some(admin: &Admin, arguments: &ConsumeMessageArgs) -> Result<(), A
     print(&arguments.common.common(), String::new, || json!(shown))
 }
 
-async fn queues(
+pub(super) async fn queues(
     admin: &Admin,
     arguments: &ConsumeMessageArgs,
 ) -> Result<Vec<MessageQueue>, AdminError> {
@@ -83,7 +87,7 @@ async fn queues(
 }
 
 /// From where to where, by time and by offset.
-async fn span(
+pub(super) async fn span(
     admin: &Admin,
     queue: &MessageQueue,
     arguments: &ConsumeMessageArgs,

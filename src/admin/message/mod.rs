@@ -2,6 +2,7 @@
 
 pub mod consume;
 pub mod contents;
+mod dead_letters;
 pub mod direct;
 pub mod resend;
 pub mod resume;
