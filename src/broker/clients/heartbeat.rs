@@ -227,7 +227,8 @@ pub fn all_producers(core: &Core) -> Outcome {
     success_json(&ProducerTable { data })
 }
 
-fn client_connection(member: &Member<Connection>) -> ClientConnection {
+/// A member as tools see it.
+pub fn client_connection(member: &Member<Connection>) -> ClientConnection {
     ClientConnection {
         client_addr: member.channel.peer_addr().to_string(),
         client_id: member.client_id.clone(),

@@ -4,6 +4,7 @@
 
 use parking_lot::Mutex;
 
+use super::timeline::Timeline;
 use crate::metrics::history::Flow;
 
 /// The spans of the tools' rates: ten seconds, a minute and ten minutes.
@@ -46,6 +47,8 @@ pub struct BrokerStats {
     pub rolled_back: Flow,
     /// Timed messages that were delivered.
     pub timers_delivered: Flow,
+    /// The last hours.
+    pub(super) timeline: Mutex<Timeline>,
     days: Mutex<Days>,
 }
 
@@ -61,6 +64,7 @@ impl BrokerStats {
             committed: Flow::with_ten_minutes(now_ms),
             rolled_back: Flow::with_ten_minutes(now_ms),
             timers_delivered: Flow::with_ten_minutes(now_ms),
+            timeline: Mutex::default(),
             days: Mutex::default(),
         }
     }

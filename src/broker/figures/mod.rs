@@ -8,3 +8,5 @@ pub mod exporter;
 mod metrics;
 pub mod named;
 pub mod store;
+mod tables;
+mod timeline;

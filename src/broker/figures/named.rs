@@ -6,6 +6,7 @@
 //! Invariant: a figure covers a span that ends now. A name that was never counted does not exist, which RocketMQ's
 //! tools take for zero.
 
+use super::tables;
 use crate::broker::answer::{Failure, Outcome, success_json};
 use crate::broker::core::Core;
 use crate::metrics::history::{Flow, Span, Totals};
@@ -20,6 +21,9 @@ type Figure = fn(Totals) -> u64;
 /// The counts of a name over the last minute, hour and day.
 pub fn view(core: &Core, asked: &StatsHeader) -> Outcome {
     let (name, key) = (asked.stats_name.as_str(), asked.stats_key.as_str());
+    if let Some(table) = tables::named(core, name, key) {
+        return table;
+    }
     let now_ms = crate::clock::now_ms();
     let found = find(core.view.traffic(), &core.config.broker_cluster_name, name, key, now_ms);
     match found {

@@ -99,6 +99,7 @@ fn sample(core: &Core) {
     let (traffic, now_ms) = (core.view.traffic(), crate::clock::now_ms());
     core.stats.sample(now_ms);
     traffic.sample(now_ms);
+    core.sample_timeline(now_ms);
     let totals = (traffic.put.totals().messages, traffic.get.totals().messages);
     core.stats.observe_day(now_ms, totals);
     traffic.retain_groups(|counted| {
