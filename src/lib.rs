@@ -21,6 +21,8 @@ pub mod client;
 pub mod clock;
 mod complaint;
 pub mod config;
+#[cfg(not(madsim))]
+pub mod console;
 pub mod contained;
 pub mod engine;
 // Front ends use TLS and HTTP/2, which a simulation does not have.

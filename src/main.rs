@@ -53,6 +53,8 @@ enum Command {
     Proxy(ProxyArgs),
     /// Looks at a cluster and changes it.
     Admin(Tool<admin::AdminArgs>),
+    /// Serves a page on which to look at a cluster and to change it.
+    Console(Tool<raftmq::console::ConsoleArgs>),
     /// Measures throughput, latency and failover.
     Bench(Tool<bench::BenchArgs>),
     /// Starts a name server and a group of three brokers, each a child process of this one.
@@ -172,6 +174,7 @@ fn main() -> ExitCode {
         Command::Proxy(arguments) => proxy(&arguments, &logging),
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
+        Command::Console(tool) => tool.run(raftmq::console::run),
         Command::Quickstart(tool) => tool.run(quickstart::run),
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))

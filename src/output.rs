@@ -3,8 +3,27 @@
 //! Invariant: the process never panics because a reader is gone. `println!` panics then, so the lints of this crate
 //! forbid it.
 
+use std::cell::RefCell;
 use std::fmt::Display;
 use std::io::{self, ErrorKind, Write};
+
+tokio::task_local! {
+    /// Takes the place of both outputs while a command runs for the console.
+    static CAPTURED: RefCell<Captured>;
+}
+
+/// What a command wrote.
+#[derive(Debug, Default)]
+pub(crate) struct Captured {
+    pub answer: String,
+    pub remarks: Vec<String>,
+}
+
+/// Runs `work`, and returns its answers and remarks instead of writing them.
+#[cfg(not(madsim))]
+pub(crate) async fn captured<T>(work: impl Future<Output = T>) -> (T, Captured) {
+    CAPTURED.scope(RefCell::default(), async { (work.await, CAPTURED.with(RefCell::take)) }).await
+}
 
 /// An answer that did not reach standard output.
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +44,8 @@ impl Unwritten {
 /// When the reader is gone, or the file or terminal accepts no output. A caller that still has changes to make must
 /// make them nevertheless.
 pub fn answer(text: impl Display) -> Result<(), Unwritten> {
-    write(&mut io::stdout().lock(), text)
+    let kept = CAPTURED.try_with(|kept| kept.borrow_mut().answer.push_str(&text.to_string()));
+    kept.or_else(|_| write(&mut io::stdout().lock(), text))
 }
 
 /// As [`answer`], with a line end.
@@ -43,7 +63,9 @@ pub fn announce(text: impl Display) {
 
 /// Writes a line to standard error. Errors are ignored.
 pub fn remark(line: impl Display) {
-    let _ = writeln!(io::stderr().lock(), "{line}");
+    if CAPTURED.try_with(|kept| kept.borrow_mut().remarks.push(line.to_string())).is_err() {
+        let _ = writeln!(io::stderr().lock(), "{line}");
+    }
 }
 
 /// Whether to write colours to an output. `NO_COLOR` forbids them, whatever its value.

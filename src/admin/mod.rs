@@ -48,9 +48,13 @@ pub fn run(arguments: AdminArgs) -> ExitCode {
 }
 
 async fn dispatch(arguments: AdminArgs) -> Result<(), AdminError> {
-    use AdminCommand as C;
     let command = &arguments.command;
-    let admin = &connect(&command.somebody(), command.unit_name()).await?;
+    carry_out(&connect(&command.somebody(), command.unit_name()).await?, command).await
+}
+
+/// Runs a command with the name servers and the user of `admin`.
+pub(crate) async fn carry_out(admin: &Admin, command: &AdminCommand) -> Result<(), AdminError> {
+    use AdminCommand as C;
     match command {
         C::Status(a) => doctor::status::run(admin, a).await,
         C::Doctor(a) => doctor::run(admin, a).await,

@@ -103,6 +103,21 @@ impl Admin {
         Ok(stretch.found.into_iter().find(|stored| stored.message.queue_offset == offset))
     }
 
+    /// The message at a position of a broker's log; none if no message begins there.
+    #[cfg(not(madsim))]
+    pub(crate) async fn message_at_position(
+        &self,
+        broker: &super::BrokerAddress,
+        position: i64,
+    ) -> Result<Option<StoredMessage>, ClientError> {
+        let ask = Ask::new(request::VIEW_MESSAGE_BY_ID).with("offset", position);
+        let answer = self.ask(&broker.address, &ask).await?;
+        if answer.code() == response::SYSTEM_ERROR {
+            return Ok(None);
+        }
+        Ok(stored_messages(answer.success()?.body(), &broker.broker_name)?.pop())
+    }
+
     async fn pull(
         &self,
         queue: &MessageQueue,

@@ -133,6 +133,19 @@ impl Admin {
         self.broker(name_server, &ask).await?.number(count)
     }
 
+    /// One of the tables that raftmq's brokers have beside their counters, as JSON.
+    #[cfg(not(madsim))]
+    pub(crate) async fn table(
+        &self,
+        address: &str,
+        name: &str,
+        key: &str,
+    ) -> Result<bytes::Bytes, ClientError> {
+        let ask =
+            Ask::new(request::VIEW_BROKER_STATS_DATA).with("statsName", name).with("statsKey", key);
+        Ok(self.broker(address, &ask).await?.body().clone())
+    }
+
     /// The broker's counters under a name; none if it never counted anything under it.
     pub async fn broker_stats(
         &self,

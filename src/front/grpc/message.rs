@@ -154,7 +154,7 @@ fn plain_body(record: &RecordView<'_>) -> Bytes {
         .unwrap_or_else(stored)
 }
 
-fn decompressed(body: &[u8], compression: i32) -> Option<Bytes> {
+pub fn decompressed(body: &[u8], compression: i32) -> Option<Bytes> {
     match compression {
         0x100 => read_all(lz4_flex::frame::FrameDecoder::new(body)),
         0x200 => read_all(ruzstd::decoding::StreamingDecoder::new(body).ok()?),

@@ -34,6 +34,8 @@ mod telemetry;
 #[allow(missing_docs, reason = "the fields are RocketMQ's")]
 pub mod wire;
 
+pub(crate) use self::message::decompressed;
+
 use std::io;
 use std::sync::{Arc, Weak};
 

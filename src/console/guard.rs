@@ -1,0 +1,69 @@
+//! Keeps other sites from using the console through an operator's browser.
+//!
+//! Invariant: a call is a POST of JSON. A browser sends that to another site only if the site agrees, and this one
+//! never does. A site whose own name leads to the console's address (DNS rebinding) is refused by that name.
+
+use std::net::IpAddr;
+
+use http::header::{self, HeaderName};
+use http::uri::Authority;
+use http::{HeaderMap, HeaderValue};
+
+use super::refusal::Refusal;
+
+/// Only the console's own files are loaded. With trusted types, a browser refuses to turn any text into markup.
+const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// Adds the headers that every answer has.
+pub fn protect(headers: &mut HeaderMap) {
+    for (name, value) in [
+        ("content-security-policy", CONTENT_POLICY),
+        ("x-content-type-options", "nosniff"),
+        ("referrer-policy", "same-origin"),
+        ("cross-origin-opener-policy", "same-origin"),
+        ("cross-origin-resource-policy", "same-origin"),
+        ("cache-control", "no-store"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+}
+
+/// Checks that the browser meant this console.
+pub fn check_host(headers: &HeaderMap, names: &[String]) -> Result<(), Refusal> {
+    let authority = text(headers, header::HOST).parse::<Authority>();
+    let authority = authority.map_err(|_| Refusal::invalid("the request names no host"))?;
+    let host = authority.host();
+    let is_address = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    let mut known = names.iter().map(String::as_str).chain(["localhost"]);
+    if is_address || known.any(|name| name.eq_ignore_ascii_case(host)) {
+        return Ok(());
+    }
+    Err(Refusal::forbidden(format!(
+        "the console is not known as {host}: use its address, or start it with --hostName"
+    )))
+}
+
+/// Checks that a call comes from the console's own page, or from no page at all.
+pub fn check_call(headers: &HeaderMap) -> Result<(), Refusal> {
+    let origin = text(headers, header::ORIGIN).split_once("://").map(|(_, authority)| authority);
+    if headers.contains_key(header::ORIGIN) && origin != Some(text(headers, header::HOST)) {
+        return Err(Refusal::forbidden(
+            "the call comes from another site, or a proxy has changed its Host header",
+        ));
+    }
+    match text(headers, header::CONTENT_TYPE).split(';').next() {
+        Some("application/json") => Ok(()),
+        _ => Err(Refusal::forbidden("a call needs Content-Type: application/json")),
+    }
+}
+
+/// The token of a session. It is no cookie, because browsers send those unasked, and to every port of a host.
+pub fn token(headers: &HeaderMap) -> &str {
+    text(headers, header::AUTHORIZATION).strip_prefix("Bearer ").unwrap_or_default()
+}
+
+fn text(headers: &HeaderMap, name: HeaderName) -> &str {
+    headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+}
