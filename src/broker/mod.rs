@@ -16,6 +16,9 @@
 mod answer;
 mod audit;
 mod clients;
+// A simulation starts no processes.
+#[cfg(not(madsim))]
+mod console;
 mod consume;
 mod core;
 mod disk;

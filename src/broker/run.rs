@@ -1,5 +1,6 @@
 //! Runs brokers as a process: starts one for each configuration, and stops them together.
 
+use super::console;
 use super::error::BrokerError;
 use super::keep::keep;
 use super::lifecycle::Broker;
@@ -28,6 +29,7 @@ pub async fn run(
             }
         }
     }
+    let _consoles = console::start(&configs);
     keep(&ThisMachine, &configs, &mut brokers, stop_requested, |_, _, _| {}).await;
     stop(brokers).await;
     Ok(())

@@ -333,6 +333,15 @@ settings_with_tls! {
              default is brokerIP1.)";
     }
 
+    "Console" => {
+        console_port: u16 = "consolePort", "0", "", Between(0, 65_535),
+            "The port of a page on which to look at the whole cluster and to change it, such as \
+             5558. 0: none. With tls.server.certPath it takes only HTTPS. (Not a key of RocketMQ.)";
+        console_bind_address: IpAddr = "consoleBindAddress", "127.0.0.1", "", Any,
+            "The local address of this page. Without accounts, whoever reaches it may change \
+             everything. (Not a key of RocketMQ.)";
+    }
+
     "Pulling" => {
         max_transfer_bytes: usize = "maxTransferBytesOnMessageInMemory", "262144", "bytes",
             Between(1_024, 128 * MIB),
@@ -407,6 +416,8 @@ pub const IMPORTANT_KEYS: &[&str] = &[
 pub const MEMBER_KEYS: &[&str] = &[
     "bindAddress",
     "brokerIP1",
+    "consoleBindAddress",
+    "consolePort",
     "dLegerSelfId",
     "grpcServerPort",
     "listenPort",

@@ -42,6 +42,11 @@ impl Layout {
         self.base_port + 1 + member
     }
 
+    /// The port that the console takes if it is free.
+    pub(super) fn console_port(&self) -> u16 {
+        self.client_port(MEMBERS)
+    }
+
     fn raft_port(&self, member: u16) -> u16 {
         self.client_port(member) + RAFT_PORT_STEP
     }

@@ -11,6 +11,7 @@ mod group;
 mod layout;
 mod report;
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,8 +20,9 @@ use clap::Args;
 use tokio::time::sleep;
 
 use crate::client::ClientError;
+use crate::console::{Console, ConsoleError};
 use crate::output;
-use group::Group;
+use group::{Group, Roles};
 use layout::Layout;
 
 /// The flag that makes a server stop when its standard input ends.
@@ -62,6 +64,8 @@ enum QuickstartError {
     NoRoute(String),
     #[error(transparent)]
     Client(#[from] ClientError),
+    #[error(transparent)]
+    Console(#[from] ConsoleError),
     #[error("runtime: {0}")]
     Runtime(#[from] std::io::Error),
 }
@@ -98,18 +102,29 @@ async fn dispatch(arguments: &QuickstartArgs) -> Result<ExitCode, QuickstartErro
     serve(Layout::new(arguments.dir.clone(), arguments.base_port)?).await
 }
 
-/// Runs the group, and prints the leader whenever it changes.
+/// Runs the group and its console. This process serves the console, so that it shows the end of any broker.
 async fn serve(layout: Layout) -> Result<ExitCode, QuickstartError> {
     let mut group = Group::start(layout).await?;
-    let mut shown = group.await_leader().await?;
+    let shown = group.await_leader().await?;
+    let console =
+        Console::on_loopback(&group.layout.name_server(), group.layout.console_port()).await?;
     output::announce(format_args!("NameServer  {}", group.layout.name_server()));
     output::announce(shown.describe(&group.layout).trim_end());
+    output::announce(format_args!("console     {}", console.url()));
     output::announce(format_args!("data        {}", group.layout.dir.display()));
     output::announce(format_args!(
         "Try: raftmq admin raftStatus -n {}",
         group.layout.name_server()
     ));
     output::announce("Stop with Ctrl-C.");
+    tokio::select! {
+        never = console.serve() => match never {},
+        never = tell_changes(group, shown) => match never {},
+    }
+}
+
+/// Prints the leader whenever it changes.
+async fn tell_changes(mut group: Group, mut shown: Roles) -> Infallible {
     loop {
         sleep(Duration::from_millis(500)).await;
         for ended in group.ended_brokers() {

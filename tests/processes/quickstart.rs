@@ -13,7 +13,7 @@ use crate::support::process::Process;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// The other ports of a quickstart, relative to the base port.
-const STEPS: [u16; 6] = [1, 2, 3, 11, 12, 13];
+const STEPS: [u16; 7] = [1, 2, 3, 4, 11, 12, 13];
 
 fn demo(directory: &Path, base_port: u16) -> Output {
     Command::new(env!("CARGO_BIN_EXE_raftmq"))
@@ -73,7 +73,9 @@ fn a_quickstart_that_is_killed_leaves_no_process_behind() {
     parent.await_line("Stop with Ctrl-C", LIMIT);
     let answers = |port: &u16| TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).is_ok();
     let serving: Vec<u16> = ports.numbers().into_iter().filter(answers).collect();
-    assert_eq!(serving.len(), 7, "a NameServer, and two ports for each broker");
+    assert_eq!(serving.len(), 8, "a NameServer, the console, and two ports for each broker");
+    let console = format!("console     http://127.0.0.1:{}/", ports.numbers()[4]);
+    assert!(parent.said(&console), "{}", parent.tail());
     parent.kill();
     poll::until("no port answers", LIMIT, || (!serving.iter().any(answers)).then_some(()));
     for member in 0..3 {
