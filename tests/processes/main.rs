@@ -12,6 +12,7 @@ mod bad_input;
 mod bad_start;
 mod bench;
 mod closed_output;
+mod console;
 mod crash;
 mod damage;
 mod dedup;

@@ -1,0 +1,123 @@
+//! Runs the suites of `tests/console/` in Chromium, and does for them what a browser cannot.
+
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::shop::Shop;
+use super::{LIMIT, console};
+use crate::support::certificates::{self, Authority};
+use crate::support::cluster::{Cluster, GRPC_PORT};
+use crate::support::ports::HeldPorts;
+use crate::support::{accounts, official, poll};
+
+const SUITE_LIMIT: Duration = Duration::from_secs(600);
+const UPDATE_AND_CREATE_TOPIC_LIST: i32 = 18;
+const UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: i32 = 225;
+
+struct Browser {
+    suites: PathBuf,
+    chromium: PathBuf,
+}
+
+impl Browser {
+    /// `None` if a program is missing; in the gate that fails.
+    fn prepared() -> Option<Browser> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let find = |name| {
+            std::env::split_paths(&path).map(|folder| folder.join(name)).find(|file| file.exists())
+        };
+        let Some(chromium) = find("npm").and(find("chromium")) else {
+            official::say(
+                "NOT RUN: the console in a browser: no chromium or no npm on this machine",
+            );
+            assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "the gate must run a browser");
+            return None;
+        };
+        let suites = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/console");
+        let output = Command::new(suites.join("prepare")).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Some(Browser { suites, chromium })
+    }
+
+    fn play(
+        &self,
+        suite: &str,
+        cases: usize,
+        url: &str,
+        mut answer: impl FnMut(&str, &[String]) -> Value,
+    ) {
+        let home = tempfile::tempdir().unwrap();
+        let mut node = Command::new("node");
+        node.arg(self.suites.join(format!("{suite}.js"))).arg(url).arg(&self.chromium);
+        let name = format!("console, {suite}");
+        official::play(&name, cases, SUITE_LIMIT, (home.path(), node), |what, words| {
+            Some(answer(what, &serde_json::from_str::<Vec<String>>(words).ok()?).to_string())
+        });
+    }
+}
+
+fn admin(cluster: &Cluster, words: &[String]) -> Value {
+    let words: Vec<&str> = words.iter().map(String::as_str).chain(["--output=json"]).collect();
+    serde_json::from_str(&cluster.ask_admin(&words).printed).unwrap_or_default()
+}
+
+#[test]
+fn an_operator_uses_every_page_and_sees_a_failover() {
+    let Some(browser) = Browser::prepared() else { return };
+    let (mut cluster, held) = (Cluster::start(), HeldPorts::new(1));
+    let (shop, port) = (Shop::open(&cluster, false), held.numbers()[0]);
+    let mut server = console(&cluster, port, &[]);
+    browser.play("operate", 18, &format!("http://127.0.0.1:{port}/"), |what, words| {
+        match what {
+            "ADMIN" => return admin(&cluster, words),
+            "REDELIVERED" => return shop.redelivered().into(),
+            "KILL" => cluster.kill(words[0].trim_start_matches('n').parse().unwrap()),
+            "STOP" => server.kill(),
+            "START" => server = console(&cluster, port, &[]),
+            other => panic!("the suite asks for {other}"),
+        }
+        Value::Null
+    });
+}
+
+#[test]
+fn a_brokers_console_lets_users_sign_in_and_ends_with_the_broker() {
+    let Some(browser) = Browser::prepared() else { return };
+    let files = tempfile::tempdir().unwrap();
+    let authority = Authority::new(files.path(), "authority");
+    let tls = certificates::lines("tls.server", &authority.sign("server"), &authority);
+    let tls = format!("{tls}tls.enable=true\ntls.server.need.client.auth=require\n");
+    // The port that the cluster holds for gRPC is not used otherwise.
+    let mut cluster =
+        Cluster::start_with(&format!("{}{tls}consolePort={GRPC_PORT}", accounts::SETTINGS));
+    accounts::create_user(("stranger", "stranger-secret"), |words| cluster.ask_admin(words));
+    let address = cluster.grpc_addresses()[0];
+    poll::until("the console serves", LIMIT, || TcpStream::connect(address).ok());
+    browser.play("accounts", 5, &format!("https://{address}/"), |_, words| admin(&cluster, words));
+    cluster.kill(0);
+    poll::until("the console has ended", LIMIT, || TcpStream::connect(address).err());
+}
+
+#[test]
+fn ten_thousand_topics_and_groups_are_searched_and_sorted() {
+    let Some(browser) = Browser::prepared() else { return };
+    let (cluster, held) = (Cluster::start(), HeldPorts::new(1));
+    let mut wire = cluster.connect(cluster.await_leader(None).0);
+    for (code, list, key) in [
+        (UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, "groupConfigList", "groupName"),
+        (UPDATE_AND_CREATE_TOPIC_LIST, "topicConfigList", "topicName"),
+    ] {
+        let all: Vec<Value> = (0..10_000).map(|at| json!({key: format!("many-{at}")})).collect();
+        for some in all.chunks(1000) {
+            let body = json!({list: some}).to_string();
+            wire.call(code, json!({}), body.as_bytes()).unwrap().succeeded().unwrap();
+        }
+    }
+    let port = held.numbers()[0];
+    let _server = console(&cluster, port, &[]);
+    browser.play("many", 2, &format!("http://127.0.0.1:{port}/"), |_, _| Value::Null);
+}
