@@ -30,6 +30,8 @@ pub mod engine;
 pub mod front;
 mod host;
 #[cfg(not(madsim))]
+pub mod import;
+#[cfg(not(madsim))]
 pub mod logging;
 pub mod metrics;
 #[cfg(not(madsim))]

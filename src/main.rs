@@ -51,6 +51,8 @@ enum Command {
     Broker(BrokerArgs),
     /// Runs a proxy for clients that speak gRPC. Brokers serve them too.
     Proxy(ProxyArgs),
+    /// Writes a store from that of a stopped RocketMQ broker.
+    Import(raftmq::import::ImportArgs),
     /// Looks at a cluster and changes it.
     Admin(Tool<admin::AdminArgs>),
     /// Serves a page on which to look at a cluster and to change it.
@@ -172,6 +174,7 @@ fn main() -> ExitCode {
         Command::Namesrv(arguments) => namesrv(&arguments, &logging),
         Command::Broker(arguments) => broker(&arguments, &logging),
         Command::Proxy(arguments) => proxy(&arguments, &logging),
+        Command::Import(arguments) => raftmq::import::run(arguments),
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
         Command::Console(tool) => tool.run(raftmq::console::run),

@@ -180,6 +180,10 @@ impl Broker {
             directory: root.display().to_string(),
             source,
         })?;
+        #[cfg(not(madsim))]
+        crate::import::refuse_unfinished(&host.disk(), root).map_err(|source| {
+            BrokerError::System { action: format!("keep a store in {}", root.display()), source }
+        })?;
         // In RocketMQ's store `checkpoint` is a file. Here it is a directory, and opening a directory like this
         // fails.
         if host.disk().open(&root.join("checkpoint")).is_ok() {
@@ -187,7 +191,7 @@ impl Broker {
                 action: format!("keep a store in {}", root.display()),
                 source: std::io::Error::other(
                     "storePathRootDir holds RocketMQ's own store, which raftmq can neither read \
-                     nor change; name another directory",
+                     nor change; name another directory, and see raftmq import --help",
                 ),
             });
         }

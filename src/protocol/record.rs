@@ -76,6 +76,17 @@ pub fn place_of(records: &[u8]) -> Option<(i32, i64, usize)> {
     is_record.then_some((number(QUEUE_ID_AT)?, queue_offset, usize::try_from(number(0)?).ok()?))
 }
 
+/// Writes its position into each of `records`, which are whole and lie in the log from `first` on.
+#[cfg(not(madsim))]
+pub(crate) fn set_positions(records: &mut [u8], first: u64) {
+    let mut at = 0;
+    while let Some((_, _, length)) = place_of(&records[at..]) {
+        let position = (first + at as u64).to_be_bytes();
+        records[at + PHYSICAL_OFFSET_AT..][..position.len()].copy_from_slice(&position);
+        at += length;
+    }
+}
+
 /// The CRC of a body as a record stores it.
 pub fn body_crc(body: &[u8]) -> i32 {
     // The mask makes the sign bit zero, so the cast keeps the value.
