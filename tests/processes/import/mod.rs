@@ -1,0 +1,163 @@
+//! `raftmq import` takes all that RocketMQ's stores have, names what it leaves out, and refuses what it cannot trust.
+
+mod served;
+mod stores;
+
+use std::fs;
+
+use rustix::fs::{FlockOperation, fcntl_lock};
+
+use self::stores::{DLEDGER, ENTRY_HEADER_BYTES, MASTER, Stores, flip, position_of};
+
+/// In a DLedger file: the checksum of the first message's body.
+const FIRST_CHECKSUM: usize = ENTRY_HEADER_BYTES + 10;
+const WAITING: [&str; 3] =
+    ["waiting with a delay level", "waiting with a delivery time", "open transactions"];
+
+#[test]
+fn a_check_names_what_is_left_out_and_writes_nothing() {
+    let stores = Stores::unpack(DLEDGER);
+    fs::create_dir_all(stores.path("leader/consumequeue/%LMQ%a/0")).unwrap();
+    let report =
+        stores.import("--from behind --from follower --from leader --check --without-topic Jobs");
+    report.says("source: leader,");
+    assert_eq!(WAITING.map(|kind| report.number(kind)), [10; 3]);
+    report.says("not taken: 20 messages of topic Deleted (not in topics.json");
+    report.says("not taken: 20 messages of topic Reborn (in no ConsumeQueue");
+    report.says("not taken: 12 messages of topic Jobs (--without-topic)");
+    report.says("not taken: light queues");
+    assert!(!stores.path("new").exists());
+}
+
+#[test]
+fn the_log_alone_tells_which_timers_and_transactions_wait() {
+    let stores = Stores::unpack(DLEDGER);
+    for file in ["timercheck", "consumerOffset.json"] {
+        fs::remove_file(stores.path("leader/config").join(file)).unwrap();
+    }
+    let report = stores.import("--from leader --check");
+    assert_eq!(WAITING.map(|kind| report.number(kind)), [10; 3]);
+}
+
+#[test]
+fn of_different_tails_the_newest_term_counts_and_then_the_longest() {
+    let stores = Stores::unpack(DLEDGER);
+    // The followers have not deleted the first topic of that name.
+    let check = || stores.import("--from leader --from follower --check --without-topic Reborn");
+    check().says("23 messages of topic Reborn");
+    stores.append("follower", 0, 0..1);
+    check().says("24 messages of topic Reborn");
+    stores.append("leader", 0, 0..5);
+    check().says("28 messages of topic Reborn");
+    stores.append("follower", 1, 1..2);
+    check().says("25 messages of topic Reborn");
+    check().says("not taken: leader, whose log ends with an older term");
+}
+
+#[test]
+fn a_torn_write_is_left_out_but_a_lost_end_is_damage() {
+    let stores = Stores::unpack(DLEDGER);
+    let messages = stores.import("--from leader --check").number("messages");
+    let last = stores.log_files("leader").pop().unwrap();
+    flip(&last, FIRST_CHECKSUM);
+    stores.refused("--from leader --check", "later messages were stored");
+    assert_eq!(stores.import("--from leader --from follower --check").number("messages"), messages);
+    flip(&last, FIRST_CHECKSUM);
+
+    stores.append("leader", 0, 0..2);
+    flip(&stores.log_files("leader").pop().unwrap(), 20_000);
+    let report = stores.import("--from leader --check");
+    assert_eq!(report.number("messages"), messages + 1);
+    report.says("not taken: an unfinished write");
+}
+
+#[test]
+fn damage_stops_an_import_until_another_member_has_the_message() {
+    let stores = Stores::unpack(DLEDGER);
+    let whole = stores.import("--from leader --check");
+    let files = stores.log_files("leader");
+    flip(&files[3], FIRST_CHECKSUM);
+    fs::remove_file(&files[4]).unwrap();
+    flip(&stores.log_files("follower")[2], FIRST_CHECKSUM);
+    let end_at = format!("--end-at {}", position_of(&files[3]));
+    let error = stores.refused("--from leader", &end_at);
+    assert!(error.contains("the body does not match its checksum"), "{error}");
+    let cut = stores.import(&format!("--from leader --check {end_at}"));
+    assert!((1..whole.number("messages")).contains(&cut.number("messages")));
+    cut.says("of topic Orders (missing at the end)");
+
+    stores
+        .refused("--from leader --without-topic Jobs", "an unfinished import with another source");
+    // As after a crash while a bookmark was saved.
+    fs::write(stores.path("new/unfinished-import.tmp"), "{").unwrap();
+    let mended = stores.import("--from leader --from follower");
+    mended.says("the import goes on at position");
+    assert!(mended.number("read from other members") > 1);
+    assert_eq!(mended.value("checksum"), whole.value("checksum"));
+}
+
+#[test]
+fn a_crash_before_the_last_step_costs_nothing() {
+    let stores = Stores::unpack(DLEDGER);
+    stores.refused("--from leader --same-as 1", "the checksum is");
+    let marker = stores.path("new/unfinished-import");
+    let bookmark = fs::read(&marker).unwrap();
+    let first = stores.import("--from leader");
+    fs::write(&marker, bookmark).unwrap();
+    assert_eq!(stores.import("--from leader").value("checksum"), first.value("checksum"));
+    assert!(!marker.exists());
+}
+
+#[test]
+fn a_queue_with_a_gap_is_refused() {
+    let stores = Stores::unpack(DLEDGER);
+    stores.append("leader", 0, [0, 2]);
+    stores.refused("--from leader --check", "offset 2 of queue 3 of topic Reborn");
+}
+
+#[test]
+fn files_may_be_elsewhere_or_have_only_their_backup() {
+    let stores = Stores::unpack(MASTER);
+    let whole = stores.import("--from leader --check");
+    let topics = stores.path("leader/config/topics.json");
+    fs::rename(&topics, topics.with_extension("json.bak")).unwrap();
+    fs::rename(stores.path("leader/commitlog"), stores.path("disk")).unwrap();
+    stores.refused("--from leader", "has no CommitLog files");
+    let words = "--from leader --commit-log disk --check";
+    assert_eq!(stores.import(words).value("checksum"), whole.value("checksum"));
+    fs::write(topics, "{\"topicConfigTable\":{").unwrap();
+    stores.refused(words, "topics.json");
+}
+
+#[test]
+fn wrong_directories_are_refused_and_stay_as_they_are() {
+    let (stores, other) = (Stores::unpack(DLEDGER), Stores::unpack(MASTER));
+    fs::rename(other.path("leader"), stores.path("other")).unwrap();
+    stores.import("--from leader");
+    let before = (stores.files("leader"), stores.files("new"));
+    stores.refused("--from leader", "is not empty");
+    stores.refused("--from nowhere", "nowhere");
+    stores.refused("--from leader --from other", "not members of one group");
+    for root in ["leader", "leader/new"] {
+        stores.configure(root);
+        stores.refused("--from leader", "is a part of RocketMQ's store");
+    }
+    assert_eq!((stores.files("leader"), stores.files("new")), before);
+
+    let lock = fs::File::create(stores.path("leader/lock")).unwrap();
+    fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive).unwrap();
+    stores.refused("--from leader --check", "a broker is running");
+}
+
+#[test]
+fn no_damaged_field_makes_an_import_panic() {
+    let stores = Stores::unpack(DLEDGER);
+    let file = &stores.log_files("leader")[0];
+    for at in (0..ENTRY_HEADER_BYTES + 88).step_by(4) {
+        flip(file, at);
+        let output = stores.command("--from leader --check").output().unwrap();
+        let is_refused = String::from_utf8_lossy(&output.stderr).contains("raftmq: the ");
+        assert!(output.status.success() || is_refused, "byte {at}: {output:?}");
+        flip(file, at);
+    }
+}
