@@ -5,7 +5,7 @@
 //! [`ReplicaHandle::propose`], are turned into entries by the application's [`Sequencer`] on the
 //! leader, and come out committed at its [`Machine`] on every member.
 //!
-//! Invariant: only this module uses types of the `raft` crate.
+//! Invariant: in a broker, only this module uses types of the `raft` crate.
 //!
 //! [`Sequencer`]: machine::Sequencer
 //! [`Machine`]: machine::Machine
