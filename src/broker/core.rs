@@ -134,6 +134,11 @@ impl Core {
         Arc::clone(&self.replica.members().borrow())
     }
 
+    /// False before this broker is added to its group, and after it was removed.
+    pub fn is_member(&self) -> bool {
+        self.members().is_member(self.config.raft_id())
+    }
+
     /// The client addresses of the other members, as far as they are known.
     pub fn members_elsewhere(&self) -> Vec<String> {
         let status = self.status.borrow();

@@ -62,6 +62,8 @@ fn a_group_grows_from_one_to_five_and_shrinks_to_another_one() {
         fleet.await_role(GROUP, 0, "Removed");
     });
     group.fleet.await_members(GROUP, &[2, 3, 4]);
+    let mut removed = Wire::connect(group.fleet.address(GROUP, 0)).unwrap();
+    group.acknowledged.assert_stored(&mut removed, TOPIC, QUEUES);
 
     // The files of these members name only n0.
     (0..5).for_each(|machine| group.fleet.kill(machine));

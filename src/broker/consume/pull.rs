@@ -70,6 +70,8 @@ pub fn handle(core: &Arc<Core>, request: Request) {
         Ok(Checked { reset: Some(_), .. }) if !core.serving() => {
             refused(core, request, no_leader());
         }
+        // A removed member gets no more messages, and clients may keep its address for half a minute.
+        Ok(_) if !core.serving() && !core.is_member() => refused(core, request, no_leader()),
         Ok(mut checked) => {
             let connection_id = request.connection.id();
             let reset = checked.reset.take();

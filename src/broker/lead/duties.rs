@@ -112,6 +112,7 @@ fn sample(core: &Core) {
 /// Reacts to changes of this member's role.
 pub async fn follow_role(core: Arc<Core>) {
     let mut status = core.status.clone();
+    let mut members = core.replica.members();
     let mut before = (false, None, raft_log::Term(0));
     loop {
         let now = {
@@ -142,8 +143,15 @@ pub async fn follow_role(core: Arc<Core>) {
             }
             before = now;
         }
-        if status.changed().await.is_err() {
-            return;
+        tokio::select! {
+            biased;
+            Ok(()) = members.changed() => if !core.is_member() {
+                // The next pulls of these consumers are forwarded.
+                core.consuming.release_waiting();
+            },
+            changed = status.changed() => if changed.is_err() {
+                return;
+            },
         }
     }
 }
