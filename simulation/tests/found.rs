@@ -1,5 +1,5 @@
 //! Seeds that once found a bug of the product or of the simulation. They must pass now. `./check` also plays
-//! those below 100 with its other seeds.
+//! those below 150 with its other seeds.
 //!
 //! A seed plays something else when its run draws more choices. So each bug of the product also has a test
 //! beside the code, unless only a whole cluster shows it.
@@ -11,7 +11,7 @@ use std::thread;
 
 /// (seed, what it found)
 const FOUND: [(u64, &str); 55] = [
-    (111, "the only voter of a group led before its term was durable"),
+    (212, "the only voter of a group led before its term was durable"),
     (264, "a commit that came by a detour took a newer one back"),
     (698, "a durable file of members was read with the length of its successor"),
     (10_695, "a disk that nobody had used was taken for a foreign one"),
