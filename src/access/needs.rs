@@ -235,6 +235,7 @@ impl<'a> Gatherer<'a> {
             | request::CONTROLLER_GET_SYNC_STATE_DATA
             | request::GET_CONTROLLER_CONFIG
             | request::RAFT_STATUS
+            | request::GET_READ_INDEX
             | request::AUTH_GET_USER
             | request::AUTH_LIST_USER
             | request::AUTH_GET_ACL

@@ -16,7 +16,7 @@ use super::core::Core;
 use super::entrance;
 use super::fields::{body, header};
 use super::forward::lead_or_forward;
-use super::{clients, consume, figures, lead, long_names, operate, produce};
+use super::{clients, consume, figures, follower_read, lead, long_names, operate, produce};
 use crate::protocol::code::{request, response};
 use crate::protocol::fastjson::JsonBody as _;
 use crate::remoting::header::{
@@ -81,6 +81,8 @@ impl RequestHandler for Dispatcher {
 enum Duty {
     /// The member that received it.
     Anyone,
+    /// The member that received it. A follower catches up before it refuses.
+    AnyoneCurrent,
     /// The leader. Other members forward the request.
     Leader,
 }
@@ -128,6 +130,7 @@ impl Duty {
             | request::CHANGE_MESSAGE_INVISIBLETIME
             | request::RAISE_FEATURE_LEVEL
             | request::CHANGE_MEMBERS
+            | request::GET_READ_INDEX
             | request::AUTH_CREATE_USER
             | request::AUTH_UPDATE_USER
             | request::AUTH_DELETE_USER
@@ -142,8 +145,11 @@ impl Duty {
             | request::NOTE_CHANGE => Some(Duty::Leader),
             request::QUERY_MESSAGE
             | request::VIEW_MESSAGE_BY_ID
-            | request::UNREGISTER_CLIENT
-            | request::LITE_SUBSCRIPTION_CTL
+            | request::QUERY_CONSUME_QUEUE
+            | request::GET_TOPIC_CONFIG
+            | request::GET_SUBSCRIPTIONGROUP_CONFIG
+            | request::LITE_SUBSCRIPTION_CTL => Some(Duty::AnyoneCurrent),
+            request::UNREGISTER_CLIENT
             | request::CHECK_CLIENT_CONFIG
             | request::GET_CONSUMER_LIST_BY_GROUP
             | request::GET_CONSUMER_CONNECTION_LIST
@@ -155,10 +161,8 @@ impl Duty {
             | request::QUERY_SUBSCRIPTION_BY_CONSUMER
             | request::QUERY_TOPICS_BY_CONSUMER
             | request::GET_ALL_TOPIC_CONFIG
-            | request::GET_TOPIC_CONFIG
             | request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER
             | request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-            | request::GET_SUBSCRIPTIONGROUP_CONFIG
             | request::QUERY_TOPIC_CONSUME_BY_WHO
             | request::GET_BROKER_CONFIG
             | request::UPDATE_BROKER_CONFIG
@@ -170,7 +174,6 @@ impl Duty {
             | request::CLEAN_UNUSED_TOPIC
             | request::SEND_REPLY_MESSAGE
             | request::SEND_REPLY_MESSAGE_V2
-            | request::QUERY_CONSUME_QUEUE
             | request::CHECK_TRANSACTION_STATE
             | request::COMPARE_STATE
             | request::CHECK_ACCESS
@@ -195,6 +198,9 @@ fn spawn(core: &Arc<Core>, request: Request, duty: Duty) {
     tokio::spawn(async move {
         let outcome = match duty {
             Duty::Anyone => process(&core, &command, &connection).await,
+            Duty::AnyoneCurrent => {
+                follower_read::carry_out(&core, || process(&core, &command, &connection)).await
+            }
             Duty::Leader => {
                 let peer = connection.peer_addr();
                 let run = || process(&core, &command, &connection);
@@ -354,6 +360,7 @@ async fn carry_out(
         }
         request::GET_ALL_PRODUCER_INFO => clients::heartbeat::all_producers(core),
         request::TRANSFER_LEADER => broker::transfer_leader(core, &header(command)?).await,
+        request::GET_READ_INDEX => follower_read::read_index(core).await,
         request::RAFT_STATUS => broker::raft_status(core),
         request::COMPARE_STATE => lead::comparison::answer(core, command).await,
         request::RAISE_FEATURE_LEVEL => lead::feature_level::raise_on_request(core).await,

@@ -27,6 +27,7 @@ mod entrance;
 mod error;
 mod fields;
 mod figures;
+mod follower_read;
 mod forward;
 // Simulated clients speak remoting.
 #[cfg(not(madsim))]

@@ -166,6 +166,9 @@ pub mod request {
         TELL_FRONT_END_CLIENTS = 9008,
         /// raftmq's own: the group's leader adds, removes or replaces a member.
         CHANGE_MEMBERS = 9020,
+        /// raftmq's own: a follower asks the leader how far it must apply the log to know everything acknowledged. No
+        /// fields. The answer has the field `index`.
+        GET_READ_INDEX = 9021,
         POP_MESSAGE = 200_050,
         ACK_MESSAGE = 200_051,
         PEEK_MESSAGE = 200_052,

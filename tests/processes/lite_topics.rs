@@ -7,12 +7,12 @@ use crate::support::poll;
 use crate::support::wire::{Answer, SUCCESS, Wire};
 use serde_json::json;
 
-const PARENT: &str = "Chats";
-const GROUP: &str = "Agents";
+pub const PARENT: &str = "Chats";
+pub const GROUP: &str = "Agents";
 const CLIENT: &str = "agent-1";
 const SETTINGS: &str = "maxLmqConsumeQueueNum=3\n";
 const POP_LITE_MESSAGE: i32 = 200_070;
-const LITE_SUBSCRIPTION_CTL: i32 = 200_071;
+pub const LITE_SUBSCRIPTION_CTL: i32 = 200_071;
 const ACK_MESSAGE: i32 = 200_051;
 const UPDATE_AND_CREATE_TOPIC: i32 = 17;
 const DELETE_TOPIC: i32 = 215;
@@ -21,7 +21,7 @@ const LMQ_QUOTA_EXCEEDED: i32 = 2017;
 const INVISIBLE_MS: i64 = 3_000;
 const LIMIT: Duration = Duration::from_secs(60);
 
-fn create_parent(wire: &mut Wire) {
+pub fn create_parent(wire: &mut Wire) {
     let ext = json!({
         "topic": PARENT, "defaultTopic": "TBW102", "readQueueNums": "4", "writeQueueNums": "4",
         "perm": "6", "topicFilterType": "SINGLE_TAG", "topicSysFlag": "0", "order": "false",
@@ -36,13 +36,16 @@ fn send(wire: &mut Wire, lite_topic: &str, queue: i32, body: &str) -> Answer {
     wire.receive().unwrap()
 }
 
-fn subscribe(wire: &mut Wire, lite_topics: &[&str]) -> Answer {
+pub fn subscription(lite_topics: &[&str]) -> String {
     let change = json!({
         "action": "COMPLETE_ADD", "clientId": CLIENT, "group": GROUP, "topic": PARENT,
         "liteTopicSet": lite_topics, "version": 0,
     });
-    let body = json!({ "subscriptionSet": [change] }).to_string();
-    wire.call(LITE_SUBSCRIPTION_CTL, json!({}), body.as_bytes()).unwrap()
+    json!({ "subscriptionSet": [change] }).to_string()
+}
+
+fn subscribe(wire: &mut Wire, lite_topics: &[&str]) -> Answer {
+    wire.call(LITE_SUBSCRIPTION_CTL, json!({}), subscription(lite_topics).as_bytes()).unwrap()
 }
 
 /// A popped message: its body, its lite topic and its offset there, and how often it was handed out before.

@@ -23,6 +23,7 @@ mod exactly_once;
 mod failover;
 mod failover_table;
 mod first_commands;
+mod follower_reads;
 mod import;
 mod in_order;
 mod large_messages;

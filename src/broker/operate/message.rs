@@ -1,7 +1,7 @@
 //! Finds single messages by their position or by a key.
 //!
-//! Every member answers from its own applied entries. While a member is behind, an acknowledged message may be
-//! missing in its answers.
+//! Every member answers from its own applied entries. A follower that finds no message catches up first. If it finds
+//! some messages with a key, the newest ones may be missing.
 
 use bytes::{Bytes, BytesMut};
 use raft_log::Position;
