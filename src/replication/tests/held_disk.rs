@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
@@ -21,6 +21,7 @@ const HELD_MAX: Duration = Duration::from_secs(30);
 pub struct HeldDisk {
     disk: SimDisk,
     late_ms: Arc<AtomicU64>,
+    refuses_members_file: Arc<AtomicBool>,
     reads: Arc<Gate>,
 }
 
@@ -69,6 +70,11 @@ impl HeldDisk {
         self.late_ms.store(late_ms, Ordering::Relaxed);
     }
 
+    /// Has no room for a new file with the group's members, and room for everything else.
+    pub fn refuse_members_file(&self, refuses: bool) {
+        self.refuses_members_file.store(refuses, Ordering::Relaxed);
+    }
+
     /// Blocks all reads until the guard is dropped.
     pub fn hold_reads(&self) -> HeldReads {
         *self.reads.shut.lock() = true;
@@ -89,6 +95,10 @@ impl Disk for HeldDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<HeldFile> {
+        let is_members_file = path.file_stem().is_some_and(|stem| stem == "members");
+        if is_members_file && self.refuses_members_file.load(Ordering::Relaxed) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         Ok(self.around(self.disk.create(path)?))
     }
 

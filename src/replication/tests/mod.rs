@@ -10,6 +10,7 @@ mod held_disk;
 mod lost_disk;
 mod lost_page;
 mod lost_snapshot;
+mod member_versions;
 mod older_copy;
 mod proxy;
 mod slow_disk;
