@@ -16,6 +16,8 @@ use super::error::ClientError;
 
 /// The value of the message type property for a reply.
 const REPLY: &str = "reply";
+/// The largest `maxMessageSize`. Without a limit, a stored body could grow to a thousand times its size.
+const INFLATED_BYTES_MAX: u64 = 128 << 20;
 
 /// A message to send.
 #[derive(Debug, Clone, Default)]
@@ -207,8 +209,9 @@ pub struct ReceivedMessage {
     pub store_host: std::net::SocketAddr,
     /// Number of failed attempts to consume the message.
     pub reconsume_times: i32,
-    /// Body, inflated if it was compressed with zlib.
+    /// Body, inflated if it was compressed with zlib and has no more than 128 MiB then.
     pub body: Bytes,
+    is_inflated: bool,
     properties: Bytes,
 }
 
@@ -217,6 +220,7 @@ impl ReceivedMessage {
     pub(super) fn from_record(view: &RecordView<'_>, broker_name: &str) -> ReceivedMessage {
         let original_topic = view.property(properties::RETRY_TOPIC);
         let topic = original_topic.filter(|_| names::is_retry_topic(view.topic));
+        let inflated = inflate(view, INFLATED_BYTES_MAX);
         ReceivedMessage {
             topic: topic.unwrap_or(view.topic).to_owned(),
             broker_name: broker_name.to_owned(),
@@ -230,7 +234,8 @@ impl ReceivedMessage {
             store_timestamp_ms: view.store_timestamp_ms,
             store_host: view.store_host,
             reconsume_times: view.reconsume_times,
-            body: inflate(view),
+            is_inflated: inflated.is_some(),
+            body: inflated.unwrap_or_else(|| Bytes::copy_from_slice(view.body)),
             properties: Bytes::copy_from_slice(view.properties),
         }
     }
@@ -293,7 +298,7 @@ impl ReceivedMessage {
 
     /// The system flags for the compression of the body; zero if the body was decompressed.
     pub(crate) fn compression(&self) -> i32 {
-        if is_inflated(self.sys_flag) {
+        if self.is_inflated {
             return 0;
         }
         self.sys_flag & (sysflag::COMPRESSED | sysflag::COMPRESSION_TYPE_MASK)
@@ -306,22 +311,21 @@ impl ReceivedMessage {
 }
 
 /// Whether the client decompresses a body with these flags.
-fn is_inflated(sys_flag: i32) -> bool {
+fn is_zlib(sys_flag: i32) -> bool {
     const ZLIB: [i32; 2] = [0, 0x300];
     let compressed = sys_flag & sysflag::COMPRESSED != 0;
     compressed && ZLIB.contains(&(sys_flag & sysflag::COMPRESSION_TYPE_MASK))
 }
 
-/// The decompressed body. Bodies in formats other than zlib stay as they are.
-fn inflate(view: &RecordView<'_>) -> Bytes {
+/// The decompressed body; none if it is not in zlib's format, is damaged, or would be too large.
+fn inflate(view: &RecordView<'_>, bytes_max: u64) -> Option<Bytes> {
     use std::io::Read as _;
-    if is_inflated(view.sys_flag) {
-        let mut body = Vec::new();
-        if flate2::read::ZlibDecoder::new(view.body).read_to_end(&mut body).is_ok() {
-            return Bytes::from(body);
-        }
+    if !is_zlib(view.sys_flag) {
+        return None;
     }
-    Bytes::copy_from_slice(view.body)
+    let mut body = Vec::new();
+    flate2::read::ZlibDecoder::new(view.body).take(bytes_max + 1).read_to_end(&mut body).ok()?;
+    (body.len() as u64 <= bytes_max).then(|| Bytes::from(body))
 }
 
 #[cfg(test)]
@@ -351,31 +355,52 @@ mod tests {
         assert_eq!(message.without_unique_id().unique_id_or(new), "new");
     }
 
+    fn record(sys_flag: i32, body: &[u8]) -> RecordView<'_> {
+        let host = "127.0.0.1:1".parse().unwrap();
+        RecordView {
+            bytes: &[],
+            body_crc: 0,
+            queue_id: 0,
+            flag: 0,
+            queue_offset: 0,
+            physical_offset: 0,
+            sys_flag,
+            born_timestamp_ms: 0,
+            born_host: host,
+            store_timestamp_ms: 0,
+            store_host: host,
+            reconsume_times: 0,
+            prepared_transaction_offset: 0,
+            body,
+            topic: "T",
+            properties: &[],
+        }
+    }
+
+    fn deflated(mut body: &[u8]) -> Vec<u8> {
+        let mut encoder = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::fast());
+        std::io::copy(&mut body, &mut encoder).unwrap();
+        encoder.finish().unwrap()
+    }
+
     #[test]
     fn a_body_that_is_still_compressed_is_known_as_such() {
-        let host = "127.0.0.1:1".parse().unwrap();
-        let compression = |sys_flag| {
-            let received = ReceivedMessage {
-                topic: "T".to_owned(),
-                broker_name: "b".to_owned(),
-                queue_id: 0,
-                queue_offset: 0,
-                physical_offset: 0,
-                flag: 0,
-                sys_flag,
-                born_timestamp_ms: 0,
-                born_host: host,
-                store_timestamp_ms: 0,
-                store_host: host,
-                reconsume_times: 0,
-                body: Bytes::new(),
-                properties: Bytes::new(),
-            };
-            received.compression()
-        };
+        let body = deflated(b"text");
+        let compression =
+            |sys_flag| ReceivedMessage::from_record(&record(sys_flag, &body), "b").compression();
         let (zlib, lz4) = (sysflag::COMPRESSED, sysflag::COMPRESSED | 0x100);
         assert_eq!([sysflag::MULTI_TAGS, zlib, zlib | 0x300].map(compression), [0, 0, 0]);
         assert_eq!(compression(lz4 | sysflag::MULTI_TAGS | sysflag::BORN_HOST_V6), lz4);
+        let damaged = ReceivedMessage::from_record(&record(zlib, b"damaged"), "b");
+        assert_eq!((damaged.compression(), &damaged.body[..]), (zlib, &b"damaged"[..]));
+    }
+
+    #[test]
+    fn a_body_is_inflated_only_up_to_the_limit() {
+        let body = deflated(&[7; 1000]);
+        let record = record(sysflag::COMPRESSED, &body);
+        assert_eq!(inflate(&record, 1000).unwrap(), [7; 1000][..]);
+        assert_eq!(inflate(&record, 999), None);
     }
 
     #[test]
