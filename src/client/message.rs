@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use crate::protocol::compression::read_all;
 use crate::protocol::message_id::OffsetMessageId;
 use crate::protocol::names;
 use crate::protocol::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
@@ -319,13 +320,10 @@ fn is_zlib(sys_flag: i32) -> bool {
 
 /// The decompressed body; none if it is not in zlib's format, is damaged, or would be too large.
 fn inflate(view: &RecordView<'_>, bytes_max: u64) -> Option<Bytes> {
-    use std::io::Read as _;
     if !is_zlib(view.sys_flag) {
         return None;
     }
-    let mut body = Vec::new();
-    flate2::read::ZlibDecoder::new(view.body).take(bytes_max + 1).read_to_end(&mut body).ok()?;
-    (body.len() as u64 <= bytes_max).then(|| Bytes::from(body))
+    read_all(flate2::read::ZlibDecoder::new(view.body), bytes_max)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 pub mod batch;
 pub mod body;
 pub mod code;
+pub(crate) mod compression;
 pub mod credentials;
 pub mod data_version;
 pub mod fastjson;

@@ -5,7 +5,6 @@
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
-use std::io::Read;
 use std::str::from_utf8;
 
 use bytes::Bytes;
@@ -16,6 +15,7 @@ use super::wire::{
     DeadLetterQueue, Digest, DigestType, Duration, Encoding, FilterExpression, FilterType, Message,
     MessageType, Resource, SystemProperties, Timestamp,
 };
+use crate::protocol::compression::read_all;
 use crate::protocol::heartbeat::{
     EXPRESSION_SQL92, EXPRESSION_TAG, SUBSCRIBE_ALL, SubscriptionData,
 };
@@ -156,8 +156,8 @@ fn plain_body(record: &RecordView<'_>) -> Bytes {
 
 pub fn decompressed(body: &[u8], compression: i32) -> Option<Bytes> {
     match compression {
-        0x100 => read_all(lz4_flex::frame::FrameDecoder::new(body)),
-        0x200 => read_all(ruzstd::decoding::StreamingDecoder::new(body).ok()?),
+        0x100 => read_all(lz4_flex::frame::FrameDecoder::new(body), BODY_BYTES_MAX),
+        0x200 => read_all(ruzstd::decoding::StreamingDecoder::new(body).ok()?, BODY_BYTES_MAX),
         _ => inflated(body),
     }
 }
@@ -165,15 +165,9 @@ pub fn decompressed(body: &[u8], compression: i32) -> Option<Bytes> {
 /// Decompresses a body in the format of zlib or gzip.
 pub fn inflated(body: &[u8]) -> Option<Bytes> {
     if body.starts_with(&GZIP_MAGIC) {
-        return read_all(flate2::read::MultiGzDecoder::new(body));
+        return read_all(flate2::read::MultiGzDecoder::new(body), BODY_BYTES_MAX);
     }
-    read_all(flate2::read::ZlibDecoder::new(body))
-}
-
-fn read_all(decoder: impl Read) -> Option<Bytes> {
-    let mut body = Vec::new();
-    let bytes = decoder.take(BODY_BYTES_MAX + 1).read_to_end(&mut body).ok()?;
-    (bytes as u64 <= BODY_BYTES_MAX).then(|| Bytes::from(body))
+    read_all(flate2::read::ZlibDecoder::new(body), BODY_BYTES_MAX)
 }
 
 #[cfg(test)]
