@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::lite_topics::{GROUP, LITE_SUBSCRIPTION_CTL, PARENT, create_parent, subscription};
+use crate::lite_topics::{
+    GROUP, LITE_SUBSCRIPTION_CTL, PARENT, create_parent, subscribe, subscription,
+};
 use crate::support::cluster::Cluster;
 use crate::support::poll;
 use crate::support::wire::{SUCCESS, Wire};
@@ -19,11 +21,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Creates a topic, a group and a message. Returns requests that need them.
 fn create_all(leader: &mut Wire) -> [(i32, Value, String); 5] {
     create_parent(leader);
-    leader
-        .call(LITE_SUBSCRIPTION_CTL, json!({}), subscription(&["a"]).as_bytes())
-        .unwrap()
-        .succeeded()
-        .unwrap();
+    subscribe(leader, &["a"]).succeeded().unwrap();
     leader.request_send_with(PARENT, 0, &[("KEYS", "k"), ("__LITE_TOPIC", "a")], b"new").unwrap();
     let id = &leader.receive().unwrap().succeeded().unwrap().ext["msgId"];
     let offset = i64::from_str_radix(&id[16..], 16).unwrap();

@@ -44,7 +44,7 @@ pub fn subscription(lite_topics: &[&str]) -> String {
     json!({ "subscriptionSet": [change] }).to_string()
 }
 
-fn subscribe(wire: &mut Wire, lite_topics: &[&str]) -> Answer {
+pub fn subscribe(wire: &mut Wire, lite_topics: &[&str]) -> Answer {
     wire.call(LITE_SUBSCRIPTION_CTL, json!({}), subscription(lite_topics).as_bytes()).unwrap()
 }
 

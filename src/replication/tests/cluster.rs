@@ -103,7 +103,19 @@ impl Cluster<SimDisk> {
 
 impl Cluster {
     pub async fn start(settings: Settings) -> Cluster {
-        let mut cluster = Cluster::prepare(settings).await;
+        Cluster::running_on(settings, |_| RealDisk::new()).await
+    }
+
+    /// A cluster whose members are not started yet.
+    pub async fn prepare(settings: Settings) -> Cluster {
+        Cluster::prepare_on(settings, |_| RealDisk::new()).await
+    }
+}
+
+impl<D: Disk> Cluster<D> {
+    /// A cluster in which every member takes part, each with its own disk.
+    pub async fn running_on(settings: Settings, disk: impl Fn(u64) -> D) -> Cluster<D> {
+        let mut cluster = Cluster::prepare_on(settings, disk).await;
         cluster.start_all().await;
         for id in 1..=settings.members {
             // A member that came too late for the founding needs a moment longer.
@@ -114,13 +126,6 @@ impl Cluster {
         cluster
     }
 
-    /// A cluster whose members are not started yet.
-    pub async fn prepare(settings: Settings) -> Cluster {
-        Cluster::prepare_on(settings, |_| RealDisk::new()).await
-    }
-}
-
-impl<D: Disk> Cluster<D> {
     /// A cluster whose members are not started yet, each with its own disk.
     pub async fn prepare_on(settings: Settings, disk: impl Fn(u64) -> D) -> Cluster<D> {
         let mut links = BTreeMap::new();

@@ -4,24 +4,18 @@ use tokio::time::{Duration, timeout};
 
 use super::cluster::{Cluster, Settings, within};
 use super::held_disk::HeldDisk;
+use crate::replication::Role;
 use crate::replication::change::{ChangeError, MemberChange};
 use crate::replication::machine::Refusal;
-use crate::replication::{ReplicaStatus, Role};
 
 /// Far longer than the election after a leader's death takes.
 const ELECTIONS: Duration = Duration::from_secs(3);
 
 /// A running group, its leader and its followers.
 async fn group() -> (Cluster<HeldDisk>, u64, [u64; 2]) {
-    let mut cluster = Cluster::prepare_on(Settings::default(), |_| HeldDisk::default()).await;
-    cluster.start_all().await;
+    let cluster = Cluster::running_on(Settings::default(), |_| HeldDisk::default()).await;
     let leader = cluster.leader().await;
     let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
-    for id in followers {
-        let follows =
-            |status: &ReplicaStatus| status.role == Role::Follower && status.leader.is_some();
-        cluster.wait_status(id, "every member to take part", follows).await;
-    }
     (cluster, leader, followers)
 }
 
