@@ -13,12 +13,13 @@
 //! | 4 | accounts, and records of what operators change |
 //! | 5 | lite topics, and POP from light queues |
 //! | 6 | members change by the log; queues that begin at any offset; mirrors |
+//! | 7 | every group has a history id |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 6;
+pub const LEVEL: u32 = 7;
 
 /// From this level on, a topic that is created again goes on with its queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -58,3 +59,6 @@ pub const QUEUE_BEGINS: u32 = 6;
 
 /// From this level on, every leader stores the copies of a mirror.
 pub const MIRRORS: u32 = 6;
+
+/// From this level on, a group of an earlier release gets a history id.
+pub const HISTORY: u32 = 7;

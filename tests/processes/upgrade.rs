@@ -29,7 +29,7 @@ const ARCHIVES: [(&str, u64); 4] = [
 /// From this feature level on, a store has an open transaction and a timer.
 const LEVEL_OF_TRANSACTIONS: u64 = 2;
 /// The highest feature level of this version.
-const LEVEL: u64 = 6;
+const LEVEL: u64 = 7;
 const ARCHIVE_BYTES_MAX: u64 = 300 * 1024;
 const ORDERS: &str = "Orders";
 const QUEUES: i32 = 2;
