@@ -441,7 +441,7 @@ fn log_options(config: &BrokerConfig, boot: String) -> LogOptions {
         options.voters.retain(|id| *id != config.raft_id());
     }
     options.segment_bytes = config.mapped_file_size_commit_log;
-    options.tail_bytes_max = config.memory_shares().tail_bytes;
+    options.tail_bytes_max = threshold!(TailBytes, config.memory_shares().tail_bytes);
     mistake!(KeepsWholeTail => options.tail_bytes_max = usize::MAX / 2);
     mistake!(CutsUnreadableTail => options.cuts_unreadable_tail = true);
     options.boot = boot;

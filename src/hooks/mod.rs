@@ -1,6 +1,6 @@
 //! Where a simulation reaches into the product: choices that it makes for the broker (`buggify`), what it does to
-//! messages between members (`mischief`), mistakes that it has the product make (`mistake`), and what it sees of the
-//! inside (`observe`).
+//! messages between members (`mischief`), mistakes that it has the product make (`mistake`), thresholds that it lowers
+//! (`threshold`), and what it sees of the inside (`observe`).
 //!
 //! Invariant: nothing of it is in the shipped program. All of it is compiled for simulations only (`cfg(madsim)`), and
 //! changes nothing there either while nothing is set.
@@ -13,6 +13,23 @@ pub mod mischief;
 pub mod mistake;
 #[cfg(madsim)]
 pub mod observe;
+#[cfg(madsim)]
+pub mod threshold;
+
+/// A threshold that a simulation may lower: `threshold!(Name, usual value)`.
+#[cfg(madsim)]
+macro_rules! threshold {
+    ($name:ident, $usual:expr) => {
+        $crate::hooks::threshold::of($crate::hooks::threshold::Threshold::$name, $usual)
+    };
+}
+
+#[cfg(not(madsim))]
+macro_rules! threshold {
+    ($name:ident, $usual:expr) => {
+        $usual
+    };
+}
 
 /// Where a mistake is made, if a simulation asks for it: `mistake!(Name => what is done then)`. With
 /// `let value = wrong` the value is wrong from there on.

@@ -162,14 +162,17 @@ impl<C: ClientChannel> ConsumerGroup<C> {
     /// As [`ClientManager::listed_at_least`]. A client whose list lacks the latest changes will be told of them
     /// later.
     fn listed_at_least(&self) -> Option<u64> {
-        (self.members.len() > LISTED_ANEW_MAX).then_some(self.newest_told)
+        (self.members.len() > threshold!(ListedClients, LISTED_ANEW_MAX))
+            .then_some(self.newest_told)
     }
 
     /// The clients to tell next, and whether others remain.
     fn next_told(&mut self, now: Instant) -> (Vec<Arc<C>>, bool) {
         let through = self.turn.through;
         if self.members.values().all(|member| member.told >= through) {
-            if self.members.len() > LISTED_ANEW_MAX && self.turn.awaits_rest(now) {
+            if self.members.len() > threshold!(ListedClients, LISTED_ANEW_MAX)
+                && self.turn.awaits_rest(now)
+            {
                 return (Vec::new(), true);
             }
             self.turn = Turn { through: self.changes, changed: None };

@@ -31,7 +31,7 @@ impl TopicNews {
     pub fn topics_changed(&mut self, topics: &[Arc<str>]) -> u64 {
         self.newest += 1;
         self.recent.extend(topics.iter().map(|topic| (self.newest, Arc::clone(topic))));
-        while self.recent.len() > RECENT_MAX {
+        while self.recent.len() > threshold!(RecentTopics, RECENT_MAX) {
             self.everything = self.recent.pop_front().map_or(0, |(change, _)| change);
         }
         self.newest
