@@ -11,19 +11,26 @@ use raftmq::protocol::route::TopicRouteData;
 use raftmq::protocol::topic::TopicConfig;
 use raftmq::remoting::RemotingCommand;
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::ask::Ask;
 use super::cluster::{Cluster, LIMIT};
 
 /// The pause between two requests to a name server, which does not announce changes.
 const AGAIN: Duration = Duration::from_millis(10);
+/// More topics than every registration lists.
+const MANY: usize = 300;
 
 /// Starts a name server. Returns it with its address and its data directory.
 pub async fn name_server() -> (NameServer, String, TempDir) {
+    name_server_with("").await
+}
+
+/// Like [`name_server`], with more lines in its configuration.
+async fn name_server_with(lines: &str) -> (NameServer, String, TempDir) {
     let directory = TempDir::new().unwrap();
     let text = format!(
-        "listenPort=0\nbindAddress=127.0.0.1\nkvConfigPath={}\n",
+        "listenPort=0\nbindAddress=127.0.0.1\nkvConfigPath={}\n{lines}",
         directory.path().join("kv.json").display()
     );
     let config = NamesrvConfig::from_text(&text).unwrap();
@@ -50,6 +57,21 @@ pub async fn wait_for_leader(ask: &Ask, name_server: &str, topic: &str, leader: 
         }
     };
     timeout(LIMIT, moved).await.expect("the route leads to the leader");
+}
+
+async fn create_many(ask: &Ask, broker: &str) {
+    let topics = (0..MANY).map(|nth| TopicConfig::new(format!("Many{nth}"), 1, 6)).collect();
+    let list = TopicConfigList { topic_config_list: topics };
+    let list =
+        RemotingCommand::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(list.encode());
+    assert_eq!(ask.request(broker, list).await.code, 0);
+}
+
+/// How many members the route of a topic names.
+async fn routed_members(ask: &Ask, name_server: &str, topic: &str) -> usize {
+    let route = ask.fields(name_server, request::GET_ROUTEINFO_BY_TOPIC, &[("topic", topic)]).await;
+    TopicRouteData::decode(&route.body)
+        .map_or(0, |route| route.broker_datas.iter().map(|group| group.broker_addrs.len()).sum())
 }
 
 #[tokio::test]
@@ -80,17 +102,12 @@ async fn routes_follow_the_leader() {
 
 #[tokio::test]
 async fn a_topic_beside_many_others_has_its_route_at_once_and_keeps_it() {
-    const MANY: usize = 300;
     let (server, name_server, directory) = name_server().await;
     let mut cluster = Cluster::start(3, &name_server).await;
     let ask = Ask::new();
     let first = cluster.leader().await;
     let at = cluster.node(first).address.clone();
-    let topics = (0..MANY).map(|nth| TopicConfig::new(format!("Many{nth}"), 1, 6)).collect();
-    let list = TopicConfigList { topic_config_list: topics };
-    let list =
-        RemotingCommand::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(list.encode());
-    assert_eq!(ask.request(&at, list).await.code, 0);
+    create_many(&ask, &at).await;
     for nth in 0..10 {
         let topic = format!("Made{nth}");
         let made = [
@@ -117,4 +134,58 @@ async fn a_topic_beside_many_others_has_its_route_at_once_and_keeps_it() {
     let ask = Ask::new();
     wait_for_leader(&ask, &name_server, "Made9", &second).await;
     wait_for_leader(&ask, &name_server, &format!("Many{}", MANY - 1), &second).await;
+}
+
+#[tokio::test]
+async fn all_members_stay_in_the_routes_while_many_topics_change_without_a_pause() {
+    const SILENCE_MAX: Duration = Duration::from_secs(5);
+    let lines = format!(
+        "brokerExpiredTimeoutMillis={}\nscanNotActiveBrokerInterval=100\n",
+        SILENCE_MAX.as_millis()
+    );
+    let (_server, name_server, _directory) = name_server_with(&lines).await;
+    let cluster = Cluster::start_with(3, &name_server, "registerNameServerPeriod=1000").await;
+    let ask = Ask::new();
+    let at = cluster.node(cluster.leader().await).address.clone();
+    create_many(&ask, &at).await;
+    let listed = async {
+        while routed_members(&ask, &name_server, "Many0").await < 3 {
+            sleep(AGAIN).await;
+        }
+    };
+    timeout(LIMIT, listed).await.expect("all members register");
+
+    let began = Instant::now();
+    for queues in ["1", "2"].into_iter().cycle().take_while(|_| began.elapsed() < SILENCE_MAX * 2) {
+        let changed = [
+            ("topic", "Restless"),
+            ("readQueueNums", queues),
+            ("writeQueueNums", queues),
+            ("perm", "6"),
+        ];
+        assert_eq!(ask.fields(&at, request::UPDATE_AND_CREATE_TOPIC, &changed).await.code, 0);
+        let members = routed_members(&ask, &name_server, "Many0").await;
+        assert_eq!(members, 3, "after {:?}", began.elapsed());
+        sleep(AGAIN).await;
+    }
+}
+
+#[tokio::test]
+async fn a_name_server_that_dropped_a_silent_group_gets_its_many_topics_again() {
+    let lines = "brokerExpiredTimeoutMillis=1500\nscanNotActiveBrokerInterval=100\n";
+    let (_server, name_server, _directory) = name_server_with(lines).await;
+    let cluster = Cluster::start_with(1, &name_server, "registerNameServerPeriod=3000").await;
+    let ask = Ask::new();
+    let at = cluster.node(cluster.leader().await).address.clone();
+    create_many(&ask, &at).await;
+    // The group is dropped in every period. By the third one the leader has sent its whole list before.
+    for _ in 0..3 {
+        wait_for_leader(&ask, &name_server, "Many0", &at).await;
+        let dropped = async {
+            while routed_members(&ask, &name_server, "Many0").await > 0 {
+                sleep(AGAIN).await;
+            }
+        };
+        timeout(LIMIT, dropped).await.expect("the name server drops the group");
+    }
 }

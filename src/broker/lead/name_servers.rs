@@ -2,7 +2,7 @@
 //! the others.
 //!
 //! A name server is informed (see `registration`) as soon as anything has changed, after it closed the connection
-//! (because it then forgets this broker), and otherwise periodically.
+//! (because it then forgets this broker), and in every period.
 //!
 //! Invariant: this member claims broker id 0 only while it serves as leader, and together with its term. A name
 //! server gives id 0 to the highest term.
@@ -45,7 +45,6 @@ async fn unregister_at(core: &Core, address: &str) {
 
 async fn keep_registered(core: Arc<Core>, at: usize) {
     let (address, known) = &core.registrar.name_servers[at];
-    let period = Duration::from_millis(core.config.register_name_server_period_ms);
     let mut wanted = core.registrar.wanted.subscribe();
     let mut closed = core.client.subscribe_closed();
     let mut retry = RETRY_MIN;
@@ -69,16 +68,17 @@ async fn keep_registered(core: Arc<Core>, at: usize) {
             tracing::info!(name_server = address, "registered again");
         }
         failing = outcome.is_err();
-        let pause = if failing { retry } else { period };
+        let pause = if failing { retry } else { told.due_in(&core) };
         retry = if failing { (retry * 2).min(RETRY_MAX) } else { RETRY_MIN };
         let leader = outcome.ok().flatten();
         known.send_replace(Known { tried: number, answered: !failing, leader });
         tokio::select! {
             biased;
+            // This comes first, so that a stream of changes does not hide it.
+            () = closed_to(&mut closed, address), if !failing => told = Told::default(),
             // The sender belongs to `core`, so this does not fail.
             _ = wanted.changed() => {}
             _ = members.changed() => {}
-            () = closed_to(&mut closed, address), if !failing => told = Told::default(),
             () = sleep(pause) => {}
         }
     }

@@ -3,7 +3,8 @@
 //! With few topics, every registration lists all of them. With many, the whole list is sent once and then rarely.
 //! Changes in between are sent for single topics, so a new topic costs the same however many others there are.
 //!
-//! Invariant: a name server that has lost its data or missed a change gets the whole list.
+//! Invariants: a name server that has lost its data or missed a change gets the whole list. The broker registers in
+//! every period, however often topics change: no name server takes a single topic for a sign of life.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use crate::protocol::body::{RegisterBrokerBody, TopicConfigSerializeWrapper};
 use crate::protocol::code::{request, response};
 use crate::protocol::data_version::DataVersion;
 use crate::protocol::fastjson::JsonBody;
+use crate::protocol::names::SCHEDULE_TOPIC;
 use crate::protocol::route::{MASTER_ID, QueueData, TopicRouteData};
 use crate::remoting::RemotingCommand;
 
@@ -36,6 +38,18 @@ pub struct Told {
     list: Option<(DataVersion, Instant)>,
     /// The leader that the name server knows, if it is another member.
     leader: Option<String>,
+    /// When the last registration was sent.
+    registered: Option<Instant>,
+    /// The name server had no topics of this broker after a registration without them.
+    needs_lists: bool,
+}
+
+impl Told {
+    /// The time until the name server needs the next registration.
+    pub fn due_in(&self, core: &Core) -> Duration {
+        let period = Duration::from_millis(core.config.register_name_server_period_ms);
+        self.registered.map_or(Duration::ZERO, |at| period.saturating_sub(at.elapsed()))
+    }
 }
 
 /// The part of the topics that a registration contains.
@@ -44,7 +58,7 @@ enum Topics {
     /// No topics; they follow in the next registration.
     Later,
     /// Only the version of the list of topics.
-    Same,
+    Same(DataVersion),
     All,
 }
 
@@ -74,22 +88,31 @@ async fn tell_news(
     change: u64,
 ) -> Result<Option<String>, String> {
     let count = core.view.topic_count();
-    if count <= LISTED_MAX {
-        return register(core, address, Topics::All).await;
-    }
+    let is_short = count <= LISTED_MAX;
     let serving = core.serving();
-    let changed = core.registrar.topics_since(told.change).filter(|_| told.change < change);
-    if let Some(topics) = changed {
+    let is_due = told.due_in(core).is_zero();
+    if !is_short
+        && told.change < change
+        && !is_due
+        && let Some(topics) = core.registrar.topics_since(told.change)
         // Only the leader sends topics.
-        if !serving || announce(core, address, &topics).await? {
-            return Ok(told.leader.clone());
-        }
+        && (!serving || announce(core, address, &topics).await?)
+    {
+        return Ok(told.leader.clone());
+    }
+    told.registered = Some(Instant::now());
+    if is_short {
+        return register(core, address, Topics::All).await;
     }
     let version = core.view.topics_version();
     let is_known =
         told.list.is_some_and(|(known, at)| known == version && at.elapsed() < WHOLE_LIST_PERIOD);
-    if !serving || is_known {
-        return register(core, address, Topics::Same).await;
+    if !serving || (is_known && !told.needs_lists) {
+        let leader = register(core, address, Topics::Same(version)).await?;
+        if !serving || has_topics(core, address).await? {
+            return Ok(leader);
+        }
+        told.needs_lists = true;
     }
     if count > PLAIN_MAX && told.list.is_none() {
         // Clients wait for the new leader, and its list takes a moment. So the leader registers without the list
@@ -102,6 +125,20 @@ async fn tell_news(
     }
     told.list = Some((version, Instant::now()));
     Ok(leader)
+}
+
+/// Whether the name server still has this broker's topics, judged by one that every broker has. It has lost them if
+/// the group was silent for too long. With `deleteTopicWithBrokerRegistration`, RocketMQ's name server removes them
+/// at every registration that does not list them.
+async fn has_topics(core: &Core, address: &str) -> Result<bool, String> {
+    let mut command = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC);
+    command.ext_fields.insert("topic", SCHEDULE_TOPIC);
+    let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
+    let answer = core.client.invoke(address, command, limit).await.map_err(|e| e.to_string())?;
+    let is_own = |queues: &QueueData| queues.broker_name == core.config.broker_name;
+    Ok(answer.code == response::SUCCESS
+        && TopicRouteData::decode(&answer.body)
+            .is_ok_and(|route| route.queue_datas.iter().any(is_own)))
 }
 
 /// The topics with settings that a compressed list does not contain.
@@ -150,7 +187,7 @@ async fn register(
     fields.insert("raftTerm", term);
     command.body = match topics {
         Topics::Later => Bytes::new(),
-        Topics::Same => version_of_list(core).encode(),
+        Topics::Same(version) => version_of_list(version).encode(),
         Topics::All => list(core, compressed).await?,
     };
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
@@ -162,8 +199,7 @@ async fn register(
     Ok(answer.ext_fields.get("masterAddr").filter(|text| !text.is_empty()).map(str::to_owned))
 }
 
-fn version_of_list(core: &Core) -> RegisterBrokerBody {
-    let data_version = core.view.topics_version();
+fn version_of_list(data_version: DataVersion) -> RegisterBrokerBody {
     let topic_config_serialize_wrapper =
         TopicConfigSerializeWrapper { data_version, ..TopicConfigSerializeWrapper::default() };
     RegisterBrokerBody { topic_config_serialize_wrapper, ..RegisterBrokerBody::default() }
