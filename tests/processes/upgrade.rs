@@ -68,6 +68,23 @@ fn stores_of_earlier_versions_are_taken_over() {
     }
 }
 
+/// The last release of level 6 wrote this store, and could not read the topic. It had 5 messages, was deleted and
+/// created again, and got 3 messages in an extent that is closed. The same happened to the second topic in the open one.
+#[test]
+fn topics_that_an_earlier_version_created_again_are_readable() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = fixtures().join("store-topics-created-again.tar.gz");
+    tar(&["-xzf", archive.to_str().unwrap()], folder.path());
+    let (member, mut wire) = Member::start(folder.path(), "");
+    assert!(member.process.said("extents_rebuilt=0"), "{}", member.process.tail());
+    for topic in [ORDERS, PAYMENTS] {
+        assert_eq!(wire.min_offset(topic, 0).unwrap(), 5);
+        let records = wire.pull_all(topic, 0, 5).unwrap();
+        let bodies: Vec<Vec<u8>> = records.into_iter().map(|record| record.body).collect();
+        assert_eq!(bodies, [b"new-0", b"new-1", b"new-2"], "{topic}");
+    }
+}
+
 /// Runs always, so that the next archive can be written when it is needed.
 #[test]
 fn the_program_that_makes_such_a_store_still_does() {

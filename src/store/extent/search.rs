@@ -86,8 +86,7 @@ impl Extents {
             // The open extent comes first: see the invariant of `set`.
             let open = self.open.read();
             let run = open.runs(queue.topic, queue.queue_id).next_back();
-            let run = run.filter(|run| run.visible_from(queue.created));
-            if let Some(run) = run.filter(|run| contains(run, next)) {
+            if let Some(run) = run.filter(|run| run.offsets_since(queue.created).contains(&next)) {
                 return Ok(visit_run(&run, next, until, visit).0);
             }
             drop(open);
@@ -218,10 +217,11 @@ impl Extents {
             loop {
                 let index = self.index_of(&closed[at])?;
                 if let Some(run) = index.run(queue.topic, queue.queue_id, queue.created) {
-                    if contains(&run, offset) {
+                    let offsets = run.offsets_since(queue.created);
+                    if offsets.contains(&offset) {
                         return Ok(Some(&closed[at]));
                     }
-                    if offset < run.first_offset {
+                    if offset < offsets.start {
                         high = at;
                     } else {
                         low = middle + 1;
@@ -237,10 +237,6 @@ impl Extents {
         }
         Ok(None)
     }
-}
-
-fn contains(run: &Run<'_>, offset: i64) -> bool {
-    (run.first_offset..run.end_offset()).contains(&offset)
 }
 
 fn first_above(run: &Run<'_>, bound: Position) -> Option<i64> {

@@ -1,8 +1,8 @@
 //! The units of a consume queue, and the runs that they form.
 //!
-//! Invariant: in a run, queue offsets are consecutive and positions rise. A queue whose topic was
-//! deleted and created again within one extent has several runs. Each of them belongs to one life
-//! of the topic.
+//! Invariant: in a run, queue offsets are consecutive and positions rise. The index does not know of
+//! a topic's lives. If a topic is deleted and created again, its offsets mostly go on, and so does the run. Only the
+//! position of a unit tells to which life it belongs.
 
 use std::ops::Range;
 
@@ -97,9 +97,16 @@ impl Run<'_> {
         self.first_offset + self.units.len() as i64
     }
 
-    /// Whether the run belongs to the topic that was created at `created`.
+    /// The offsets in the run that belong to the topic that was created at `created`.
+    pub(super) fn offsets_since(&self, created: Position) -> Range<i64> {
+        let is_whole = self.units.len() == 0 || self.units.get(0).position >= created;
+        let former = if is_whole { 0 } else { self.units.first_at_or_above(created) };
+        self.first_offset + former as i64..self.end_offset()
+    }
+
+    /// Whether the run has units of the topic that was created at `created`.
     pub(super) fn visible_from(&self, created: Position) -> bool {
-        self.units.len() > 0 && self.units.get(0).position >= created
+        !self.offsets_since(created).is_empty()
     }
 }
 
