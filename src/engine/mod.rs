@@ -12,6 +12,7 @@ mod dedup;
 mod delivery;
 mod effects;
 mod fetch;
+mod founding;
 mod lease_clock;
 mod light_queues;
 mod lookup;

@@ -28,7 +28,8 @@ use crate::replication::machine::{Refusal, Sequencer, Slot, Urgency};
 use crate::state::{Command, CommandBatch, Kind, payload};
 use crate::store::hash::FastMap;
 
-/// An upper bound for the encoded store timestamp of a batch plus the length prefix of one command.
+/// An upper bound for the encoded store timestamp of a batch and the mark of a first entry, and for the length prefix
+/// of one command.
 const BATCH_OVERHEAD_BYTES: usize = 16;
 
 /// The number of deleted topics that one entry forgets at most. The others wait for the next entry.
@@ -42,6 +43,8 @@ pub struct GroupSequencer {
     pub(super) popped: PoppedInFlight,
     pub(super) copies_in_flight: CopiesInFlight,
     last_store_timestamp_ms: i64,
+    /// The next entry is the first one with a payload in the group's log.
+    founds_group: bool,
     /// Ordinal of each queue in the entry under construction, in order of appearance.
     ordinals: FastMap<u64, u32>,
 }
@@ -114,6 +117,7 @@ impl GroupSequencer {
             popped: PoppedInFlight::default(),
             copies_in_flight: CopiesInFlight::new(),
             last_store_timestamp_ms: 0,
+            founds_group: false,
             ordinals: FastMap::default(),
         }
     }
@@ -342,6 +346,7 @@ impl Sequencer for GroupSequencer {
         self.copies_in_flight.clear();
         let state = self.shared.state.read();
         self.last_store_timestamp_ms = state.last_store_timestamp_ms();
+        self.founds_group = state.is_untouched();
         self.shared.lease_clock.begin(state.locks().lease_time_ms());
     }
 
@@ -375,7 +380,8 @@ impl Sequencer for GroupSequencer {
         }
         self.last_store_timestamp_ms = self.store_timestamp_ms(slot);
         mistake!(TimeGoesBack => self.last_store_timestamp_ms = crate::clock::now_ms());
-        Some(plan.write(slot, self.last_store_timestamp_ms, payload))
+        let founds_group = std::mem::take(&mut self.founds_group);
+        Some(plan.write(slot, self.last_store_timestamp_ms, founds_group, payload))
     }
 
     fn urgency(proposal: &Proposal) -> Urgency {
@@ -439,6 +445,7 @@ impl Plan {
         mut self,
         slot: &Slot<'_>,
         store_timestamp_ms: i64,
+        founds_group: bool,
         payload: &mut BytesMut,
     ) -> GroupPending {
         if !self.sends.is_sorted_by_key(|send| send.ordinal) {
@@ -450,12 +457,13 @@ impl Plan {
         let entering = entering_light_queues(&self.sends);
         self.commands.extend(entering);
         let batch = CommandBatch { commands: self.commands, store_timestamp_ms };
-        let records_start = payload::PREFIX_BYTES + batch.encoded_len();
+        let mark = if founds_group { &payload::FOUNDING_MARK[..] } else { &[] };
+        let records_start = payload::PREFIX_BYTES + mark.len() + batch.encoded_len();
         let total = records_start + self.records_bytes;
         let base = (slot.place)(total);
         assert!(payload.is_empty(), "an entry's payload begins empty");
         payload.reserve(total);
-        payload::begin(&batch, self.record_count, payload);
+        payload::begin_with(mark, &batch, self.record_count, payload);
         self.pending.sends.reserve(self.sends.len());
         for send in self.sends {
             let stored = send.encode(base, store_timestamp_ms, payload);

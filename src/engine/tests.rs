@@ -6,6 +6,7 @@ mod dedup;
 mod delivery;
 mod derived;
 mod filters;
+mod founding;
 mod leases;
 mod light_queues;
 mod mirrored;

@@ -177,6 +177,11 @@ impl State {
         self.last_store_timestamp_ms
     }
 
+    /// Whether no entry with a payload was applied yet.
+    pub(crate) fn is_untouched(&self) -> bool {
+        self.last_store_timestamp_ms == 0
+    }
+
     fn advance(&mut self, at: Position, run: &QueueRun) {
         if run.queue_id == LIGHT_QUEUE_ID {
             self.light_queues.advance(at, run);

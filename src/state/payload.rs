@@ -8,6 +8,8 @@
 //! takes the bits for a part of the length, finds the payload too short and ends with the advice to start a newer
 //! version: it can pass over nothing that it does not understand.
 //!
+//! In a group's first entry, [`FOUNDING_MARK`] stands before the commands and counts among their bytes.
+//!
 //! Invariant: the records are the payload's tail, so a record's position is the payload's position
 //! plus its distance from the payload's start, on every member.
 
@@ -21,6 +23,10 @@ use super::level::{LEVEL, LIGHT_QUEUES};
 pub const PREFIX_BYTES: usize = 8;
 /// Where the level begins in the first word.
 const LEVEL_SHIFT: u32 = 28;
+
+/// Says that an entry founds its group. To a reader of the commands it is field 15 with the value 1, which
+/// [`CommandBatch`] does not have, so every release skips it.
+pub(crate) const FOUNDING_MARK: [u8; 2] = [15 << 3, 1];
 
 /// An entry's payload, taken apart.
 #[derive(Debug, Clone)]
@@ -100,14 +106,31 @@ pub fn prefix(payload: &[u8]) -> Result<(u32, usize), PayloadError> {
     Ok((u32::from_be_bytes(*record_count), PREFIX_BYTES + command_bytes))
 }
 
+/// Whether a payload has the [`FOUNDING_MARK`].
+pub(crate) fn founds_group(payload: &[u8]) -> bool {
+    prefix(payload).is_ok_and(|(_, end)| payload[PREFIX_BYTES..end].starts_with(&FOUNDING_MARK))
+}
+
 /// Writes what precedes the records.
 pub fn begin(batch: &CommandBatch, record_count: usize, payload: &mut bytes::BytesMut) {
+    begin_with(&[], batch, record_count, payload);
+}
+
+/// As [`begin`], with a mark before the commands.
+pub(crate) fn begin_with(
+    mark: &[u8],
+    batch: &CommandBatch,
+    record_count: usize,
+    payload: &mut bytes::BytesMut,
+) {
     use bytes::BufMut as _;
-    let command_bytes = u32::try_from(batch.encoded_len()).expect("an entry is far below 4 GiB");
+    let command_bytes = mark.len() + batch.encoded_len();
+    let command_bytes = u32::try_from(command_bytes).expect("an entry is far below 4 GiB");
     assert!(command_bytes >> LEVEL_SHIFT == 0, "the commands of an entry are far below 256 MiB");
     let level = batch.commands.iter().map(Command::level).max().unwrap_or(0);
     payload.put_u32(level << LEVEL_SHIFT | command_bytes);
     payload.put_u32(u32::try_from(record_count).expect("an entry holds few records"));
+    payload.put_slice(mark);
     batch.encode(payload).expect("a BytesMut grows as needed");
 }
 

@@ -61,6 +61,21 @@ impl Cluster {
     /// Like `start_with`, with one member on each of these machines.
     pub async fn start_on_each(machines: Vec<Machine>, name_servers: &str, lines: &str) -> Cluster {
         let members = machines.len();
+        Cluster::start_first(members, machines, name_servers, lines).await
+    }
+
+    /// Starts only the first `running` of a group's members. `restart` starts the others.
+    pub async fn start_some(running: usize, members: usize) -> Cluster {
+        Cluster::start_first(running, vec![Machine::default(); members], "", "").await
+    }
+
+    async fn start_first(
+        running: usize,
+        machines: Vec<Machine>,
+        name_servers: &str,
+        lines: &str,
+    ) -> Cluster {
+        let members = machines.len();
         let ports = HeldPorts::new(members);
         let numbers = ports.numbers().into_iter().enumerate();
         let peers: Vec<String> =
@@ -84,8 +99,8 @@ impl Cluster {
         let nodes = Vec::new();
         let mut cluster = Cluster { machines, directories, configs, nodes, _ports: ports };
         for n in 0..members {
-            let node = cluster.start_node(n).await;
-            cluster.nodes.push(Some(node));
+            let node = if n < running { Some(cluster.start_node(n).await) } else { None };
+            cluster.nodes.push(node);
         }
         cluster
     }

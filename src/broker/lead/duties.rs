@@ -20,7 +20,6 @@ use crate::broker::consume::pop::waiting::WaitingPops;
 use crate::broker::core::Core;
 use crate::engine::{Arrival, EffectsSink};
 use crate::metrics::history::SAMPLE_PERIOD;
-use crate::protocol::data_version::DataVersion;
 use crate::protocol::light_queue;
 use crate::replication::machine::{Refusal, name_of};
 use crate::state::{Command, DefaultTopics, default_groups, default_topics, trace_topic};
@@ -132,9 +131,7 @@ pub async fn follow_role(core: Arc<Core>) {
                 core.consuming.leads_no_more(&Refusal::NotLeader { leader });
             }
             if serving && (!served || term != before.2) {
-                if core.view.topics_version() == DataVersion::default() {
-                    tokio::spawn(feature_level::begin(core.clone(), term));
-                }
+                tokio::spawn(feature_level::begin(core.clone(), term));
                 tokio::spawn(bootstrap(core.clone(), term));
                 tokio::spawn(schedule::deliver(core.clone(), term));
                 tokio::spawn(revival::revive(core.clone(), term));

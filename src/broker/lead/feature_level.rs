@@ -4,7 +4,8 @@
 //! understand the commands of the later one, so each command is proposed only from its level on. An entry raises the
 //! level. After that, no member can return to a version that does not know the level. So the level rises by itself
 //! only after all members have known the next level for `featureLevelRaiseAfterMs`. An operator may raise it at
-//! once. A new group has no earlier version to return to, and begins at the highest level.
+//! once. A new group has no earlier version to return to, and begins at the highest level. It is new until its level
+//! is raised for the first time, if the first entry of its log says that this program founded it.
 //!
 //! Invariant: a leader raises the level only while it is connected to every other member, and only to a level that
 //! all of them know.
@@ -12,7 +13,7 @@
 use std::sync::Arc;
 
 use raft_log::Term;
-use tokio::time::{Duration, Instant, interval};
+use tokio::time::{Duration, Instant, interval, sleep};
 
 use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::core::Core;
@@ -70,17 +71,29 @@ pub async fn raise_in_time(core: Arc<Core>) {
     }
 }
 
-/// Raises a new group to the highest level that its members know, as soon as all of them are connected.
+/// Raises a new group to the highest level that its members know, as soon as all of them are connected. Every leader
+/// does this, until one has succeeded.
 pub async fn begin(core: Arc<Core>, term: Term) {
     let leads = |status: &ReplicaStatus| status.serving && status.term == term;
+    let can_rise = |status: &ReplicaStatus| all_connected(status) && known_by_all(status) > 0;
     let mut status = core.status.clone();
-    let level = match status.wait_for(|now| !leads(now) || all_connected(now)).await {
-        Ok(now) if leads(&now) => known_by_all(&now),
-        _ => return,
-    };
-    if level > core.view.level() {
-        // If the proposal is refused, the level rises later, as in an older group.
-        let _ = raise(&core, level).await;
+    while core.leads_in(term) {
+        match core.view.is_new() {
+            Ok(true) => break,
+            Ok(false) => return,
+            Err(error) => tracing::warn!(%error, "it is not known yet whether the group is new"),
+        }
+        sleep(LOOK_PERIOD).await;
+    }
+    loop {
+        let level = match status.wait_for(|now| !leads(now) || can_rise(now)).await {
+            Ok(now) if leads(&now) => known_by_all(&now),
+            _ => return,
+        };
+        if core.view.level() > 0 || raise(&core, level).await.is_ok() {
+            return;
+        }
+        sleep(LOOK_PERIOD).await;
     }
 }
 
