@@ -83,10 +83,11 @@ pub struct DueMessages {
 pub enum DeliveryOutcome {
     /// Committed, and visible to consumers.
     Delivered {
-        /// Number of messages that were dropped because their topic no longer exists.
+        /// Number of messages that were dropped because their topic was deleted while they waited.
         discarded: usize,
     },
-    /// The progress stands elsewhere by now, or the messages are not due yet. Nothing was written.
+    /// The progress stands elsewhere by now, the messages are not due yet, or a topic of theirs is being created again.
+    /// Nothing was written.
     Void,
     /// The delivery was refused.
     Refused(Refusal),
@@ -119,6 +120,10 @@ impl GroupSequencer {
             (delivery.reply)(DeliveryOutcome::Void);
             return Taken::Yes;
         };
+        if !self.leave_out_former_lives(&mut delivery) {
+            (delivery.reply)(DeliveryOutcome::Void);
+            return Taken::Yes;
+        }
         let creates = self.creates_for(&delivery.advance);
         let mut bytes = encoded_bytes(&advance) + creates.iter().map(encoded_bytes).sum::<usize>();
         let mut discarded = 0;
@@ -203,7 +208,8 @@ impl GroupSequencer {
 
 impl From<DueMessages> for MessagesProposal {
     fn from(due: DueMessages) -> MessagesProposal {
-        let DueMessages { topic, queue_id, messages } = due;
+        let DueMessages { topic, queue_id, mut messages } = due;
+        messages.iter_mut().for_each(NewMessage::forget_wait);
         // The producers were answered when the messages began to wait.
         MessagesProposal {
             topic,

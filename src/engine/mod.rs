@@ -12,6 +12,7 @@ mod dedup;
 mod delivery;
 mod effects;
 mod fetch;
+mod former_lives;
 mod founding;
 mod lease_clock;
 mod light_queues;

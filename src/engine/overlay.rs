@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use raft_log::Position;
+use raft_log::{LogIndex, Position};
 
 use super::light_queues::LightOverlay;
 use crate::state::{Command, CommittedOffset, Kind, State, Timers, level};
@@ -49,6 +49,8 @@ struct TopicOverlay {
     fresh: bool,
     /// An entry of this term created the topic, so the applied state may still show a former one.
     created: bool,
+    /// The last entry of this term that deletes the topic.
+    deleted_by: LogIndex,
     /// By queue id: whether the present topic has got messages in this term.
     used: Vec<bool>,
     /// The next queue for messages that name no queue.
@@ -75,6 +77,7 @@ impl Overlay {
             next: Vec::new(),
             fresh: false,
             created: false,
+            deleted_by: LogIndex(0),
             used: Vec::new(),
             turn: 0,
         });
@@ -89,6 +92,16 @@ impl Overlay {
 
     pub(super) fn exists(&self, id: u32) -> bool {
         self.topics[id as usize].exists
+    }
+
+    /// The last entry of this term that deletes a topic; zero if there is none.
+    pub(super) fn deleted_by(&self, id: u32) -> LogIndex {
+        self.topics[id as usize].deleted_by
+    }
+
+    /// Notes the entry that deletes a topic.
+    pub(super) fn note_deleted(&mut self, id: u32, entry: LogIndex) {
+        self.topics[id as usize].deleted_by = entry;
     }
 
     /// The queue for a message: the queue that the message names, or the next in turn.

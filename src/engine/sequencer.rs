@@ -150,6 +150,8 @@ impl GroupSequencer {
                 }
                 if let Some(Kind::DeleteTopic(delete)) = &command.kind {
                     self.note_deleted(&delete.topic, slot.index);
+                    let topic = self.known_topic(&delete.topic);
+                    self.overlay.note_deleted(topic, slot.index);
                 }
                 let forget = self.forget_with(&command);
                 self.overlay.command(&command, &self.shared.state.read());

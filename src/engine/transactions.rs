@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use smallvec::smallvec;
 
+use super::former_lives::Life;
 use super::light_queues::Ahead;
 use super::proposal::{
     CommandOutcome, MessagesProposal, NewMessage, Proposal, SendOutcome, Stored,
@@ -85,7 +86,8 @@ pub enum TransactionOutcome {
     /// The transaction has ended or is about to end, or a given-up transaction was already opened again. Nothing was
     /// written.
     NotOpen,
-    /// The topic of the message does not exist and was not to be created. Nothing was written.
+    /// The topic of the message does not exist and was not to be created, or it was deleted since the transaction
+    /// began. Nothing was written.
     TopicNotFound,
     /// The change was refused.
     Refused(Refusal),
@@ -127,6 +129,12 @@ impl GroupSequencer {
                 return Taken::Yes;
             }
         };
+        if let (TransactionChange::End { .. }, Some(placed)) = (&proposal.change, &proposal.message)
+            && self.life_of(&placed.topic, &placed.message) != Life::Present
+        {
+            (proposal.reply)(TransactionOutcome::TopicNotFound);
+            return Taken::Yes;
+        }
         let bytes = encoded_bytes(&command) + light_bytes;
         let fit = match &proposal.message {
             Some(PlacedMessage { topic, create_topics, message, .. }) => {

@@ -13,6 +13,7 @@ use crate::engine::{
 use crate::protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC};
 use crate::protocol::properties;
 use crate::protocol::record::RecordView;
+use crate::protocol::topic::TopicConfig;
 use crate::replication::machine::Refusal;
 
 /// The pause before a refused delivery is repeated.
@@ -40,17 +41,29 @@ impl DueBatch {
             tracing::error!(position, "a delayed message without destination is discarded");
             return;
         };
-        let topic = match self.places.get_key_value(topic) {
-            Some((topic, _)) => Arc::clone(topic),
-            None => core.view.topic(topic).map_or_else(|| topic.into(), |known| known.name.clone()),
+        let (topic, queue_id) = match core.view.topic(topic) {
+            Some(known) => (known.name.clone(), remaining_queue(&known.config, queue_id)),
+            None => (topic.into(), queue_id),
         };
         let queues = self.places.entry(Arc::clone(&topic)).or_default();
         let at = *queues.entry(queue_id).or_insert_with(|| {
             self.messages.push(DueMessages { topic, queue_id, messages: Default::default() });
             self.messages.len() - 1
         });
-        self.messages[at].messages.push(NewMessage::like(record, stored, core.identity.address));
+        let message = NewMessage::that_waited(record, stored, core.identity.address);
+        self.messages[at].messages.push(message);
     }
+}
+
+/// The queue for a message that waited for `queue_id`. If the topic has lost that queue meanwhile, nobody reads it, so
+/// another one takes the message.
+pub(crate) fn remaining_queue(config: &TopicConfig, queue_id: i32) -> i32 {
+    if queue_id < config.queue_nums() {
+        return queue_id;
+    }
+    let both = config.read_queue_nums.min(config.write_queue_nums);
+    let queues = both.max(1);
+    if config.has_priorities() { queues - 1 } else { queue_id % queues }
 }
 
 /// Delivers messages with one entry, which also makes the progress `advance`. `due_ms` is when the last of them is due.

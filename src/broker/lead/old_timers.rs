@@ -104,7 +104,7 @@ fn copy(core: &Core, timer: &WaitingTimer) -> Result<(DueMessages, usize), Store
     let stored = fetch(core, timer)?;
     let damaged = || StoreError::Damaged { position: timer.place.position };
     let record = RecordView::parse(&stored).map_err(|_| damaged())?;
-    let message = NewMessage::like(&record, &stored, core.identity.address);
+    let message = NewMessage::that_waited(&record, &stored, core.identity.address);
     let (topic, messages) = (TIMER_TOPIC.into(), smallvec::smallvec![message]);
     Ok((DueMessages { topic, queue_id: timer.queue_id, messages }, stored.len()))
 }

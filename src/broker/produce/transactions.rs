@@ -15,7 +15,7 @@ use super::delayed::{self, Place};
 use super::timers;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
-use crate::broker::lead::feature_level;
+use crate::broker::lead::{due, feature_level};
 use crate::broker::operate::message;
 use crate::engine::{
     FetchLimits, FetchStatus, KeyedProposal, MessageKey, NewMessage, PlacedMessage, Proposal,
@@ -244,7 +244,14 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Placed
     core.check_room()?;
     let (topic, queue_id) =
         properties::destination(record.properties).ok_or_else(|| unreadable(half.transaction))?;
-    let topic = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?.name.clone();
+    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    if first_position(record) < known.created_position.0.cast_signed() {
+        let remark = format!(
+            "topic {topic} was deleted since the transaction began: roll it back, and send the message again"
+        );
+        return Err(Failure::new(response::TOPIC_NOT_EXIST, remark));
+    }
+    let (topic, queue_id) = (known.name.clone(), due::remaining_queue(&known.config, queue_id));
     let mut message = NewMessage {
         sys_flag: record.sys_flag & !sysflag::TRANSACTION_ROLLBACK | sysflag::TRANSACTION_COMMIT,
         prepared_transaction_offset: first_position(record),

@@ -1,0 +1,107 @@
+//! Keeps messages that waited out of a topic that was deleted and created again meanwhile.
+//!
+//! Delayed messages, timers and half messages lie in system topics, which the deletion of their destination does not
+//! touch. Their position tells to which life of the destination they were sent. The leader decides when it writes the
+//! entry, because a topic may be deleted while a proposal waits for its turn.
+//!
+//! Invariant: a message that waited enters only the life of its topic to which it was sent. A timer of a former life
+//! is not stored again, so the position of a copy tells the life too.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use raft_log::Position;
+
+use super::delivery::{DeliveryOutcome, DeliveryProposal};
+use super::proposal::NewMessage;
+use super::sequencer::GroupSequencer;
+use crate::protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::protocol::properties;
+use crate::protocol::record::RecordView;
+
+/// The life of its topic to which a message was sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Life {
+    /// The one that the topic has after all entries in flight.
+    Present,
+    /// One that ends before.
+    Former,
+    /// Known once the deletion in flight is applied.
+    Unsettled,
+}
+
+impl NewMessage {
+    /// Like [`NewMessage::like`], for a delivery of a message that waited in `record`.
+    ///
+    /// A committed message names the position of its half message. For any other, that field holds the negative of
+    /// the record's position until the leader has placed the message.
+    pub(crate) fn that_waited(
+        record: &RecordView<'_>,
+        stored: &Bytes,
+        store_host: SocketAddr,
+    ) -> NewMessage {
+        let mut message = NewMessage::like(record, stored, store_host);
+        if message.prepared_transaction_offset == 0 {
+            message.prepared_transaction_offset = record.physical_offset.saturating_neg();
+        }
+        message
+    }
+
+    /// The position at which the message began to wait, if it did.
+    fn waited_at(&self) -> Option<Position> {
+        let position = self.prepared_transaction_offset.unsigned_abs();
+        (position > 0).then_some(Position(position))
+    }
+
+    /// Removes what [`NewMessage::that_waited`] has noted.
+    pub(super) fn forget_wait(&mut self) {
+        self.prepared_transaction_offset = self.prepared_transaction_offset.max(0);
+    }
+}
+
+impl GroupSequencer {
+    /// The life of its destination to which a message belongs that is about to be stored in `topic`.
+    pub(super) fn life_of(&mut self, topic: &str, message: &NewMessage) -> Life {
+        let Some(waited_at) = message.waited_at() else { return Life::Present };
+        let waits_on = [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
+        let destination = waits_on.then(|| properties::destination(&message.properties)).flatten();
+        let destination = destination.map_or(topic, |(destination, _)| destination);
+        let id = self.known_topic(destination);
+        if !self.overlay.exists(id) {
+            return Life::Former;
+        }
+        // Read before the state, which may only be newer.
+        if self.overlay.deleted_by(id) > self.applied() {
+            return Life::Unsettled;
+        }
+        match self.shared.state.read().topics().get(destination) {
+            Some(known) if known.created_position <= waited_at => Life::Present,
+            _ => Life::Former,
+        }
+    }
+
+    /// Takes the messages of former lives out of a delivery, and has them counted as discarded. False if the delivery
+    /// has to be proposed again because a life is unsettled.
+    pub(super) fn leave_out_former_lives(&mut self, delivery: &mut DeliveryProposal) -> bool {
+        let (mut former, mut is_settled) = (0, true);
+        for due in &mut delivery.messages {
+            due.messages.retain(|message| {
+                let life = self.life_of(&due.topic, message);
+                is_settled &= life != Life::Unsettled;
+                former += usize::from(life == Life::Former);
+                life != Life::Former
+            });
+        }
+        if former > 0 {
+            delivery.messages.retain(|due| !due.messages.is_empty());
+            let reply = std::mem::replace(&mut delivery.reply, Box::new(drop));
+            delivery.reply = Box::new(move |mut outcome| {
+                if let DeliveryOutcome::Delivered { discarded } = &mut outcome {
+                    *discarded += former;
+                }
+                reply(outcome);
+            });
+        }
+        is_settled
+    }
+}
