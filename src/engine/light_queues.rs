@@ -75,6 +75,17 @@ impl LightOverlay {
         self.changed.insert(Arc::from(queue), next);
     }
 
+    /// The queues of the lite topics below a topic, so many at most.
+    pub(super) fn below(&self, parent: &str, queues_max: usize, state: &State) -> Vec<String> {
+        let prefix = lite_topic::queue(parent, "");
+        let known = state.light_queues().with_prefix(&prefix);
+        // The first messages of some may be in flight.
+        let changed = self.changed.iter();
+        let changed = changed.filter(|(name, next)| next.is_some() && name.starts_with(&prefix));
+        let names: BTreeSet<&Arc<str>> = known.chain(changed.map(|(name, _)| name)).collect();
+        names.into_iter().take(queues_max).map(|name| name.to_string()).collect()
+    }
+
     /// Notes that an entry forgets queues.
     pub(super) fn forget(&mut self, queues: &[String], state: &State) {
         for queue in queues {
@@ -185,20 +196,14 @@ impl GroupSequencer {
         (!names.is_empty()).then(|| Command::forget_light_queues(names))
     }
 
-    /// The command that forgets the lite topics below a topic that is deleted.
+    /// The command that forgets the lite topics below a topic that is deleted, at the levels at which the deletion
+    /// itself does not.
     pub(super) fn forget_lite_topics(&self, parent: &str) -> Option<Command> {
         let state = self.shared.state.read();
-        if self.overlay.level(&state) < level::LITE_TOPICS {
+        if !(level::LITE_TOPICS..level::WHOLE_DELETIONS).contains(&self.overlay.level(&state)) {
             return None;
         }
-        let prefix = lite_topic::queue(parent, "");
-        let known = state.light_queues().with_prefix(&prefix);
-        // The first messages of some may be in flight.
-        let changed = self.overlay.light_queues.changed.iter();
-        let changed = changed.filter(|(name, next)| next.is_some() && name.starts_with(&prefix));
-        let names: BTreeSet<&Arc<str>> = known.chain(changed.map(|(name, _)| name)).collect();
-        let names: Vec<String> =
-            names.into_iter().take(FORGOTTEN_MAX).map(|name| name.to_string()).collect();
+        let names = self.overlay.light_queues.below(parent, FORGOTTEN_MAX, &state);
         (!names.is_empty()).then(|| Command::forget_light_queues(names))
     }
 }

@@ -217,6 +217,10 @@ impl Overlay {
                 if !continues {
                     topic.begin_anew();
                 }
+                if self.level(state) >= level::WHOLE_DELETIONS {
+                    let lite_topics = self.light_queues.below(&delete.topic, usize::MAX, state);
+                    self.light_queues.forget(&lite_topics, state);
+                }
             }
             Some(Kind::ResetOffsets(_)) => {
                 let Some(begin) = command.queue_begin() else { return };

@@ -9,6 +9,7 @@ mod filters;
 mod founding;
 mod leases;
 mod light_queues;
+mod lives;
 mod mirrored;
 mod popped;
 mod queues;

@@ -146,8 +146,13 @@ impl State {
             Some(Kind::ForgetLightQueues(forget)) => Some(&forget.queues),
             _ => None,
         });
-        let light =
-            forgotten.flatten().map(String::as_str).chain(runs.iter().map(|run| &*run.topic));
+        let deleted = batch.commands.iter().filter_map(|command| match &command.kind {
+            Some(Kind::DeleteTopic(delete)) => Some(self.light_queues.below(&delete.topic)),
+            _ => None,
+        });
+        let lite_topics: Vec<String> = deleted.flatten().collect();
+        let light = forgotten.flatten().chain(&lite_topics).map(String::as_str);
+        let light = light.chain(runs.iter().map(|run| &*run.topic));
         let mut part = State {
             level: self.level,
             schedule: self.schedule.clone(),

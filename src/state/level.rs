@@ -13,7 +13,7 @@
 //! | 4 | accounts, and records of what operators change |
 //! | 5 | lite topics, and POP from light queues |
 //! | 6 | members change by the log; queues that begin at any offset; mirrors |
-//! | 7 | every group has a history id |
+//! | 7 | every group has a history id; deletions cover all lite topics, and spare the messages in flight of a group |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
@@ -62,3 +62,7 @@ pub const MIRRORS: u32 = 6;
 
 /// From this level on, a group of an earlier release gets a history id.
 pub const HISTORY: u32 = 7;
+
+/// From this level on, the deletion of a topic ends all lite topics below it. A consumer group that is deleted without
+/// its offsets keeps its messages in flight too.
+pub(crate) const WHOLE_DELETIONS: u32 = 7;

@@ -14,6 +14,7 @@ use prost::{DecodeError, Message as _};
 use raft_log::Position;
 
 use super::QueueRun;
+use crate::protocol::lite_topic;
 
 /// The queue id under which runs and indexes have light queues. No topic has this queue, so a topic may have a light
 /// queue's name.
@@ -74,6 +75,11 @@ impl LightQueues {
         let from = (Bound::Included(prefix), Bound::Unbounded);
         let named = self.by_name.range::<str, _>(from).map(|(name, _)| name);
         named.take_while(move |name| name.starts_with(prefix))
+    }
+
+    /// The queues of the lite topics below a topic.
+    pub(super) fn below(&self, parent: &str) -> Vec<String> {
+        self.with_prefix(&lite_topic::queue(parent, "")).map(ToString::to_string).collect()
     }
 
     /// The offset at which new queues begin.

@@ -288,6 +288,12 @@ impl State {
     }
 
     fn delete_topic(&mut self, at: Position, topic: &str, effects: &mut Effects) {
+        if self.level >= level::WHOLE_DELETIONS {
+            let lite_topics = self.light_queues.below(topic);
+            if !lite_topics.is_empty() {
+                self.forget_light_queues(&lite_topics);
+            }
+        }
         let Some((name, removed)) = self.topics.by_name.remove_entry(topic) else { return };
         if self.level >= level::CONTINUES_QUEUES && !removed.queues.as_slice().is_empty() {
             let ended = Ended { queues: removed.queues, position: at };
@@ -355,7 +361,12 @@ impl State {
             effects.groups_changed.push(Arc::clone(&name));
         }
         self.remove_locks_of_group(&name);
-        self.end_popped_where(|queue| queue.group == name);
+        if delete.clean_offset || self.level < level::WHOLE_DELETIONS {
+            self.end_popped_where(|queue| queue.group == name);
+        } else {
+            // The offsets stand behind the messages in flight, so these are a part of the group's progress.
+            self.end_popped_in_order(&name);
+        }
         self.forget_request_modes(|group, _| *group == *name);
         if delete.clean_offset {
             for topic in self.offsets.remove_group(&name) {

@@ -177,6 +177,24 @@ impl Popped {
         })
     }
 
+    /// The queues in which a group has messages in flight.
+    pub(super) fn queues_of(&self, group: &str) -> Vec<GroupQueue> {
+        self.queues().map(|(queue, _)| queue).filter(|queue| *queue.group == *group).collect()
+    }
+
+    /// In each queue, the offset of the first message in flight that a group's offset has passed.
+    pub(crate) fn first_in_flight(&self, group: &str) -> Vec<CommittedOffset> {
+        let first = |GroupQueue { topic, queue_id, .. }| {
+            let batches = self.queue(group, &topic, queue_id)?.batches.iter();
+            let firsts = batches.filter_map(|(id, batch)| {
+                Some(id.start_offset + i64::from(batch.unacked().next()?))
+            });
+            let (group, topic) = (group.to_owned(), topic.to_string());
+            Some(CommittedOffset { group, topic, queue_id, offset: firsts.min()? })
+        };
+        self.queues_of(group).into_iter().filter_map(first).collect()
+    }
+
     pub(super) fn queue(&self, group: &str, topic: &str, queue_id: i32) -> Option<&QueueInFlight> {
         self.by_group.get(group)?.get(topic)?.get(&queue_id)
     }
@@ -493,6 +511,31 @@ mod tests {
             apply(&mut state, end);
             assert_eq!(state.popped(), &Popped::default());
         }
+    }
+
+    #[test]
+    fn a_deleted_group_keeps_its_messages_in_flight_as_long_as_its_offsets() {
+        let mut state = with_group();
+        apply(&mut state, Command::raise_level(level::WHOLE_DELETIONS));
+        pop(&mut state, 100, None, 3, &[0, 1, 2]);
+        pop(&mut state, 90, Some(3), 5, &[3, 4]);
+        ack(&mut state, 100, 0, &[0]);
+        let first = state.popped().first_in_flight("g");
+        assert_eq!(first.iter().map(|at| (at.queue_id, at.offset)).collect::<Vec<_>>(), [(1, 1)]);
+        let in_order = PopMessages {
+            group: "g".into(),
+            topic: "t".into(),
+            distances: vec![0],
+            attempt_id: Some(String::new()),
+            ..PopMessages::default()
+        };
+        apply(&mut state, Kind::PopMessages(in_order));
+        assert_eq!(state.popped().message_count("g", "t", 0), 1);
+        apply(&mut state, Command::delete_group("g", false));
+        assert_eq!(progress(&state), (Some(5), 4));
+        assert_eq!(state.popped().message_count("g", "t", 0), 0, "its offset stands before it");
+        apply(&mut state, Command::delete_group("g", true));
+        assert_eq!(progress(&state), (None, 0));
     }
 
     #[test]

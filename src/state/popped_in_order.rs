@@ -127,6 +127,16 @@ impl State {
         self.changed.insert(Key::Popped(queue));
     }
 
+    /// Forgets what a group has popped in order. Its offsets stand before these messages, so they come again.
+    pub(super) fn end_popped_in_order(&mut self, group: &str) {
+        for queue in self.popped.queues_of(group) {
+            if self.popped.in_order(group, &queue.topic, queue.queue_id).is_some() {
+                self.popped.set_in_order(&queue, None);
+                self.changed.insert(Key::Popped(queue));
+            }
+        }
+    }
+
     /// Gives a message that was handed out in order another time at which it becomes visible. It keeps its name.
     pub(super) fn change_in_order(&mut self, change: &ChangeInvisibleTime) {
         let Some(named) = &change.message else { return };

@@ -14,6 +14,7 @@ mod full_disks;
 mod group_of_three;
 mod long_names;
 mod machine;
+mod made_again;
 mod new_group;
 mod one_broker;
 #[path = "../support/ports.rs"]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures_util::future::try_join_all;
 
 use super::attributes;
-use super::topic::LIST_MAX;
+use super::topic::{self, LIST_MAX};
 use crate::broker::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::broker::clients::manager::SubscriptionLookup;
 use crate::broker::core::Core;
@@ -19,7 +19,7 @@ use crate::protocol::group::SubscriptionGroupConfig;
 use crate::protocol::heartbeat::SubscriptionData;
 use crate::protocol::names;
 use crate::remoting::header::{ConsumeStatsHeader, DeleteGroupHeader, GroupInTopicHeader};
-use crate::state::{Command, State};
+use crate::state::{Command, State, level};
 
 /// Creates a group or changes its settings.
 pub async fn update(core: &Core, config: SubscriptionGroupConfig) -> Outcome {
@@ -60,10 +60,26 @@ async fn store(core: &Core, config: &SubscriptionGroupConfig) -> Result<(), Fail
     Ok(())
 }
 
-/// Deletes a group, with its offsets if requested.
+/// Deletes a group, with its progress if requested: its offsets, its messages in flight, and the copies of popped
+/// messages that wait for their next attempt.
 pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
     let (group, clean_offset) = (named("groupName", &asked.group_name)?, asked.clean_offset);
-    core.propose(Command::delete_group(group, clean_offset)).await?;
+    // Commits that are still collected would bring offsets back.
+    core.consuming.commits.settled(None).await;
+    let (mut commands, mut retry_topics) = (Vec::new(), Vec::new());
+    if clean_offset {
+        let topics = core.view.topics_of_group(group).into_iter();
+        retry_topics.extend(topics.filter_map(|topic| topic::pop_retry_topic(core, group, &topic)));
+    } else if core.view.level() < level::WHOLE_DELETIONS {
+        // The deletion ends all flights. So the group goes back to the first message that it has not acknowledged.
+        let first = core.view.with_state(|state| state.popped().first_in_flight(group));
+        commands.extend((!first.is_empty()).then(|| Command::commit_offsets(first)));
+    }
+    commands.push(Command::delete_group(group, clean_offset));
+    let deleted = topic::delete_with_retries(core, commands, &retry_topics).await?;
+    if !deleted.is_empty() {
+        core.registrar.tell_topics_now(&deleted).await;
+    }
     tracing::info!(group, clean_offset, "group removed");
     Ok(success())
 }
@@ -190,7 +206,9 @@ fn stats_of<'a>(
         let Some(known) = core.view.topic(topic) else { continue };
         stats.consume_tps += core.get_tps(group, topic);
         for queue_id in 0..known.config.read_queue_nums {
-            let consumer_offset = core.view.offset(group, topic, queue_id).unwrap_or(0).max(0);
+            // Offsets below the first one belong to a deleted topic of this name, and are no lag.
+            let first = core.view.first_offset(topic, queue_id);
+            let consumer_offset = core.view.offset(group, topic, queue_id).unwrap_or(0).max(first);
             let last_timestamp = match consumer_offset {
                 0 => 0,
                 offset => core.store_time_ms(topic, queue_id, offset - 1)?.unwrap_or(0),

@@ -160,24 +160,49 @@ fn refuse_light_queue(core: &Core, topic: &str) -> Result<(), Failure> {
 pub async fn delete(core: &Core, topic: &str) -> Outcome {
     refuse_system_topic(topic, |topic| core.is_system_topic(topic))?;
     refuse_light_queue(core, topic)?;
-    let mut topics = pop_retry_topics(core, topic);
+    // Commits that are still collected would count for the next topic of this name.
+    core.consuming.commits.settled(None).await;
+    let groups = core.view.groups_of_topic(topic).into_iter();
+    let retry_topics: Vec<_> =
+        groups.filter_map(|group| pop_retry_topic(core, &group, topic)).collect();
+    let mut topics =
+        delete_with_retries(core, vec![Command::delete_topic(topic)], &retry_topics).await?;
     topics.push(topic.into());
-    // All commands are proposed together, so that they share one entry.
-    let deleted: Vec<_> =
-        topics.iter().map(|topic| core.propose(Command::delete_topic(topic))).collect();
-    try_join_all(deleted).await?;
     tracing::info!(topic, "topic removed");
     core.registrar.tell_topics_now(&topics).await;
     Ok(success())
 }
 
-/// The topics with messages that groups have popped from a topic and not acknowledged. The retry topic of another group
-/// may have the same name.
-fn pop_retry_topics(core: &Core, topic: &str) -> Vec<Arc<str>> {
-    let groups = core.view.groups_of_topic(topic).into_iter();
-    let groups = groups.filter(|group| core.view.group(&format!("{group}_{topic}")).is_none());
-    let retry_topics = groups.map(|group| names::kept_topic(names::pop_retry_topic(&group, topic)));
-    retry_topics.filter_map(|retry| Some(core.view.topic(&retry)?.name.clone())).collect()
+/// The name of the topic for messages that a group has popped from a topic and not acknowledged, whether it exists or
+/// not. None if another group uses a topic of that name too, because the names of groups and topics may contain `_`.
+pub(super) fn pop_retry_topic(core: &Core, group: &str, topic: &str) -> Option<Arc<str>> {
+    let both = format!("{group}_{topic}");
+    let mut splits = both.match_indices('_').map(|(at, _)| (&both[..at], &both[at + 1..]));
+    let is_shared = core.view.group(&both).is_some()
+        || splits.any(|(other, its)| other != group && !core.view.progress(other, its).is_empty());
+    let is_own = !is_shared && !names::is_retry_topic(topic);
+    is_own.then(|| names::kept_topic(names::pop_retry_topic(group, topic)).into())
+}
+
+/// Proposes `commands`, which end the flight of popped messages, and deletes the topics for their further attempts.
+/// Returns those that existed.
+pub(super) async fn delete_with_retries(
+    core: &Core,
+    commands: Vec<Command>,
+    retry_topics: &[Arc<str>],
+) -> Result<Vec<Arc<str>>, Failure> {
+    let mut deleted = Vec::new();
+    // The second round finds a topic that an entry in flight has created.
+    for commands in [commands, Vec::new()] {
+        let mut existing = retry_topics.to_vec();
+        existing.retain(|topic| core.view.topic(topic).is_some());
+        let deletions = existing.iter().map(|topic| Command::delete_topic(topic));
+        // All commands are proposed together, so that they share one entry.
+        let proposed: Vec<_> = deletions.chain(commands).map(|one| core.propose(one)).collect();
+        try_join_all(proposed).await?;
+        deleted.extend(existing);
+    }
+    Ok(deleted)
 }
 
 /// The first and the next offset of each queue of a topic.
