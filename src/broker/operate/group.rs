@@ -208,7 +208,7 @@ fn stats_of<'a>(
         for queue_id in 0..known.config.read_queue_nums {
             // Offsets below the first one belong to a deleted topic of this name, and are no lag.
             let first = core.view.first_offset(topic, queue_id);
-            let consumer_offset = core.view.offset(group, topic, queue_id).unwrap_or(0).max(first);
+            let consumer_offset = core.view.offset(group, topic, queue_id).unwrap_or(first).max(0);
             let last_timestamp = match consumer_offset {
                 0 => 0,
                 offset => core.store_time_ms(topic, queue_id, offset - 1)?.unwrap_or(0),
