@@ -43,6 +43,7 @@ pub use error::LogError;
 pub use fatal::Fatal;
 pub use files::hard_state::term_and_vote;
 pub use files::heard::{Claim, Heard, HeardOf, heard_claims};
+pub use files::history::{History, HistoryFile, HistoryRecord, HistoryState, Origin};
 pub use files::members::{MembersFile, Membership};
 pub use files::noted::remove_unreadable_files;
 pub use files::snapshot::{BoundarySnapshot, SnapshotStore};

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use crate::disk::Disk;
 use crate::error::LogError;
-use crate::files::reserve::with_reserve;
 use crate::files::{self, sealed_text};
 
 pub(crate) const TITLE: &str = "raftmq members, format 1";
@@ -129,15 +128,8 @@ impl<D: Disk> MembersFile<D> {
     /// # Errors
     /// When the file is damaged. A member that went back to the first members could found a second group.
     pub fn load(&self) -> Result<Option<Membership>, LogError> {
-        let path = self.dir.join(files::MEMBERS);
-        if !files::exists(&self.disk, &path)? {
-            return Ok(None);
-        }
-        // The last process may have ended between the rename and this sync.
-        files::sync_dir(&self.disk, &self.dir)?;
-        let content = files::read_if_readable(&self.disk, &path)?.unwrap_or_default();
-        let reason = "the list of members cannot be read; copy this file from the group's leader";
-        Membership::decode(&content).map(Some).ok_or_else(|| LogError::corrupt(&path, 0, reason))
+        let advice = "the list of members cannot be read; copy this file from the group's leader";
+        files::load_sealed(&self.disk, &self.dir, files::MEMBERS, Membership::decode, advice)
     }
 
     /// Replaces the membership; durable on return.
@@ -145,11 +137,7 @@ impl<D: Disk> MembersFile<D> {
     /// # Errors
     /// Of the disk; fatal, except `NoSpace`.
     pub fn store(&self, membership: &Membership) -> Result<(), LogError> {
-        let (disk, dir, text) = (&self.disk, &self.dir, membership.encode());
-        let path = dir.join(files::MEMBERS);
-        with_reserve(disk, dir, || {
-            files::replace_with(disk, dir, &path, &[text.as_bytes()]).map(drop)
-        })
+        files::store_sealed(&self.disk, &self.dir, files::MEMBERS, &membership.encode())
     }
 }
 

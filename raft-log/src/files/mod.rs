@@ -7,6 +7,7 @@ pub(crate) mod format;
 pub(crate) mod group;
 pub(crate) mod hard_state;
 pub(crate) mod heard;
+pub(crate) mod history;
 pub(crate) mod identity;
 pub(crate) mod index;
 pub(crate) mod marker;
@@ -32,6 +33,7 @@ pub(crate) const STANDING: &str = "standing";
 pub(crate) const UNSYNCED: &str = "unsynced";
 pub(crate) const HEARD: &str = "heard";
 pub(crate) const MEMBERS: &str = "members";
+pub(crate) const HISTORY: &str = "history";
 pub(crate) const INSTALL: &str = "install";
 pub(crate) const LOCK: &str = "lock";
 pub(crate) const RESERVE: &str = "reserve";
@@ -144,6 +146,37 @@ pub(crate) fn read_if_readable<D: Disk>(
         Err(LogError::Io { source, .. }) if is_unreadable(&source) => Ok(None),
         read => read.map(Some),
     }
+}
+
+/// Reads a small file that may be missing, but must not be damaged. `advice` is the error's text if it is.
+pub(crate) fn load_sealed<D: Disk, T>(
+    disk: &D,
+    dir: &Path,
+    name: &str,
+    decode: impl FnOnce(&[u8]) -> Option<T>,
+    advice: &str,
+) -> Result<Option<T>, LogError> {
+    let path = dir.join(name);
+    if !exists(disk, &path)? {
+        return Ok(None);
+    }
+    // The last process may have ended between the rename and this sync.
+    sync_dir(disk, dir)?;
+    let content = read_if_readable(disk, &path)?.unwrap_or_default();
+    decode(&content).map(Some).ok_or_else(|| LogError::corrupt(&path, 0, advice))
+}
+
+/// Replaces a small file that must be written even when the disk is full; durable on return.
+pub(crate) fn store_sealed<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    name: &str,
+    text: &str,
+) -> Result<(), LogError> {
+    let path = dir.join(name);
+    reserve::with_reserve(disk, dir, || {
+        replace_with(disk, dir, &path, &[text.as_bytes()]).map(drop)
+    })
 }
 
 pub(crate) fn exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, LogError> {

@@ -11,7 +11,7 @@ use crate::error::{IoContext, LogError};
 use crate::files::format::Format;
 use crate::files::segment::{TRAILER_BYTES, WITNESS_OFFSETS};
 use crate::files::{
-    self, FileKind, hard_state, identity, marker, members, sealed_text, segment, snapshot,
+    self, FileKind, hard_state, history, identity, marker, members, sealed_text, segment, snapshot,
     standing, unsynced,
 };
 
@@ -39,6 +39,7 @@ fn in_named<D: Disk>(disk: &D, path: &Path, name: &str) -> Result<Option<u32>, L
             return in_header(disk, path, &hard_state::FORMAT, &hard_state::SLOT_OFFSETS);
         }
         files::INSTALL => return in_header(disk, path, &marker::FORMAT, &[0]),
+        files::HISTORY => history::TITLE,
         files::IDENTITY => identity::TITLE,
         files::MEMBERS => members::TITLE,
         files::STANDING => standing::TITLE,

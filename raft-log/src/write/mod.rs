@@ -24,6 +24,7 @@ use crate::entry::{place, stored_bytes};
 use crate::error::LogError;
 use crate::files::hard_state::HardStateValue;
 use crate::files::heard::Claim;
+use crate::files::history::HistoryFile;
 use crate::files::members::MembersFile;
 use crate::files::segment::{Segment, Witness};
 use crate::files::snapshot::SnapshotStore;
@@ -200,6 +201,11 @@ impl<D: Disk> Log<D> {
     /// The file that names the group's members once they have changed.
     pub fn members_file(&self) -> MembersFile<D> {
         MembersFile::new(self.shared.disk.clone(), &self.shared.dir)
+    }
+
+    /// The file that names the history to which this log belongs.
+    pub fn history_file(&self) -> HistoryFile<D> {
+        HistoryFile::new(self.shared.disk.clone(), &self.shared.dir)
     }
 
     /// What this directory may claim once all that was appended and staged so far is durable.

@@ -1,0 +1,275 @@
+//! The name of a group's history, and the file that says to which history a log belongs.
+//!
+//! Raft tells entries apart by index and term. That works only among logs that began together: two groups both begin
+//! with term 1. So members compare the ids of their histories before they exchange entries.
+//!
+//! Invariant: after a crash the file has its old or its new content. A damaged file is never taken for a missing one.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use crate::disk::Disk;
+use crate::error::LogError;
+use crate::files::{self, sealed_text};
+
+pub(crate) const TITLE: &str = "raftmq history, format 1";
+
+/// Among predecessors, stands for the time in which a group had no id.
+const UNNAMED: u64 = 0;
+/// A history names so many predecessors. Members of still older ones are refused, but not fenced.
+const PREDECESSORS_MAX: usize = 32;
+
+/// How a history began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Origin {
+    /// With the first entry of a new group.
+    Founded,
+    /// The log is older than its id: an earlier release or an import wrote it.
+    Upgraded,
+    /// With a forced recovery.
+    Recovered,
+}
+
+impl Origin {
+    const ALL: [Origin; 3] = [Origin::Founded, Origin::Upgraded, Origin::Recovered];
+
+    /// The word in files and reports.
+    pub fn word(self) -> &'static str {
+        match self {
+            Origin::Founded => "founded",
+            Origin::Upgraded => "upgraded",
+            Origin::Recovered => "recovered",
+        }
+    }
+}
+
+/// One history of a group. It is displayed as its id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct History {
+    /// Random, and never zero.
+    pub id: u64,
+    /// How the history began.
+    pub origin: Origin,
+    /// The number of forced recoveries that led to it.
+    pub generation: u64,
+    /// The ids of the histories that it replaces, the oldest first.
+    predecessors: Vec<u64>,
+}
+
+impl History {
+    /// The history of a new group.
+    pub fn founded(random: u64) -> History {
+        History { id: random.max(1), origin: Origin::Founded, generation: 0, predecessors: vec![] }
+    }
+
+    /// The history of a log that has had no id so far.
+    pub fn upgraded(random: u64) -> History {
+        History { origin: Origin::Upgraded, ..History::founded(random) }
+    }
+
+    /// The history that replaces `former`, or a history without an id.
+    pub fn successor_of(former: Option<&History>, random: u64) -> History {
+        let mut predecessors = former.map_or_else(Vec::new, |former| former.predecessors.clone());
+        // A member that was away may not have learned the id of an upgraded group.
+        if former.is_none_or(|former| former.origin == Origin::Upgraded) {
+            predecessors.push(UNNAMED);
+        }
+        predecessors.extend(former.map(|former| former.id));
+        predecessors.drain(..predecessors.len().saturating_sub(PREDECESSORS_MAX));
+        let generation = former.map_or(0, |former| former.generation).saturating_add(1);
+        History { origin: Origin::Recovered, generation, predecessors, ..History::founded(random) }
+    }
+
+    /// Whether this history replaces `other`, or a history without an id.
+    pub fn succeeds(&self, other: Option<&History>) -> bool {
+        let was_unnamed = other.is_none_or(|other| other.origin == Origin::Upgraded);
+        other.is_some_and(|other| self.predecessors.contains(&other.id))
+            || (was_unnamed && self.predecessors.contains(&UNNAMED))
+    }
+
+    /// One word for the file, for other members and for name servers.
+    pub fn encode(&self) -> String {
+        let predecessors = Vec::from_iter(self.predecessors.iter().map(|id| format!("{id:016x}")));
+        format!("{self}:{}:{}:{}", self.origin.word(), self.generation, predecessors.join(","))
+    }
+
+    /// Reads what [`History::encode`] wrote. Any input is safe.
+    pub fn decode(text: &str) -> Option<History> {
+        let mut parts = text.splitn(4, ':');
+        let hexadecimal = |text: &str| u64::from_str_radix(text, 16).ok();
+        let id = hexadecimal(parts.next()?).filter(|id| *id != UNNAMED)?;
+        let word = parts.next()?;
+        let origin = Origin::ALL.into_iter().find(|origin| origin.word() == word)?;
+        let generation = parts.next()?.parse().ok()?;
+        let listed = parts.next()?.split_terminator(',').take(PREDECESSORS_MAX + 1);
+        let predecessors: Vec<u64> = listed.map(hexadecimal).collect::<Option<_>>()?;
+        let is_sound = predecessors.len() <= PREDECESSORS_MAX && !predecessors.contains(&id);
+        is_sound.then_some(History { id, origin, generation, predecessors })
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:016x}", self.id)
+    }
+}
+
+/// What a history means for the log beside the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum HistoryState {
+    /// A leader has drawn the id. A later leader may still replace it, as it may replace an uncommitted entry.
+    Proposed,
+    /// The log belongs to this history.
+    Committed,
+    /// This history has replaced the one to which the log belongs.
+    Fenced,
+}
+
+impl HistoryState {
+    const ALL: [HistoryState; 3] =
+        [HistoryState::Proposed, HistoryState::Committed, HistoryState::Fenced];
+
+    /// The word in files and reports.
+    pub fn word(self) -> &'static str {
+        match self {
+            HistoryState::Proposed => "proposed",
+            HistoryState::Committed => "committed",
+            HistoryState::Fenced => "fenced",
+        }
+    }
+}
+
+/// The content of the file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HistoryRecord {
+    /// What `history` means for this log.
+    pub state: HistoryState,
+    /// The log's history; that of its successor if the log is fenced.
+    pub history: History,
+    /// Members that took part with a program that keeps no id. After their upgrade they have entries and no id.
+    pub unnamed_members: BTreeSet<u64>,
+}
+
+impl HistoryRecord {
+    /// A record that names no members.
+    pub fn new(state: HistoryState, history: History) -> HistoryRecord {
+        HistoryRecord { state, history, unnamed_members: BTreeSet::new() }
+    }
+
+    fn encode(&self) -> String {
+        let (state, history) = (self.state.word(), self.history.encode());
+        let members = Vec::from_iter(self.unnamed_members.iter().map(u64::to_string)).join(",");
+        let lines = format!("state={state}\nhistory={history}\nunnamedMembers={members}\n");
+        sealed_text::seal(TITLE, &lines)
+    }
+
+    pub(crate) fn decode(text: &[u8]) -> Option<HistoryRecord> {
+        let mut fields = sealed_text::open(TITLE, std::str::from_utf8(text).ok()?)?;
+        let word = fields.next("state")?;
+        let state = HistoryState::ALL.into_iter().find(|state| state.word() == word)?;
+        let history = History::decode(fields.next("history")?)?;
+        let members = fields.next("unnamedMembers")?.split_terminator(',');
+        let unnamed_members = members.map(|id| id.parse().ok()).collect::<Option<_>>()?;
+        Some(HistoryRecord { state, history, unnamed_members })
+    }
+}
+
+/// The file in a log's directory. Its calls block on the disk, and are for whoever has the log open.
+#[derive(Clone)]
+pub struct HistoryFile<D: Disk> {
+    disk: D,
+    dir: PathBuf,
+}
+
+impl<D: Disk> HistoryFile<D> {
+    /// The file of the log in `dir`.
+    pub fn new(disk: D, dir: &Path) -> Self {
+        HistoryFile { disk, dir: dir.to_owned() }
+    }
+
+    /// The record; none while the log's history has no id.
+    ///
+    /// # Errors
+    /// When the file is damaged. Without it, a fenced member would take part again.
+    pub fn load(&self) -> Result<Option<HistoryRecord>, LogError> {
+        let advice = "the history cannot be read; start this member with an empty directory";
+        files::load_sealed(&self.disk, &self.dir, files::HISTORY, HistoryRecord::decode, advice)
+    }
+
+    /// Replaces the record; durable on return.
+    ///
+    /// # Errors
+    /// Of the disk; fatal, except `NoSpace`.
+    pub fn store(&self, record: &HistoryRecord) -> Result<(), LogError> {
+        files::store_sealed(&self.disk, &self.dir, files::HISTORY, &record.encode())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::{Loss, SimDisk};
+
+    fn recovered() -> HistoryRecord {
+        let history = History::successor_of(Some(&History::upgraded(0xab)), 0xcd);
+        HistoryRecord::new(HistoryState::Committed, history)
+    }
+
+    #[test]
+    fn the_text_is_fixed_and_checked() {
+        let record = HistoryRecord { unnamed_members: [1, 3].into(), ..recovered() };
+        let text = record.encode();
+        let lines = "raftmq history, format 1\nstate=committed\n\
+                     history=00000000000000cd:recovered:1:0000000000000000,00000000000000ab\n\
+                     unnamedMembers=1,3\ncrc32=";
+        assert!(text.starts_with(lines), "{text}");
+        assert_eq!(HistoryRecord::decode(text.as_bytes()), Some(record));
+        assert_eq!(HistoryRecord::decode(text.replace("cd:", "ce:").as_bytes()), None);
+        for odd in ["", "0:founded:0:", "1:new:0:", "1:founded:0", "1:recovered:1:1", "x"] {
+            assert_eq!(History::decode(odd), None, "{odd}");
+        }
+    }
+
+    #[test]
+    fn a_successor_replaces_its_ancestors_and_no_other_history() {
+        let first = History::founded(1);
+        let second = History::successor_of(Some(&first), 2);
+        let third = History::successor_of(Some(&second), 3);
+        let sibling = History::successor_of(Some(&first), 4);
+        assert!(third.succeeds(Some(&first)) && third.succeeds(Some(&second)));
+        assert_eq!(third.generation, 2);
+        for other in [Some(&third), Some(&sibling), Some(&History::upgraded(9)), None] {
+            assert!(!third.succeeds(other), "{other:?}");
+        }
+        // The survivor and the lost members may disagree on whether an upgraded group has its id yet.
+        assert!(History::successor_of(None, 5).succeeds(Some(&History::upgraded(9))));
+        assert!(recovered().history.succeeds(None));
+        let last = (10..100).fold(first, |former, id| History::successor_of(Some(&former), id));
+        assert_eq!(History::decode(&last.encode()), Some(last));
+    }
+
+    #[test]
+    fn a_loss_of_power_at_any_call_leaves_the_old_or_the_new_history() {
+        let old = HistoryRecord::new(HistoryState::Proposed, History::founded(7));
+        for call in 1.. {
+            let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+            disk.create_dir_all(dir).unwrap();
+            disk.sync_dir(Path::new("/")).unwrap();
+            let file = HistoryFile::new(disk.clone(), dir);
+            file.store(&old).unwrap();
+            disk.power_off_at_call(call);
+            let is_stored = file.store(&recovered()).is_ok();
+            disk.restart(Loss::All);
+            let found = file.load().unwrap().unwrap();
+            assert!(found == recovered() || (found == old && !is_stored), "call {call}");
+            if is_stored {
+                break;
+            }
+        }
+    }
+}
