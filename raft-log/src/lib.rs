@@ -10,6 +10,7 @@
 //! - `scrub/`: finding damaged entries in a log in use, and mending them.
 //! - `open/`: opening a directory: recovery of the log's end, and what is damaged before it.
 //! - `repair/`: making a damaged log whole with what other members give, before it is used.
+//! - `stopped/`: [`StoppedLog`], which reads a directory and changes nothing.
 //!
 //! Beside the folders stand the stored form of an entry ([`entry`]), options, errors and number types.
 //!
@@ -30,6 +31,7 @@ mod options;
 mod read;
 mod repair;
 mod scrub;
+mod stopped;
 mod storage;
 mod types;
 mod write;
@@ -59,6 +61,9 @@ pub use read::fetch::Fetched;
 pub use repair::patch::{Patch, PatchRefused, Patched};
 pub use scrub::mend::{MendError, Mended};
 pub use scrub::{DamagedEntry, Scrubbed};
+pub use stopped::{
+    Depth, Flaw, Found, LogIdentity, Overview, StoppedLog, StoredHardState, Walk, is_log_in_use,
+};
 pub use types::{Boundary, LogIndex, Position, Term};
 pub use write::Log;
 pub use write::heard::HeardFile;

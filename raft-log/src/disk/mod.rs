@@ -85,6 +85,10 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn create(&self, path: &Path) -> io::Result<Self::File>;
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Self::File>;
+    /// Opens an existing file that is only read, so that it may be on a read-only medium.
+    fn open_to_read(&self, path: &Path) -> io::Result<Self::File> {
+        self.open(path)
+    }
     /// Whether the name exists.
     fn exists(&self, path: &Path) -> io::Result<bool>;
     /// The names of the files in a directory, sorted.

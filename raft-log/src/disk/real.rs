@@ -118,6 +118,10 @@ impl Disk for RealDisk {
         Ok(RealFile { handle })
     }
 
+    fn open_to_read(&self, path: &Path) -> io::Result<RealFile> {
+        Ok(RealFile { handle: Handle::open(path, OpenOptions::new().read(true))? })
+    }
+
     fn exists(&self, path: &Path) -> io::Result<bool> {
         path.try_exists()
     }

@@ -1,0 +1,173 @@
+//! The small files of a stopped log: identity, members, standing, hard state and the marker of an installation.
+//!
+//! Invariant: a file that does not check is a flaw, unless a newer program wrote it; that is an error.
+
+use std::path::Path;
+
+use super::{Flaw, LogIdentity, StoredHardState};
+use crate::disk::{Disk, DiskFile, PAGE_BYTES, read_or_lost};
+use crate::error::{IoContext, LogError};
+use crate::files::identity::{self, Identity};
+use crate::files::members::{self, Membership};
+use crate::files::standing::{self, Standing};
+use crate::files::{self, hard_state, marker, sealed_text};
+use crate::types::{LogIndex, Term};
+
+/// What the small files say.
+pub(super) struct SmallFiles {
+    pub(super) identity: Option<LogIdentity>,
+    pub(super) members: Option<Membership>,
+    pub(super) standing: Standing,
+    pub(super) hard_state: Option<StoredHardState>,
+    pub(super) is_unsynced: bool,
+    /// The position of a snapshot whose installation was cut short.
+    pub(super) installed: Option<u64>,
+    pub(super) flaws: Vec<Flaw>,
+}
+
+/// Reads the files of one directory, and collects their flaws.
+struct Reader<'a, D> {
+    disk: &'a D,
+    dir: &'a Path,
+    flaws: Vec<Flaw>,
+}
+
+impl SmallFiles {
+    pub(super) fn read<D: Disk>(disk: &D, dir: &Path) -> Result<Self, LogError> {
+        let mut reader = Reader { disk, dir, flaws: Vec::new() };
+        let has = |name: &str| files::exists(disk, &dir.join(name));
+        let identity = reader.text(files::IDENTITY, identity::TITLE, Identity::decode)?;
+        let identity = identity.map(|identity| LogIdentity {
+            cluster: identity.cluster,
+            group: identity.group,
+            member: identity.member,
+            segment_bytes: identity.segment_bytes,
+            voters: identity.voters,
+        });
+        let decode = |text: &str| Membership::decode(text.as_bytes());
+        let members = reader.text(files::MEMBERS, members::TITLE, decode)?;
+        let standing = match reader.text(files::STANDING, standing::TITLE, Standing::decode)? {
+            Some(standing) => standing,
+            None if has(files::STANDING)? => Standing::Lost,
+            None => Standing::Voter,
+        };
+        let hard_state = reader.hard_state()?;
+        let installed = reader.installed()?;
+        for name in [files::IDENTITY, files::HARD_STATE] {
+            if !has(name)? {
+                reader.flaws.push(Flaw::in_file(&dir.join(name), 0, "the file is missing"));
+            }
+        }
+        Ok(SmallFiles {
+            identity,
+            members,
+            standing: if hard_state.is_some() { standing } else { standing.without_votes() },
+            hard_state,
+            is_unsynced: has(files::UNSYNCED)?,
+            installed,
+            flaws: reader.flaws,
+        })
+    }
+}
+
+impl<D: Disk> Reader<'_, D> {
+    /// The content of a text file; none if it is missing or damaged.
+    fn text<T>(
+        &mut self,
+        name: &str,
+        title: &str,
+        decode: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<Option<T>, LogError> {
+        let path = self.dir.join(name);
+        let Some(content) = content(self.disk, &path)? else { return Ok(None) };
+        let text = std::str::from_utf8(&content).unwrap_or_default();
+        if let Some(version) = sealed_text::newer(title, text) {
+            return Err(LogError::NewerFormat { file: path, version });
+        }
+        let decoded = decode(text);
+        if decoded.is_none() {
+            self.flaws.push(Flaw::in_file(&path, 0, "the checksum does not match"));
+        }
+        Ok(decoded)
+    }
+
+    fn hard_state(&mut self) -> Result<Option<StoredHardState>, LogError> {
+        let path = self.dir.join(files::HARD_STATE);
+        let Some(content) = content(self.disk, &path)? else { return Ok(None) };
+        let (mut valid, flaws_before) = (Vec::new(), self.flaws.len());
+        for offset in hard_state::SLOT_OFFSETS {
+            let slot = content.get(offset as usize..).unwrap_or_default();
+            if let Some(version) = hard_state::FORMAT.newer(slot) {
+                return Err(LogError::NewerFormat { file: path, version });
+            }
+            match hard_state::decode_slot(slot) {
+                Some(found) => valid.push(found),
+                None if is_unused(slot, hard_state::FORMAT.checked_bytes) => {}
+                None => self.flaws.push(Flaw::in_file(&path, offset, "a slot is damaged")),
+            }
+        }
+        if valid.is_empty() && self.flaws.len() == flaws_before {
+            self.flaws.push(Flaw::in_file(&path, 0, "both slots are empty"));
+        }
+        let newest = valid.into_iter().max_by_key(|(sequence, _)| *sequence);
+        Ok(newest.map(|(_, value)| StoredHardState {
+            term: Term(value.term),
+            vote: value.vote,
+            commit: LogIndex(value.commit),
+        }))
+    }
+
+    fn installed(&mut self) -> Result<Option<u64>, LogError> {
+        let path = self.dir.join(files::INSTALL);
+        let Some(content) = content(self.disk, &path)? else { return Ok(None) };
+        if let Some(version) = marker::FORMAT.newer(&content) {
+            return Err(LogError::NewerFormat { file: path, version });
+        }
+        let position = marker::decode_marker(&content);
+        if position.is_none() {
+            self.flaws.push(Flaw::in_file(&path, 0, "the checksum does not match"));
+        }
+        Ok(position)
+    }
+}
+
+/// Whether a slot with so many checked bytes was never written.
+pub(super) fn is_unused(slot: &[u8], checked_bytes: usize) -> bool {
+    slot.get(..checked_bytes).is_some_and(|checked| checked.iter().all(|byte| *byte == 0))
+}
+
+/// A whole file, read as [`read_leniently`] does; none if it does not exist.
+pub(super) fn content<D: Disk>(disk: &D, path: &Path) -> Result<Option<Vec<u8>>, LogError> {
+    if !files::exists(disk, path)? {
+        return Ok(None);
+    }
+    let file = disk.open_to_read(path).during("open", path)?;
+    let mut content = vec![0; file.len().during("measure", path)? as usize];
+    read_leniently(&file, &mut content, 0).during("read", path)?;
+    Ok(Some(content))
+}
+
+/// Fills `bytes` from `offset` on. Pages that the disk cannot read become ones, which pass no check and are not taken
+/// for unused room. Returns the offsets at which they begin.
+pub(super) fn read_leniently<F: DiskFile>(
+    file: &F,
+    bytes: &mut [u8],
+    mut offset: u64,
+) -> std::io::Result<Vec<u64>> {
+    let mut lost = Vec::new();
+    if read_or_lost(file, bytes, offset)? {
+        return Ok(lost);
+    }
+    let mut rest = bytes;
+    while !rest.is_empty() {
+        let left = (PAGE_BYTES - offset % PAGE_BYTES) as usize;
+        let (page, behind) = rest.split_at_mut(left.min(rest.len()));
+        if !read_or_lost(file, page, offset)? {
+            page.fill(0xff);
+            lost.push(offset - offset % PAGE_BYTES);
+        }
+        offset += page.len() as u64;
+        rest = behind;
+    }
+    Ok(lost)
+}
