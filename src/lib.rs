@@ -32,6 +32,8 @@ mod host;
 #[cfg(not(madsim))]
 pub mod import;
 #[cfg(not(madsim))]
+pub mod inspect;
+#[cfg(not(madsim))]
 pub mod logging;
 pub mod metrics;
 #[cfg(not(madsim))]

@@ -53,6 +53,8 @@ enum Command {
     Proxy(ProxyArgs),
     /// Writes a store from that of a stopped RocketMQ broker.
     Import(raftmq::import::ImportArgs),
+    /// Shows and checks what the store of a stopped broker holds; changes nothing.
+    Inspect(raftmq::inspect::InspectArgs),
     /// Looks at a cluster and changes it.
     Admin(Tool<admin::AdminArgs>),
     /// Serves a page on which to look at a cluster and to change it.
@@ -175,6 +177,7 @@ fn main() -> ExitCode {
         Command::Broker(arguments) => broker(&arguments, &logging),
         Command::Proxy(arguments) => proxy(&arguments, &logging),
         Command::Import(arguments) => raftmq::import::run(arguments),
+        Command::Inspect(arguments) => raftmq::inspect::run(&arguments),
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
         Command::Console(tool) => tool.run(raftmq::console::run),

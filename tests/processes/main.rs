@@ -26,6 +26,7 @@ mod first_commands;
 mod follower_reads;
 mod import;
 mod in_order;
+mod inspect;
 mod large_messages;
 mod light_queues;
 mod limits;
