@@ -17,13 +17,15 @@ use super::error::ImportError;
 use super::popped::{self, Popped};
 use super::report::Report;
 use super::source::Source;
-use super::source::settings::{is_internal, is_place};
+use super::source::settings::{
+    ROCKSDB_HALF_TOPIC, ROCKSDB_OP_TOPIC, Settings, is_internal, is_place,
+};
 use super::waiting::{self, Waiting};
 use crate::config::BrokerConfig;
 use crate::protocol::names::{
     self, SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC, TRANSACTION_OP_TOPIC,
 };
-use crate::protocol::properties::{self, PGROUP, REAL_TOPIC, TIMER_OUT_MS};
+use crate::protocol::properties::{self, INNER_MULTI_DISPATCH, PGROUP, REAL_TOPIC, TIMER_OUT_MS};
 use crate::protocol::record::{RecordParts, RecordView};
 use crate::protocol::topic::{TopicConfig, permission};
 use crate::protocol::{sysflag, timer};
@@ -33,6 +35,9 @@ use crate::state::{Command, CommittedOffset, Kind, LEVEL, SetRequestMode, schedu
 const STRETCH_BYTES: u64 = 64 << 20;
 /// A bookmark grows with the messages that wait. At least this many times its size is read before the next one.
 const BOOKMARK_DISTANCE: u64 = 16;
+/// How many messages a record of a `BatchCQ` topic holds.
+const INNER_NUM: &str = "INNER_NUM";
+const ONLY_TIERED: &str = "only in tiered storage";
 
 /// All that is needed to go on at a position of the source.
 #[derive(Serialize, Deserialize)]
@@ -72,6 +77,20 @@ impl Bookmark {
             waiting: Waiting::default(),
             popped: Popped::default(),
             report: source.findings.clone(),
+        }
+    }
+
+    fn note_pop(&mut self, record: &RecordView<'_>, is_open: bool) {
+        if !self.popped.note(record, is_open) {
+            self.report.leave_out_of(record.topic, "malformed note about a pop", 1);
+        }
+    }
+
+    /// A queue begins at this offset in the new store. Tiered storage may have its earlier messages.
+    fn note_begin(&mut self, settings: &Settings, (topic, queue_id): (&str, i32), offset: i64) {
+        let tiered = settings.tiered.get(topic).and_then(|queues| queues.get(&queue_id));
+        if let Some(count @ 1..) = tiered.map(|tiered| tiered.count_below(offset)) {
+            self.report.leave_out_of(topic, ONLY_TIERED, count);
         }
     }
 
@@ -177,19 +196,20 @@ impl<'a> Converter<'a> {
         let (at, settings) = (&mut self.at, &self.source.settings);
         match record.topic {
             SCHEDULE_TOPIC => return self.delayed(record),
-            TRANSACTION_HALF_TOPIC => at.waiting.half(record, at.position),
+            TRANSACTION_HALF_TOPIC | ROCKSDB_HALF_TOPIC => at.waiting.half(record, at.position),
+            ROCKSDB_OP_TOPIC => at.waiting.outcome_by_position(record),
             TRANSACTION_OP_TOPIC => at.waiting.outcomes(record),
             TIMER_TOPIC if record.property(REAL_TOPIC).is_some_and(popped::is_revive_topic) => {
                 // The copy of a pop must not undo the acknowledgements since.
                 let is_open = waiting::is_in_wheel(record, settings) && !waiting::is_copy(record);
-                at.popped.note(record, is_open);
+                at.note_pop(record, is_open);
             }
             TIMER_TOPIC if waiting::is_in_wheel(record, settings) => {
                 at.waiting.timer(record, at.position);
             }
             TIMER_TOPIC => {}
             topic if popped::is_revive_topic(topic) => {
-                at.popped.note(record, popped::awaits_revival(record, settings));
+                at.note_pop(record, popped::awaits_revival(record, settings));
             }
             _ => {
                 at.waiting.arrival(record);
@@ -204,7 +224,8 @@ impl<'a> Converter<'a> {
         let RecordView { topic, queue_id, queue_offset: offset, .. } = *record;
         let next = self.at.next_offsets.get(topic, queue_id);
         if let Some(reason) = self.why_left_out(record, next) {
-            self.at.report.leave_out_of(topic, reason, 1);
+            let count = record.property(INNER_NUM).and_then(|count| count.parse::<u16>().ok());
+            self.at.report.leave_out_of(topic, reason, count.unwrap_or(1).max(1).into());
             return Ok(());
         }
         if next.is_some_and(|next| next != offset) || !is_place(queue_id, offset) {
@@ -213,6 +234,13 @@ impl<'a> Converter<'a> {
         }
         self.at.next_offsets.set(topic, queue_id, offset + 1);
         self.at.report.messages += 1;
+        if next.is_none() {
+            self.at.note_begin(&self.source.settings, (topic, queue_id), offset);
+        }
+        if let Some(queues) = record.property(INNER_MULTI_DISPATCH) {
+            let what = format!("light queues and lite topics; topic {topic} has them");
+            self.at.report.leave_out(what, queues.split(',').count() as u64);
+        }
         let shortened = names::shortened(topic);
         let parts = RecordParts { topic: shortened.as_deref().unwrap_or(topic), ..record.parts() };
         let begins_late = next.is_none() && offset > 0;
@@ -263,11 +291,12 @@ impl<'a> Converter<'a> {
     fn still_waiting(&mut self, record: &RecordView<'_>) -> Result<(), ImportError> {
         let now_ms = self.source.last_stored_ms;
         let parts = RecordParts { store_timestamp_ms: now_ms, ..record.parts() };
-        if record.topic == TRANSACTION_HALF_TOPIC {
+        if record.topic != TIMER_TOPIC {
             let group = record.property(PGROUP).unwrap_or_default();
             let check_at_ms = waiting::check_at_ms(record);
             let open = |offset| Some(Command::open_transaction(offset, group, check_at_ms, None));
-            let parts = RecordParts { queue_id: 0, prepared_transaction_offset: 0, ..parts };
+            let (topic, prepared_transaction_offset) = (TRANSACTION_HALF_TOPIC, 0);
+            let parts = RecordParts { topic, queue_id: 0, prepared_transaction_offset, ..parts };
             self.at.report.transactions += self.park(parts, open)?;
         } else if !self.at.waiting.is_recalled(record) {
             // A timer is due later than the entry that stores it.
@@ -325,8 +354,16 @@ impl<'a> Converter<'a> {
                 Some(_) => {}
                 None => {
                     self.at.next_offsets.set(topic, queue_id, end);
+                    self.at.note_begin(settings, (topic, queue_id), end);
                     let kept = names::kept_topic(topic.to_owned());
                     self.entries.command(Command::begin_queue(&kept, queue_id, end))?;
+                }
+            }
+        }
+        for (topic, queues) in settings.tiered.iter().filter(|(topic, _)| !is_internal(topic)) {
+            for &queue_id in queues.keys() {
+                if self.at.next_offsets.get(topic, queue_id).is_none() {
+                    self.at.note_begin(settings, (topic, queue_id), i64::MAX);
                 }
             }
         }

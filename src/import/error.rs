@@ -32,6 +32,15 @@ pub enum ImportError {
     #[error("{path}: {reason}; restore the file, or import the store of another member")]
     Settings { path: PathBuf, reason: String },
     #[error(
+        "{0} has different offsets in consumerOffset.json and lmqConsumerOffset.json; RocketMQ \
+         uses the second if enableLmq is true; move the other one and its .bak file away"
+    )]
+    TwoOffsetFiles(PathBuf),
+    #[error(
+        "{path} has {bytes} bytes of {content} in RocksDB, which raftmq does not read; {remedy}"
+    )]
+    RocksDb { path: PathBuf, bytes: u64, content: &'static str, remedy: &'static str },
+    #[error(
         "the CommitLog is damaged at position {position} ({reason}); add the store of another \
          member with --from, or give up everything from there on with --end-at {position}"
     )]

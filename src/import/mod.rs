@@ -30,7 +30,7 @@ use self::error::ImportError;
 use self::marker::Marker;
 pub(crate) use self::marker::refuse_unfinished;
 use self::report::Report;
-use self::source::Source;
+use self::source::{InRocksDb, Source};
 use self::target::Target;
 use crate::config::{BrokerConfig, Configuration as _};
 use crate::{open_files, output, progress};
@@ -60,6 +60,9 @@ pub struct ImportArgs {
     /// Leaves this topic out.
     #[arg(long, value_name = "TOPIC")]
     without_topic: Vec<String>,
+    /// Goes on without this part of the store, which is in RocksDB; export it before.
+    #[arg(long, value_name = "PART")]
+    without_rocksdb: Vec<InRocksDb>,
     /// Gives up the CommitLog from this position on; an error about damage names the position.
     #[arg(long, value_name = "POSITION")]
     end_at: Option<u64>,

@@ -52,20 +52,25 @@ pub struct Popped(BTreeMap<String, BTreeSet<(i64, i64)>>);
 
 impl Popped {
     /// Takes in a note. A pop counts only if it `is_open`: otherwise RocketMQ has stored its messages for a retry.
-    pub fn note(&mut self, record: &RecordView<'_>, is_open: bool) {
-        let Ok(note) = fastjson::decode::<Note>(record.body, "note") else { return };
+    /// False if the note cannot be read.
+    pub fn note(&mut self, record: &RecordView<'_>, is_open: bool) -> bool {
+        let Ok(note) = fastjson::decode::<Note>(record.body, "note") else { return false };
         let in_flight = self.0.entry(key(&note.topic, &note.group, note.queue_id)).or_default();
         let acked = match record.property(TAGS) {
             Some("ck") if is_open => {
-                return in_flight.extend(note.popped().map(|offset| (offset, note.pop_time_ms)));
+                in_flight.extend(note.popped().map(|offset| (offset, note.pop_time_ms)));
+                return true;
             }
+            // The same note may have counted while it waited as a timer.
+            Some("ck") if is_revive_topic(record.topic) => &note.popped().collect::<Vec<_>>()[..],
             Some("ack") => &[note.acked_offset][..],
             Some("bAck") => &note.acked_offsets,
-            _ => return,
+            _ => return true,
         };
         for offset in acked {
             in_flight.remove(&(*offset, note.pop_time_ms));
         }
+        true
     }
 
     pub fn count(&self) -> usize {

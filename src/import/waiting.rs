@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::source::settings::Settings;
+use super::source::settings::{ROCKSDB_HALF_TOPIC, Settings};
 use crate::protocol::names::{TRANSACTION_GIVEN_UP_TOPIC, TRANSACTION_HALF_TOPIC};
 use crate::protocol::properties::{
     CHECK_IMMUNITY_TIME_IN_SECONDS, REAL_TOPIC, TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS,
@@ -21,8 +21,12 @@ use crate::protocol::{sysflag, timer};
 
 /// Marks a timer that recalls another one: `topic+key`, or in older versions the key alone.
 const TIMER_DEL_UNIQKEY: &str = "TIMER_DEL_UNIQKEY";
-/// Marks the copy of a timer.
-const TIMER_ROLL_TIMES: &str = "TIMER_ROLL_TIMES";
+/// Mark the copy of a timer: one of the timer wheel, and one that waits in RocksDB.
+const TIMER_COPY_MARKS: [&str; 2] = ["TIMER_ROLL_TIMES", "TIMER_ROLL_LABEL"];
+/// The position of the half message whose outcome is noted for RocksDB.
+const TRANS_OFFSET: &str = "TRANS_OFFSET";
+/// RocksDB knows half messages by position, and not by queue offset. Their numbers begin beyond all offsets.
+const BY_POSITION: i64 = i64::MAX / 2;
 /// Marks the copy of a half message that was too young for a check.
 const TRAN_PREPARED_QUEUE_OFFSET: &str = "TRAN_PREPARED_QUEUE_OFFSET";
 /// The group whose offset says how far half messages were checked.
@@ -38,9 +42,9 @@ pub struct Waiting {
     /// Each with the position of its frame. Two messages may have one identity.
     timers: BTreeSet<(Identity, u64)>,
     recalls: BTreeSet<u64>,
-    /// Each with its offset.
+    /// Each with its number: its queue offset, or [`BY_POSITION`] plus its position.
     halves: BTreeSet<(Identity, i64)>,
-    /// The same by offset, with the position of the frame.
+    /// The same by number, with the position of the frame.
     half_places: BTreeMap<i64, (Identity, u64)>,
 }
 
@@ -65,17 +69,32 @@ impl Waiting {
             self.end_half(record);
         }
         let identity = identity(record);
-        self.halves.insert((identity, record.queue_offset));
-        self.half_places.insert(record.queue_offset, (identity, position));
+        let number = match record.topic {
+            ROCKSDB_HALF_TOPIC => BY_POSITION.saturating_add(record.physical_offset),
+            _ => record.queue_offset,
+        };
+        self.halves.insert((identity, number));
+        self.half_places.insert(number, (identity, position));
     }
 
     /// Notes a message whose body lists the offsets of half messages that were committed or rolled back.
     pub fn outcomes(&mut self, record: &RecordView<'_>) {
         let text = String::from_utf8_lossy(record.body);
         for offset in text.split(',').filter_map(|offset| offset.parse().ok()) {
-            if let Some((identity, _)) = self.half_places.remove(&offset) {
-                self.halves.remove(&(identity, offset));
-            }
+            self.decide(offset);
+        }
+    }
+
+    /// Notes a message that names the position of a half message which was committed or rolled back.
+    pub fn outcome_by_position(&mut self, record: &RecordView<'_>) {
+        if let Some(position) = record.property(TRANS_OFFSET).and_then(|text| text.parse().ok()) {
+            self.decide(BY_POSITION.saturating_add(position));
+        }
+    }
+
+    fn decide(&mut self, number: i64) {
+        if let Some((identity, _)) = self.half_places.remove(&number) {
+            self.halves.remove(&(identity, number));
         }
     }
 
@@ -128,7 +147,7 @@ pub fn is_in_wheel(timer: &RecordView<'_>, settings: &Settings) -> bool {
 
 /// Whether RocketMQ has stored this timer before.
 pub fn is_copy(timer: &RecordView<'_>) -> bool {
-    timer.property(TIMER_ROLL_TIMES).is_some()
+    TIMER_COPY_MARKS.iter().any(|mark| timer.property(mark).is_some())
 }
 
 /// When a timer is due. RocketMQ notes the beginning of its slot, which is earlier.

@@ -12,6 +12,7 @@ use std::path::Path;
 use bytes::Buf as _;
 
 use super::files::{self, NumberedFile};
+use super::settings::is_internal;
 use crate::import::error::ImportError;
 
 const UNIT_BYTES: u64 = 20;
@@ -50,6 +51,12 @@ impl ConsumeQueues {
             }
         }
         Ok(queues)
+    }
+
+    /// The position behind the last message in the queues of RocketMQ's own topics, where messages wait.
+    pub fn end_of_waiting(root: &Path) -> Result<u64, ImportError> {
+        let topics = files::names(&root.join("consumequeue"))?;
+        Ok(ConsumeQueues::read(root, topics.iter().filter(|topic| is_internal(topic)))?.dispatched)
     }
 
     pub fn get(&self, topic: &str, queue_id: i32) -> Option<&ConsumeQueue> {

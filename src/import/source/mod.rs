@@ -8,13 +8,15 @@ mod commit_log;
 mod consume_queues;
 pub mod files;
 mod member;
+mod other_stores;
 pub mod settings;
 
 use std::cmp::Reverse;
 
-use self::commit_log::Frame;
+use self::commit_log::{Frame, Tail};
 use self::consume_queues::ConsumeQueues;
 use self::member::Member;
+pub use self::other_stores::InRocksDb;
 use self::settings::Settings;
 use super::ImportArgs;
 use super::error::ImportError;
@@ -47,25 +49,45 @@ impl Source {
             findings.leave_out(format!("{root}, whose log ends with an older term"), 0);
         }
         let tails = members.iter().map(|member| member.tail);
-        let tail = tails.max_by_key(|tail| (tail.position, !tail.is_torn)).unwrap_or_default();
+        let tail = tails
+            .max_by_key(|tail| (tail.position, !tail.lacks_file, tail.torn_bytes == 0))
+            .unwrap_or_default();
         let (root, start) = (members[0].root.clone(), members[0].log.start());
-        let settings = Settings::read(&root, &arguments.without_topic)?;
+        other_stores::name_rocksdb(&root, &arguments.without_rocksdb, &mut findings)?;
+        let mut settings = Settings::read(&root, &arguments.without_topic)?;
+        if other_stores::has_indexes_in_rocksdb(&root)? {
+            // The log alone tells which timers wait.
+            (settings.timer_offset, settings.timer_read_ms) = (0, 0);
+        }
         let queues = ConsumeQueues::read(&root, settings.topics.keys())?;
 
         let given_up = arguments.end_at.filter(|end| *end <= tail.position);
         let end = given_up.unwrap_or(tail.position).max(start);
+        let stored_to = queues.dispatched.max(ConsumeQueues::end_of_waiting(&root)?);
+        let file = members[0].log.file_of(end).path.display().to_string();
         if given_up.is_some() {
-            findings.leave_out(format!("the CommitLog from position {end} on (--end-at)"), 0);
-        } else if queues.dispatched > end || committed > tail.entry.map(|(_, index)| index) {
-            let file = members[0].log.file_of(end).path.display();
+            let furthest = members.iter_mut().max_by_key(|member| member.tail.position);
+            let count =
+                furthest.map_or(Ok(0), |member| member.log.count_whole(end, tail.position))?;
+            let bytes = tail.position - end + tail.torn_bytes;
+            let what =
+                format!("the {bytes} bytes of the CommitLog from position {end} on (--end-at)");
+            findings.leave_out(what, count);
+        } else if stored_to > end || committed > tail.entry.map(|(_, index)| index) {
             let reason = format!("{file}: the log ends there, but later messages were stored");
             return Err(ImportError::Damaged { position: end, reason });
-        } else if tail.is_torn {
-            findings.leave_out(format!("an unfinished write at position {end}"), 0);
+        } else if tail.lacks_file {
+            let reason = format!(
+                "{file} is full and the next file is missing; if storePathCommitLog has several \
+                 directories, name each with --commit-log"
+            );
+            return Err(ImportError::Damaged { position: end, reason });
+        } else {
+            name_rest(&tail, &mut findings);
         }
-        for feature in settings::features_not_taken(&root)? {
-            findings.leave_out(feature.to_owned(), 0);
-        }
+        settings.name_what_is_left_out(&root, &mut findings)?;
+        other_stores::count_compacted(&root, start, &mut findings)?;
+        other_stores::name_unknown(&root, members[0].log.paths(), &mut findings)?;
         findings.source = format!("{}, positions {start} to {end}", root.display());
         let last_stored_ms = tail.stored_ms;
         Ok(Source { members, start, end, last_stored_ms, settings, queues, findings })
@@ -94,6 +116,20 @@ impl Source {
             }
         }
         Err(ImportError::Damaged { position, reason: reasons.join("; ") })
+    }
+}
+
+/// Names what follows the end of the log.
+fn name_rest(tail: &Tail, findings: &mut Report) {
+    let Tail { position, torn_bytes, taken_back, .. } = *tail;
+    if taken_back > 0 {
+        let what = format!(
+            "the {torn_bytes} bytes from position {position} on, which RocketMQ had taken back"
+        );
+        findings.leave_out(what, taken_back);
+    } else if torn_bytes > 0 {
+        let what = format!("an unfinished write of {torn_bytes} bytes at position {position}");
+        findings.leave_out(what, 0);
     }
 }
 

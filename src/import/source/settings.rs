@@ -4,35 +4,52 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Buf as _;
+use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use super::files;
 use crate::import::error::ImportError;
+use crate::import::report::Report;
 use crate::protocol::body::RequestModeBody;
 use crate::protocol::group::SubscriptionGroupConfig;
 use crate::protocol::topic::TopicConfig;
-use crate::protocol::{fastjson, light_queue, names};
+use crate::protocol::{fastjson, names};
 use crate::text_file;
 
-/// The directories of features that are not imported, with the words for the report.
-const DIRECTORIES_NOT_TAKEN: [(&str, &str); 6] = [
-    ("config/users", "users and their rights (config/users)"),
-    ("config/topics", "topics in RocksDB (config/topics); topics.json is used"),
-    ("config/rdb", "settings and offsets in RocksDB (config/rdb); the JSON files are used"),
+/// With `transRocksDBEnable`, half messages wait in the first topic, and their outcomes are noted in the second.
+pub const ROCKSDB_HALF_TOPIC: &str = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC";
+pub const ROCKSDB_OP_TOPIC: &str = "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC";
+/// The offsets of all groups are in the first file, or with `enableLmq` in the second.
+const OFFSET_FILES: [&str; 2] = ["consumerOffset.json", "lmqConsumerOffset.json"];
+/// Tables that are not imported: file, key, and the words for the report.
+const TABLES_NOT_TAKEN: [(&str, &str, &str); 4] = [
+    ("tieredStoreMetadata.json", "topicMetadataTable", "tiered storage, of topics"),
+    ("topicQueueMapping.json", "topicQueueMappingInfoMap", "queue mappings of static topics"),
     (
-        "config/metadata",
-        "settings and offsets in RocksDB (config/metadata); the JSON files are used",
+        "subscriptionGroup.json",
+        "forbiddenTable",
+        "lists of topics that a group is forbidden to read",
     ),
-    ("kvStore", "unacknowledged popped messages that are noted in RocksDB (kvStore)"),
-    ("compaction/compactionLog", "messages that only a compacted topic still has (compaction)"),
+    (OFFSET_FILES[1], "lmqOffsetTable", "offsets of MQTT groups in light queues"),
 ];
-/// The same for tables, each with its file.
-const TABLES_NOT_TAKEN: [(&str, &str, &str); 3] = [
-    ("tieredStoreMetadata.json", "topicMetadataTable", "messages that only tiered storage has"),
-    ("topicQueueMapping.json", "topicQueueMappingInfoMap", "the queue mappings of static topics"),
-    ("subscriptionGroup.json", "forbiddenTable", "topics that a group is forbidden to read"),
-];
+
+type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
+
+/// The offsets of a queue that tiered storage has.
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct TieredQueue {
+    min_offset: i64,
+    max_offset: i64,
+}
+
+impl TieredQueue {
+    /// How many of its messages lie before an offset.
+    pub fn count_below(&self, offset: i64) -> u64 {
+        self.max_offset.min(offset).saturating_sub(self.min_offset).max(0).cast_unsigned()
+    }
+}
 
 #[derive(Debug, Default)]
 pub struct Settings {
@@ -42,7 +59,9 @@ pub struct Settings {
     pub refused_topics: BTreeMap<String, &'static str>,
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
     /// By `topic@group` and queue.
-    offsets: BTreeMap<String, BTreeMap<i32, i64>>,
+    offsets: Offsets,
+    /// By topic and queue.
+    pub tiered: BTreeMap<String, BTreeMap<i32, TieredQueue>>,
     /// By topic and group.
     pub request_modes: BTreeMap<String, BTreeMap<String, RequestModeBody>>,
     /// For each delay level, the offset of its first waiting message.
@@ -56,7 +75,8 @@ impl Settings {
     pub fn read(root: &Path, without_topics: &[String]) -> Result<Settings, ImportError> {
         let mut settings = Settings {
             groups: table(root, "subscriptionGroup.json", "subscriptionGroupTable")?,
-            offsets: table(root, "consumerOffset.json", "offsetTable")?,
+            offsets: read_offsets(root)?,
+            tiered: table(root, "tieredStoreMetadata.json", "queueMetadataTable")?,
             request_modes: table(root, "messageRequestMode.json", "messageRequestModeMap")?,
             delay_offsets: table(root, "delayOffset.json", "offsetTable")?,
             ..Settings::default()
@@ -100,6 +120,38 @@ impl Settings {
             self.topics.contains_key(*topic) && is_place(*queue_id, *offset)
         })
     }
+
+    /// Names the settings and offsets that are not imported, each kind with its number.
+    pub fn name_what_is_left_out(
+        &self,
+        root: &Path,
+        report: &mut Report,
+    ) -> Result<(), ImportError> {
+        let mut name = |what: &str, count: usize| {
+            if count > 0 {
+                report.leave_out(format!("{what}: {count}"), 0);
+            }
+        };
+        for (file, key, what) in TABLES_NOT_TAKEN {
+            name(what, table::<BTreeMap<String, IgnoredAny>>(root, file, key)?.len());
+        }
+        let of_clients = self
+            .offsets
+            .iter()
+            .filter(|(key, _)| !key.split_once('@').is_some_and(|(topic, _)| is_internal(topic)));
+        let committed: usize = of_clients.map(|(_, queues)| queues.len()).sum();
+        let what = "group offsets in light queues and in topics that are not imported";
+        name(what, committed - self.offsets().count());
+        for (topic, config) in &self.topics {
+            let policy = config.attributes.get("cleanup.policy");
+            if policy.is_some_and(|policy| policy.eq_ignore_ascii_case("COMPACTION")) {
+                let what =
+                    format!("the compaction of topic {topic}; its messages expire like all others");
+                report.leave_out(what, 0);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Whether a queue can have this number and offset. No checksum protects them in RocketMQ's files.
@@ -114,6 +166,8 @@ pub fn is_internal(topic: &str) -> bool {
         names::SCHEDULE_TOPIC,
         names::TRANSACTION_HALF_TOPIC,
         names::TRANSACTION_OP_TOPIC,
+        ROCKSDB_HALF_TOPIC,
+        ROCKSDB_OP_TOPIC,
     ];
     own.contains(&topic) || topic.starts_with(names::SYSTEM_TOPIC_PREFIX)
 }
@@ -126,23 +180,14 @@ fn refusal(config: &TopicConfig) -> Option<&'static str> {
     has_batches.then_some("its queue.type is BatchCQ")
 }
 
-/// The features that a store has used and that are not imported.
-pub fn features_not_taken(root: &Path) -> Result<Vec<&'static str>, ImportError> {
-    let mut features = Vec::new();
-    for (directory, feature) in DIRECTORIES_NOT_TAKEN {
-        if !files::names(&root.join(directory))?.is_empty() {
-            features.push(feature);
-        }
+/// No file says whether `enableLmq` was set, so offsets in both files must agree.
+fn read_offsets(root: &Path) -> Result<Offsets, ImportError> {
+    let [plain, light] = OFFSET_FILES.map(|file| table::<Offsets>(root, file, "offsetTable"));
+    match (plain?, light?) {
+        (plain, light) if light.is_empty() || light == plain => Ok(plain),
+        (plain, light) if plain.is_empty() => Ok(light),
+        _ => Err(ImportError::TwoOffsetFiles(root.join("config"))),
     }
-    for (file, key, feature) in TABLES_NOT_TAKEN {
-        if !table::<BTreeMap<String, IgnoredAny>>(root, file, key)?.is_empty() {
-            features.push(feature);
-        }
-    }
-    if files::names(&root.join("consumequeue"))?.iter().any(|topic| light_queue::is_light(topic)) {
-        features.push("light queues and lite topics; their messages are in the parent topics");
-    }
-    Ok(features)
 }
 
 /// One table of a JSON file. As in RocketMQ, the backup stands in for a file that is missing or empty.

@@ -1,5 +1,6 @@
 //! `raftmq import` takes all that RocketMQ's stores have, names what it leaves out, and refuses what it cannot trust.
 
+mod kinds;
 mod served;
 mod stores;
 
@@ -17,7 +18,6 @@ const WAITING: [&str; 3] =
 #[test]
 fn a_check_names_what_is_left_out_and_writes_nothing() {
     let stores = Stores::unpack(DLEDGER);
-    fs::create_dir_all(stores.path("leader/consumequeue/%LMQ%a/0")).unwrap();
     let report =
         stores.import("--from behind --from follower --from leader --check --without-topic Jobs");
     report.says("source: leader,");
@@ -25,7 +25,6 @@ fn a_check_names_what_is_left_out_and_writes_nothing() {
     report.says("not taken: 20 messages of topic Deleted (not in topics.json");
     report.says("not taken: 20 messages of topic Reborn (in no ConsumeQueue");
     report.says("not taken: 12 messages of topic Jobs (--without-topic)");
-    report.says("not taken: light queues");
     assert!(!stores.path("new").exists());
 }
 
@@ -60,15 +59,34 @@ fn a_torn_write_is_left_out_but_a_lost_end_is_damage() {
     let messages = stores.import("--from leader --check").number("messages");
     let last = stores.log_files("leader").pop().unwrap();
     flip(&last, FIRST_CHECKSUM);
-    stores.refused("--from leader --check", "later messages were stored");
+    stores.refused("--from leader --check", "the body does not match its checksum");
     assert_eq!(stores.import("--from leader --from follower --check").number("messages"), messages);
     flip(&last, FIRST_CHECKSUM);
+    let whole = fs::read(&last).unwrap();
+    fs::write(&last, vec![0; whole.len()]).unwrap();
+    stores.refused("--from leader --check", "later messages were stored");
+    fs::write(&last, whole).unwrap();
 
     stores.append("leader", 0, 0..2);
     flip(&stores.log_files("leader").pop().unwrap(), 20_000);
     let report = stores.import("--from leader --check");
     assert_eq!(report.number("messages"), messages + 1);
     report.says("not taken: an unfinished write");
+}
+
+#[test]
+fn damage_before_whole_entries_is_an_error_although_nothing_else_knows_them() {
+    let stores = Stores::unpack(DLEDGER);
+    // No checkpoint and no ConsumeQueue speaks of these entries.
+    stores.append("leader", 0, 0..3);
+    let files = stores.log_files("leader");
+    for (file, at) in [(&files[files.len() - 2], FIRST_CHECKSUM), (&files[files.len() - 2], 0)] {
+        flip(file, at);
+        stores.refused("--from leader --check", &format!("--end-at {}", position_of(file)));
+        flip(file, at);
+    }
+    fs::remove_file(&files[files.len() - 1]).unwrap();
+    stores.refused("--from leader --check", "the next file is missing");
 }
 
 #[test]

@@ -22,12 +22,17 @@ pub const ENTRY_HEADER_BYTES: usize = 48;
 pub struct Stores(tempfile::TempDir);
 
 impl Stores {
-    pub fn unpack(archive: &str) -> Stores {
+    pub fn empty() -> Stores {
         let stores = Stores(tempfile::tempdir().unwrap());
+        stores.configure("new");
+        stores
+    }
+
+    pub fn unpack(archive: &str) -> Stores {
+        let stores = Stores::empty();
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(archive);
         let tar = Command::new("tar").arg("-xzf").arg(archive).current_dir(&stores.0).status();
         assert!(tar.unwrap().success());
-        stores.configure("new");
         stores
     }
 
