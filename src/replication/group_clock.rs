@@ -221,7 +221,8 @@ mod tests {
         let addresses = BTreeMap::from([(2, "a:1".to_owned()), (3, "b:1".to_owned())]);
         let mut options = ReplicaOptions::new("c", "g", 1, Listen::Address(String::new()));
         options.peers = addresses;
-        let roster = Roster::new(&options, raft_log::Membership::default());
+        let file = raft_log::HistoryFile::new(raft_log::fault::SimDisk::new(), "/log".as_ref());
+        let roster = Roster::open(&options, raft_log::Membership::default(), file, false).unwrap();
         let table = roster.table();
         let clock = GroupClock::new(roster);
         // The machine may be busy between two readings of its clocks.

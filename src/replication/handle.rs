@@ -14,6 +14,7 @@ use super::change::{ChangeError, MemberChange};
 use super::disks::{Disks, GroupDisks};
 use super::figures::ReplicaFigures;
 use super::group_clock::GroupClock;
+use super::history::Lineage;
 use super::machine::Refusal;
 use super::owner::ChangeReply;
 use super::peers::Roster;
@@ -276,6 +277,11 @@ impl<P> ReplicaHandle<P> {
     /// The group's members as this member knows them, now and whenever they change.
     pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
         self.inner.roster.watch()
+    }
+
+    /// The history to which this member's log belongs.
+    pub(crate) fn lineage(&self) -> &Lineage {
+        &self.inner.roster.lineage
     }
 
     /// For how long this member has had no connection to a peer.

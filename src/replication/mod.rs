@@ -16,9 +16,11 @@ mod conf_change;
 mod disks;
 mod fatal;
 mod figures;
+pub(crate) mod forced;
 mod group_clock;
 mod handle;
 mod heard;
+pub(crate) mod history;
 pub mod machine;
 mod member;
 mod options;
@@ -34,11 +36,10 @@ mod tests;
 mod versions;
 mod wire;
 
-use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::sync::Arc;
 
 use raft::{RawNode, Storage as _};
-use raft_log::{Disk, Log, LogReader, Membership};
+use raft_log::{Disk, ENTRY_HEADER_BYTES, Log, LogReader, Membership};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -58,6 +59,7 @@ use disks::Disks;
 use fatal::{MemberError, end_member};
 use group_clock::GroupClock;
 use handle::HandleParts;
+use history::Founding;
 use machine::{Machine, Sequencer};
 use owner::{Owner, OwnerParts};
 use peers::{Identity, PeerBounds, Peers, Roster};
@@ -85,6 +87,22 @@ impl Replica {
     /// When the settings contradict each other, the address for peers cannot be bound, or log and state machine cannot
     /// be aligned.
     pub async fn start<D, S, M>(
+        options: ReplicaOptions,
+        log: Log<D>,
+        sequencer: S,
+        machine: M,
+    ) -> Result<ReplicaHandle<S::Proposal>, StartError>
+    where
+        D: Disk,
+        S: Sequencer,
+        M: Machine<Pending = S::Pending>,
+    {
+        Self::start_as(Founding::Allowed, options, log, sequencer, machine).await
+    }
+
+    /// [`Replica::start`] for a caller that has more to ask before a new member may found its group.
+    pub(crate) async fn start_as<D, S, M>(
+        founding: Founding,
         mut options: ReplicaOptions,
         mut log: Log<D>,
         sequencer: S,
@@ -109,12 +127,14 @@ impl Replica {
         let heard = heard_file.load();
         log.read_beside_raft();
         let membership = membership_of(&log, &options)?;
+        let roster =
+            Roster::open(&options, membership.clone(), log.history_file(), has_entries(&log))?;
+        roster.lineage.set_founding(founding);
         let mut raft = RawNode::new(&config, log, &slog_bridge::logger(&options.group))?;
         match membership.version {
             0 => refuse_second_group(&options, &membership)?,
             _ => conf_change::configure(&mut raft.raft, &membership)?,
         }
-        let roster = Roster::new(&options, membership);
         let listener = listen(&mut options).await?;
         let (status, status_seen) = watch::channel(ReplicaStatus {
             member: options.member,
@@ -202,6 +222,11 @@ impl Replica {
     }
 }
 
+/// Whether the log has had an entry with a payload. Without one, it is nothing but the headers of entries.
+fn has_entries<D: Disk>(log: &Log<D>) -> bool {
+    log.tail().0 != log.last_index().0 * ENTRY_HEADER_BYTES
+}
+
 /// The stored membership, or the group's first members with their configured addresses.
 fn membership_of<D: Disk>(
     log: &Log<D>,
@@ -269,7 +294,7 @@ fn identity_of(options: &ReplicaOptions, roster: Arc<Roster>) -> Identity {
         member: options.member,
         client_addr: options.client_addr.clone(),
         // Only has to differ from one process of the member to the next.
-        instance: RandomState::new().build_hasher().finish(),
+        instance: history::random_id(),
         level: 0,
         tls: options.tls.clone(),
         roster,

@@ -1,8 +1,10 @@
 //! Tells a new group from a lost disk, and decides when a member that lost its memory may do what.
 //!
 //! A member with a new directory asks all others for their standing, and sends nothing else. If a majority, itself
-//! included, is new too, the group is being founded. If any other member is not new, this member has lost its votes and
-//! log. It then has to hear **every** other member before it takes part again: only the candidate may know of this
+//! included, is new too, and nothing else shows that the group exists, the group is being founded. Otherwise this
+//! member has lost its votes and log.
+//!
+//! It then has to hear **every** other member before it takes part again: only the candidate may know of this
 //! member's vote, and only the former leader may hold an entry that this member acknowledged. The highest reported term
 //! bounds the terms in which this member can have voted. The furthest reported log end bounds what it can have
 //! acknowledged, because a leader has an entry before it sends it. From then on the member votes only in later terms,
@@ -24,6 +26,7 @@ use std::collections::BTreeMap;
 
 use raft_log::{Claim, Membership, Past, Standing};
 
+use super::history::Founding;
 use super::wire::{StandingKind, StandingReport};
 
 /// Stored as the vote of a member that may not vote in a term. No member has this id.
@@ -79,6 +82,12 @@ impl StandingReport {
         self.kind() == StandingKind::Voter
     }
 
+    /// Whether the member began with another list of voters than this one.
+    pub fn has_other_first_voters(&self, group: &Membership) -> bool {
+        let differs = !self.first_voters.iter().eq(&group.voters);
+        group.version == 0 && !self.first_voters.is_empty() && differs
+    }
+
     /// Whether leadership may be handed to the member.
     pub fn may_lead(&self) -> bool {
         self.is_whole() && !self.yields
@@ -104,6 +113,10 @@ pub(super) struct Own {
     pub term: u64,
     /// The greatest claim that the others heard from the member's earlier processes.
     pub claimed: Claim,
+    /// What name servers and handshakes have shown of the group.
+    pub founding: Founding,
+    /// The member's log has no entry.
+    pub is_empty: bool,
 }
 
 /// A member in its group.
@@ -140,9 +153,13 @@ pub(super) fn next(
     let knows = says(StandingReport::knows);
     match standing {
         Standing::New | Standing::Founding if seat.group.version > 0 => Some(Standing::Lost),
+        Standing::New if own.founding == Founding::Forbidden => Some(Standing::Lost),
+        Standing::New if !reports.values().all(StandingReport::is_new) => Some(Standing::Lost),
+        Standing::New if own.founding == Founding::Waits => None,
+        // Going on alone with an empty log would found the group a second time.
+        Standing::Lost if own.is_empty && seat.has_everybody(|_| false) => None,
         // A member without peers decides alone.
         _ if seat.has_everybody(|_| false) && standing != Standing::Voter => Some(Standing::Voter),
-        Standing::New if !reports.values().all(StandingReport::is_new) => Some(Standing::Lost),
         Standing::New => {
             let founds = everybody || (seat.has_quorum(says(StandingReport::is_new)) && waited);
             founds.then_some(Standing::Founding)
@@ -257,6 +274,20 @@ mod tests {
     }
 
     #[test]
+    fn no_group_is_founded_against_a_sign_that_it_exists() {
+        let all_new = reports(&[(2, new()), (3, new())]);
+        for (members, heard) in [(1, &Reports::new()), (3, &all_new)] {
+            let next = |standing, founding| {
+                let own = Own { founding, is_empty: true, ..Own::default() };
+                next(standing, heard, members, Patience::Spent, own)
+            };
+            assert_eq!(next(Standing::New, Founding::Waits), None);
+            assert_eq!(next(Standing::New, Founding::Forbidden), Some(Standing::Lost));
+            assert_eq!(next(Standing::Lost, Founding::Allowed), None, "also after a restart");
+        }
+    }
+
+    #[test]
     fn one_word_of_an_older_group_means_that_memory_is_lost() {
         for kind in [StandingKind::Voter, StandingKind::Recovering, StandingKind::Lost] {
             let heard = reports(&[(2, new()), (3, report(kind, 0, 0, 0))]);
@@ -295,7 +326,7 @@ mod tests {
         let voter = || report(StandingKind::Voter, 7, 7, 50);
         let heard = reports(&[(2, voter()), (3, voter())]);
         let term_after = |term, index| {
-            let own = Own { term: 3, claimed: Claim { term, index } };
+            let own = Own { term: 3, claimed: Claim { term, index }, ..Own::default() };
             match next(Standing::Lost, &heard, 3, Patience::Fresh, own) {
                 Some(Standing::Recovering(past)) => past.term,
                 other => panic!("{other:?}"),

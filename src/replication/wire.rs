@@ -71,6 +71,26 @@ pub(super) struct Hello {
     /// The member's membership; empty for the group's first members.
     #[prost(string, tag = "13")]
     pub members: String,
+    /// Absent from programs that keep no history id.
+    #[prost(message, optional, tag = "14")]
+    pub history: Option<HistoryReport>,
+}
+
+/// What a handshake says of its sender's history.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct HistoryReport {
+    /// The committed history, as [`raft_log::History::encode`] writes it; empty if there is none.
+    #[prost(string, tag = "1")]
+    pub history: String,
+    /// The sender's log has an entry with a payload.
+    #[prost(bool, tag = "2")]
+    pub has_entries: bool,
+    /// The sender takes no part. After a forced recovery `history` is its successor.
+    #[prost(bool, tag = "3")]
+    pub is_fenced: bool,
+    /// The receiver has taken part in this history with a program that keeps no id.
+    #[prost(bool, tag = "4")]
+    pub vouches: bool,
 }
 
 /// The answer to a [`Hello`].
@@ -109,6 +129,9 @@ pub(super) struct Welcome {
     /// The answering member leads.
     #[prost(bool, tag = "13")]
     pub leads: bool,
+    /// As in [`Hello`]. A member of the group gets it with a refusal too.
+    #[prost(message, optional, tag = "14")]
+    pub history: Option<HistoryReport>,
 }
 
 /// A log entry.
@@ -224,6 +247,9 @@ pub(super) struct StandingReport {
     /// That membership, unless the receiver has reported it.
     #[prost(string, tag = "13")]
     pub members: String,
+    /// The group's first voters as the member has them, until they change. Empty from programs that do not say it.
+    #[prost(uint64, repeated, tag = "14")]
+    pub first_voters: Vec<u64>,
 }
 
 impl Hello {
@@ -585,6 +611,7 @@ mod tests {
     fn a_report_survives_the_wire() {
         let report = StandingReport {
             members_version: 4,
+            first_voters: vec![1, 2],
             members: "text".to_owned(),
             standing: StandingKind::Lost as i32,
             term: 1,

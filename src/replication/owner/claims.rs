@@ -196,14 +196,24 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
              it had more. It takes no part until every other member has answered, and then fetches \
              what is missing"
         );
+        self.become_lost().await
+    }
+
+    /// From now on the member makes no promise that rests on its directory, until it has heard the other members.
+    pub(super) async fn become_lost(&mut self) -> Result<(), MemberError> {
         self.memory.claims.settled = true;
+        self.step_down();
+        self.change_standing(Standing::Lost).await
+    }
+
+    /// Gives up leading and standing at once, with all messages that have not left yet.
+    pub(super) fn step_down(&mut self) {
         let raft = &mut self.raft.raft;
         let term = raft.term;
         raft.become_follower(term, raft::INVALID_ID);
         raft.msgs.clear();
         self.persist.hush();
         self.observe_role();
-        self.change_standing(Standing::Lost).await
     }
 
     /// Sends the claim to the peers: a new term at once, new entries once in a heartbeat interval.

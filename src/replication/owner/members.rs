@@ -63,9 +63,9 @@ impl<D: Disk> Members<D> {
 }
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// False before this member is added to its group, and after it was removed. It then only watches the membership.
+    /// False before this member is added to its group, and after it was removed or fenced. It then takes no part.
     pub(super) fn is_member(&self) -> bool {
-        self.members.current.is_member(self.options.member)
+        self.members.current.is_member(self.options.member) && !self.lineage.is_fenced()
     }
 
     /// Whether this is the member itself, or a peer to which it is connected.
@@ -127,7 +127,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 %group, %member, voters,
                 "this member was removed from its group and takes no part: stop it"
             );
-        } else if !self.is_member() {
+        } else if !current.is_member(member.0) {
             tracing::warn!(
                 %group, %member, voters,
                 "this member is not in the group yet: run raftmq admin addMember or replaceMember"

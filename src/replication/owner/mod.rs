@@ -12,6 +12,7 @@ mod claims;
 mod committed;
 mod fetch;
 mod hint;
+mod history;
 mod lead;
 mod members;
 mod news;
@@ -43,6 +44,7 @@ use super::figures::ReplicaFigures;
 use super::group_clock::GroupClock;
 use super::handle::Command;
 use super::heard;
+use super::history::Lineage;
 use super::machine::{Refusal, Sequencer};
 use super::options::ReplicaOptions;
 use super::peers::{PeerEvent, Peers};
@@ -52,6 +54,7 @@ use crate::alarm::Alarm;
 use crate::replication::MemberName;
 use fetch::Fetches;
 use hint::Hint;
+use history::Naming;
 use lead::Leading;
 pub(super) use members::ChangeReply;
 use members::Members;
@@ -117,6 +120,9 @@ pub(super) struct Owner<D: Disk, S: Sequencer> {
     reader: LogReader<D>,
     peers: Peers,
     members: Members<D>,
+    lineage: Arc<Lineage>,
+    /// The entry that commits an id which this member drew in the middle of a term.
+    naming: Option<Naming>,
     inbox: Inbox,
     proposals: Proposals<S>,
     leading: Option<Leading>,
@@ -171,6 +177,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let membership = parts.peers.roster().membership();
         Owner {
             members: Members::new(membership, parts.raft.store().members_file(), now),
+            lineage: Arc::clone(&parts.peers.roster().lineage),
+            naming: None,
             status: StatusPublisher::new(parts.status, parts.options.member),
             pace: Pace::new(parts.options.slow_sync_ms),
             options: parts.options,
@@ -234,7 +242,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     async fn work(&mut self) -> Result<(), MemberError> {
         self.log_members();
         self.take_up_standing().await?;
-        if self.peers.table().is_empty() {
+        if self.peers.table().is_empty() && self.memory.is_whole() {
             // A group of one member need not wait for others. Before an election raft reads the
             // entries that it believes unapplied, and `ready` reports the applied ones.
             self.ready().await?;
@@ -264,6 +272,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.applied()?;
         self.ask_reads();
         self.change_members();
+        self.keep_history().await?;
         self.ready().await?;
         let more = self.propose().await?;
         self.begin_fetches();
@@ -367,6 +376,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             self.contradicted = Some(contradiction);
             return;
         }
+        if message.term >= self.raft.raft.term && !self.lineage.admits(&message) {
+            return;
+        }
         let sent_before = self.raft.raft.msgs.len();
         if let Err(error) = self.raft.step(message) {
             tracing::debug!(group = %self.options.group, reason = %error, "message not taken");
@@ -414,7 +426,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         #[cfg(madsim)]
         let tick_ms = crate::hooks::buggify::tick_ms(tick_ms);
         self.timers.next_tick = now + Duration::from_millis(tick_ms);
-        if self.memory.is_whole() && !self.would_lead_unsynced() {
+        if self.memory.is_whole() && !self.would_lead_unsynced() && !self.lineage.is_fenced() {
             self.raft.tick();
         }
         self.pursue_standing();
@@ -449,7 +461,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     fn campaign(&mut self) {
-        if !self.raft.raft.promotable() || self.would_lead_unsynced() {
+        if !self.raft.raft.promotable() || self.would_lead_unsynced() || self.lineage.is_fenced() {
             return;
         }
         if let Err(error) = self.raft.campaign() {

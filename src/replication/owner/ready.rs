@@ -157,8 +157,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     pub(super) fn send(&mut self, messages: Vec<Message>) {
-        for message in messages {
+        for mut message in messages {
             let to = message.to;
+            self.lineage.stamp(&mut message);
             self.news.sent(&message);
             if message.get_msg_type() == MessageType::MsgSnapshot {
                 self.peers.send_snapshot(message);

@@ -17,6 +17,7 @@ use super::claims::Claims;
 use super::hint::Hint;
 use crate::replication::MemberName;
 use crate::replication::fatal::MemberError;
+use crate::replication::history::Founding;
 use crate::replication::machine::Sequencer;
 use crate::replication::options::FlushMode;
 use crate::replication::standing::{self, NOBODY, Own, Patience, Reports, Seat};
@@ -24,8 +25,9 @@ use crate::replication::wire::{Parcel, Room, StandingReport};
 
 /// How often a member that is not sure of its memory asks for reports.
 const ASK_EVERY: Duration = Duration::from_millis(250);
-/// After a majority has answered, a group is founded without silent members after this long.
-const ANSWER_PATIENCE: Duration = Duration::from_millis(250);
+/// After a majority has answered, a group is founded without silent members after this long. Members of an existing
+/// group connect again every second, also those that this member's configuration does not name.
+const ANSWER_PATIENCE: Duration = Duration::from_millis(1250);
 /// After a majority has founded the group, it begins without members that are connected but slower
 /// after this long.
 const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
@@ -112,6 +114,8 @@ impl Memory {
         };
         // A peer with another membership may still follow a leader that this member does not ask.
         heard.retain(|_, report| report.members_version == group.version);
+        // Majorities of two different lists need not overlap.
+        heard.retain(|_, report| !report.has_other_first_voters(group));
         heard
     }
 
@@ -237,7 +241,12 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             false => None,
         };
         let patience = self.patience(since.map_or(Duration::ZERO, |since| now - since));
-        let own = Own { term: self.raft.raft.term, claimed: self.memory.claims.remembered() };
+        let own = Own {
+            term: self.raft.raft.term,
+            claimed: self.memory.claims.remembered(),
+            founding: self.founding(),
+            is_empty: self.raft.raft.raft_log.last_index() == 0,
+        };
         let next = standing::next(standing, &reports, seat, patience, own);
         if standing == Standing::Doubtful && next.is_some() && !seat.has_everybody(has_reported) {
             tracing::error!(
@@ -321,7 +330,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                     group = %self.options.group, ?former,
                     "this member is a full member again"
                 );
-                if former == Standing::Founding {
+                if matches!(former, Standing::New | Standing::Founding) {
                     self.election.hint =
                         Some(Hint::leader_gone(Instant::now(), self.rank_without(0)));
                 }
@@ -410,12 +419,22 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let heard = self.memory.heard(&self.members.current);
         let silent = self.peers.table().keys().filter(|id| !heard.contains_key(id));
         let missing: Vec<String> = silent.map(|id| MemberName(*id).to_string()).collect();
-        let what = if self.memory.standing == Standing::Doubtful {
+        let mut reports = self.memory.reports.values();
+        let what = if reports.any(|report| report.has_other_first_voters(&self.members.current)) {
+            "dLegerPeers named other members for this directory than for theirs; correct it, and \
+             start the wrong member with an empty directory"
+        } else if self.memory.standing == Standing::New && self.founding() == Founding::Waits {
+            "it founds no group while a peer refuses it; correct dLegerPeers and dLegerGroup, or \
+             run raftmq init if the group is new"
+        } else if self.peers.table().is_empty() {
+            "its group exists, and dLegerPeers names no other member; list the group's members \
+             there, or run raftmq init on an empty directory if the group is new"
+        } else if self.memory.standing == Standing::Doubtful {
             "its machine lost power, and the missing members may have entries that it acknowledged \
              last; start them (it waits for them as long as raftDoubtWaitMs says)"
         } else if missing.is_empty() {
             "too many members have lost their directories at the same time; restore the last \
-             directory of one of them"
+             directory of one of them, or stop the survivors and run raftmq recover"
         } else {
             "it waits for an answer of the missing members; start them"
         };
@@ -453,6 +472,10 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             room: self.memory.told_disk.0 as i32,
             disk_used_percent: self.memory.told_disk.1.into(),
             members_version,
+            first_voters: match members_version {
+                0 => self.members.current.voters.iter().copied().collect(),
+                _ => Vec::new(),
+            },
             members: if is_behind { self.peers.roster().text() } else { String::new() },
         };
         let parcel = Parcel::Standing { from: self.options.member, to: peer, report };

@@ -94,7 +94,8 @@ impl Acceptor {
             _ => Claim::default(),
         };
         let mut welcome = self.identity.welcome(refusal, heard);
-        if of_group.is_ok() {
+        if let Ok(hello) = of_group {
+            welcome.history = Some(self.identity.roster.lineage.report_to(hello.member));
             welcome.members = self.identity.roster.text();
             welcome.leads = self.identity.roster.leads();
         }
@@ -115,7 +116,7 @@ impl Acceptor {
         } else {
             reader.set_frame_bytes_max(bounds.frame_bytes_max);
             peer.heard.lock().note(hello.instance, Claim::default());
-            self.listen(events, &mut reader, &peer, hello.instance).await;
+            self.listen(events, &mut reader, &peer, &hello).await;
         }
     }
 
@@ -167,7 +168,11 @@ impl Acceptor {
         let roster = &self.identity.roster;
         // A removed member may outlive its group, and must not change a later group of the same name.
         let told = Membership::decode(hello.members.as_bytes());
-        if let Some(told) = told.filter(|told| told.is_member(hello.member)) {
+        let is_removed = told.as_ref().is_some_and(|told| !told.is_member(hello.member));
+        if !is_removed || roster.table().contains_key(&hello.member) {
+            roster.lineage.meet(hello.member, hello.history.as_ref())?;
+        }
+        if let Some(told) = told.filter(|_| !is_removed) {
             roster.hear(told);
         }
         let table = roster.table();
@@ -186,6 +191,7 @@ impl Acceptor {
                 MemberName(hello.member)
             ));
         }
+        roster.lineage.note_program(peer.id, hello.history.as_ref());
         Ok(Arc::clone(peer))
     }
 
@@ -204,12 +210,13 @@ impl Acceptor {
         events: &mpsc::Sender<PeerEvent>,
         reader: &mut FrameReader<Stream>,
         peer: &Arc<Peer>,
-        instance: u64,
+        hello: &Hello,
     ) {
+        let instance = hello.instance;
         let sequence = peer.inbound_count.fetch_add(1, Ordering::Relaxed);
         *peer.inbound.lock() = Some(Inbound { sequence, instance, heard: Instant::now() });
         let _mute = Mute { peer, sequence };
-        let reason = match self.pump(events, reader, peer, (sequence, instance)).await {
+        let reason = match self.pump(events, reader, peer, sequence, hello).await {
             Ok(()) => "closed".to_owned(),
             Err(error) => error.to_string(),
         };
@@ -224,9 +231,20 @@ impl Acceptor {
         events: &mpsc::Sender<PeerEvent>,
         reader: &mut FrameReader<Stream>,
         peer: &Peer,
-        (sequence, instance): (u64, u64),
+        sequence: u64,
+        hello: &Hello,
     ) -> io::Result<()> {
+        let lineage = &self.identity.roster.lineage;
+        let mut history = lineage.watch();
+        // The history may have changed since the handshake was judged.
+        history.mark_changed();
         while let Some(frame) = reader.next_within(SILENCE_MAX).await? {
+            if history.has_changed().unwrap_or(false) {
+                history.mark_unchanged();
+                if !lineage.still_fits(peer.id, hello.history.as_ref()) {
+                    return Err(io::Error::other("the two members have different histories now"));
+                }
+            }
             if frame.is_empty() {
                 peer.is_heard(sequence, || ())?;
                 continue;
@@ -242,7 +260,7 @@ impl Acceptor {
             // peer's earlier process must not arrive after those of its later one.
             peer.is_heard(sequence, || {
                 if let Parcel::Standing { report, .. } = &parcel {
-                    peer.heard.lock().note(instance, report.claim());
+                    peer.heard.lock().note(hello.instance, report.claim());
                 }
                 place.send(PeerEvent::Parcel(parcel));
             })?;

@@ -52,6 +52,8 @@ pub(in crate::replication) enum DialError {
     Version(Versions),
     #[error("member {0} answered there: check the addresses in dLegerPeers")]
     OtherMember(u64),
+    #[error("{0}")]
+    History(String),
 }
 
 /// Keeps the connection to one peer open until the task is aborted.
@@ -110,12 +112,64 @@ pub(in crate::replication) async fn connect(
     peer: &Peer,
     purpose: Purpose,
 ) -> Result<Stream, DialError> {
-    let (address, mut is_there) = (peer.address(), false);
+    let address = peer.address();
+    let greeted = greet(identity, peer, &address, purpose).await;
+    let is_answered = greeted.is_ok();
+    let mut is_there = false;
+    let connected = greeted.and_then(|Greeted { stream, welcome, asked, answered }| {
+        let lineage = &identity.roster.lineage;
+        let is_welcome = check_welcome(&welcome, peer.id);
+        // Only the wanted member of this group tells its history and its membership.
+        if is_welcome.is_ok() || welcome.history.is_some() || !welcome.members.is_empty() {
+            lineage.meet(peer.id, welcome.history.as_ref()).map_err(DialError::History)?;
+        }
+        if !welcome.members.is_empty() {
+            is_there = true;
+            identity.roster.hear_text(&welcome.members);
+            peer.learn_client_addr(&welcome.client_addr);
+            peer.leads.store(welcome.leads, Ordering::Relaxed);
+        }
+        is_welcome?;
+        lineage.note_program(peer.id, welcome.history.as_ref());
+        peer.learn_client_addr(&welcome.client_addr);
+        *peer.remembers.lock() = welcome.heard();
+        if welcome.clock_ms > 0 {
+            peer.learn_clock(Reading::new(welcome.clock_ms, asked, answered));
+        }
+        // Connections for other purposes may deliver the answer of the peer's earlier process after that of its later
+        // one.
+        if purpose == Purpose::Messages {
+            peer.level.store(welcome.level, Ordering::Relaxed);
+        }
+        Ok(stream)
+    });
+    peer.refuses.store(is_answered && connected.is_err(), Ordering::Relaxed);
+    if connected.is_err() && !is_there {
+        peer.is_not_at(&address);
+    }
+    connected
+}
+
+/// A connection on which a member of some group has answered.
+struct Greeted {
+    stream: Stream,
+    welcome: Welcome,
+    asked: Instant,
+    answered: Instant,
+}
+
+/// Sends the handshake and reads the answer.
+async fn greet(
+    identity: &Identity,
+    peer: &Peer,
+    address: &str,
+    purpose: Purpose,
+) -> Result<Greeted, DialError> {
     let attempt = async {
         let stream = match &identity.tls {
-            Some(tls) => tls.connect(&address).await?,
+            Some(tls) => tls.connect(address).await?,
             None => {
-                let stream = TcpStream::connect(address.as_str()).await?;
+                let stream = TcpStream::connect(address).await?;
                 stream.set_nodelay(true)?;
                 stream.into()
             }
@@ -127,38 +181,31 @@ pub(in crate::replication) async fn connect(
         write_all(reader.get_mut(), &mut frames, CONNECT_PATIENCE).await?;
         let answer = reader.next().await?.ok_or(DialError::NoAnswer)?;
         let answered = Instant::now();
-        let welcome = Welcome::decode(answer).map_err(|_| DialError::NotAMember)?;
-        // Only the wanted member of this group tells its membership.
-        if welcome.magic == MAGIC && !welcome.members.is_empty() {
-            is_there = true;
-            identity.roster.hear_text(&welcome.members);
-            peer.learn_client_addr(&welcome.client_addr);
-            peer.leads.store(welcome.leads, Ordering::Relaxed);
-        }
-        check_welcome(&welcome, peer.id)?;
-        peer.learn_client_addr(&welcome.client_addr);
-        *peer.remembers.lock() = welcome.heard();
-        if welcome.clock_ms > 0 {
-            peer.learn_clock(Reading::new(welcome.clock_ms, asked, answered));
-        }
-        // Connections for other purposes may deliver the answer of the peer's earlier process after that of its later
-        // one.
-        if purpose == Purpose::Messages {
-            peer.level.store(welcome.level, Ordering::Relaxed);
-        }
-        Ok(reader.into_inner())
+        let welcome = Welcome::decode(answer).ok().filter(|welcome| welcome.magic == MAGIC);
+        let welcome = welcome.ok_or(DialError::NotAMember)?;
+        Ok(Greeted { stream: reader.into_inner(), welcome, asked, answered })
     };
-    let connected = timeout(CONNECT_PATIENCE, attempt).await.unwrap_or(Err(DialError::NoAnswer));
-    if connected.is_err() && !is_there {
-        peer.is_not_at(&address);
+    timeout(CONNECT_PATIENCE, attempt).await.unwrap_or(Err(DialError::NoAnswer))
+}
+
+/// The address at which a peer runs with entries in its log. This member learns nothing from the answer.
+pub(in crate::replication) async fn find_running(
+    identity: &Identity,
+    peer: &Peer,
+) -> Option<String> {
+    let addresses = peer.addresses.lock().clone();
+    for address in addresses {
+        if let Ok(Greeted { welcome, .. }) = greet(identity, peer, &address, Purpose::Repair).await
+            // An earlier program does not say what it has.
+            && welcome.history.map_or(welcome.refusal.is_none(), |report| report.has_entries)
+        {
+            return Some(address);
+        }
     }
-    connected
+    None
 }
 
 fn check_welcome(welcome: &Welcome, member: u64) -> Result<(), DialError> {
-    if welcome.magic != MAGIC {
-        return Err(DialError::NotAMember);
-    }
     if let Some(refusal) = &welcome.refusal {
         return Err(DialError::Refused(refusal.clone()));
     }

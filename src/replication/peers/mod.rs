@@ -5,7 +5,7 @@
 //! then repeats them, but they are never altered, and the messages of one connection arrive in
 //! order.
 //!
-//! Invariant: a message reaches the owner only from a member of the same cluster and group that
+//! Invariant: a message reaches the owner only from a member of the same cluster, group and history that
 //! completed the handshake. At most one process speaks for a member at a time.
 
 mod accept;
@@ -87,6 +87,7 @@ impl Identity {
             version_most: SPOKEN.most,
             level: self.level,
             members: self.roster.text(),
+            history: Some(self.roster.lineage.report_to(to)),
         }
     }
 
@@ -131,6 +132,8 @@ pub(super) struct Peer {
     seen_at: Mutex<Instant>,
     /// The peer said in the last handshake that it leads.
     leads: AtomicBool,
+    /// A member of a group answered at the peer's address, and refused the last connection.
+    refuses: AtomicBool,
     queued_bytes: AtomicUsize,
     connected: AtomicBool,
     /// The feature level that the peer announced last.
@@ -159,6 +162,7 @@ impl Peer {
             tasks: Tasks::default(),
             seen_at: Mutex::new(Instant::now()),
             leads: AtomicBool::new(false),
+            refuses: AtomicBool::new(false),
             queued_bytes: AtomicUsize::new(0),
             connected: AtomicBool::new(false),
             level: AtomicU32::new(0),
@@ -189,6 +193,11 @@ impl Peer {
     /// Whether the peer said in the last handshake that it leads.
     pub fn leads(&self) -> bool {
         self.leads.load(Ordering::Relaxed)
+    }
+
+    /// Whether a member of a group answered at the peer's address, and refused the last connection.
+    pub fn refuses(&self) -> bool {
+        self.refuses.load(Ordering::Relaxed)
     }
 
     /// For how long this member has had no connection to the peer.

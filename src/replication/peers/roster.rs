@@ -10,10 +10,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use raft_log::{Disk, LogError, MembersFile, Membership};
+use raft_log::{Disk, HistoryFile, LogError, MembersFile, Membership};
 use tokio::sync::{Notify, watch};
 
 use super::{Peer, PeerTable};
+use crate::replication::history::Lineage;
 use crate::replication::options::ReplicaOptions;
 
 /// See the module.
@@ -29,10 +30,20 @@ pub(in crate::replication) struct Roster {
     /// Wakes the task that adopts memberships.
     pub news: Arc<Notify>,
     leads: AtomicBool,
+    /// The history to which the membership belongs.
+    pub lineage: Arc<Lineage>,
 }
 
 impl Roster {
-    pub fn new(options: &ReplicaOptions, membership: Membership) -> Arc<Roster> {
+    /// The roster of a log with this file. `has_entries` says whether the log has had an entry with a payload.
+    pub fn open<D: Disk>(
+        options: &ReplicaOptions,
+        membership: Membership,
+        history: HistoryFile<D>,
+        has_entries: bool,
+    ) -> Result<Arc<Roster>, LogError> {
+        let news = Arc::default();
+        let lineage = Lineage::open(&options.group, history, has_entries, Arc::clone(&news))?;
         let membership = Arc::new(membership);
         let roster = Roster {
             member: options.member,
@@ -41,11 +52,12 @@ impl Roster {
             adopted: watch::Sender::new(Arc::clone(&membership)),
             table: Mutex::default(),
             newest: Mutex::new(Arc::clone(&membership)),
-            news: Arc::default(),
+            news,
+            lineage: Arc::new(lineage),
             leads: AtomicBool::new(false),
         };
         roster.seat_peers(&membership);
-        Arc::new(roster)
+        Ok(Arc::new(roster))
     }
 
     /// The adopted membership.

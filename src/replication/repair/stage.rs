@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use raft::Storage as _;
 use raft_log::{
-    BoundarySnapshot, Damage, DamagedEntry, DamagedLog, Disk, HeadlessLog, Log, LogError, LogIndex,
-    LogOptions, MembersFile, Opened, Patch, Position,
+    BoundarySnapshot, Damage, DamagedEntry, DamagedLog, Disk, HeadlessLog, HistoryFile, Log,
+    LogError, LogIndex, LogOptions, MembersFile, Opened, Patch, Position,
 };
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -39,11 +39,12 @@ pub async fn open_log<D: Disk>(
     options: &mut ReplicaOptions,
 ) -> Result<Log<D>, StartError> {
     let members = MembersFile::new(disk.clone(), dir);
+    let history = HistoryFile::new(disk.clone(), dir);
     let mut opened = match Log::examine(disk, dir, log_options)? {
         Opened::Whole(log) => return Ok(log),
         lacking => lacking,
     };
-    let stage = Stage::new(options, members)?;
+    let stage = Stage::new(options, members, history)?;
     let listener = listen(options).await?;
     // The position before which everything was found whole or repaired.
     let mut whole_to = None;
@@ -102,7 +103,7 @@ pub async fn mend_log<D: Disk>(
         let reason = format!("no member has the original entry {index}");
         StartError::Log(LogError::Corrupt { file, position, reason })
     };
-    let stage = Stage::new(options, log.members_file())?;
+    let stage = Stage::new(options, log.members_file(), log.history_file())?;
     if stage.identity.roster.table().is_empty() {
         return Err(error(first));
     }
@@ -144,8 +145,12 @@ struct Stage<D: Disk> {
 }
 
 impl<D: Disk> Stage<D> {
-    fn new(options: &ReplicaOptions, members: MembersFile<D>) -> Result<Self, LogError> {
-        let roster = Roster::new(options, members.load()?.unwrap_or_default());
+    fn new(
+        options: &ReplicaOptions,
+        members: MembersFile<D>,
+        history: HistoryFile<D>,
+    ) -> Result<Self, LogError> {
+        let roster = Roster::open(options, members.load()?.unwrap_or_default(), history, true)?;
         Ok(Stage { identity: Arc::new(identity_of(options, roster)), members })
     }
 
@@ -160,6 +165,9 @@ impl<D: Disk> Stage<D> {
         let follow_members = async {
             loop {
                 self.identity.roster.news.notified().await;
+                if let Some(error) = self.identity.roster.lineage.take_failure() {
+                    return error;
+                }
                 if let Err(error) = self.identity.roster.adopt(&self.members) {
                     return error;
                 }

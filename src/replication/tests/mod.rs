@@ -7,6 +7,7 @@ mod doubt;
 mod faults;
 mod given_up;
 mod held_disk;
+mod history;
 mod lost_disk;
 mod lost_page;
 mod lost_snapshot;

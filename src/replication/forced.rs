@@ -1,0 +1,54 @@
+//! Forced recovery: the log of one stopped member becomes the group, with that member as the only voter.
+//!
+//! Invariant: the successor history is durable before the member can lead alone. After a crash in between, the member
+//! refuses its old peers and waits, and the recovery can be run again.
+
+use std::collections::BTreeMap;
+
+use raft::Storage as _;
+use raft::eraftpb::HardState;
+use raft_log::{Disk, History, HistoryRecord, HistoryState, Log, LogIndex, Membership, Standing};
+
+use super::history::random_id;
+use super::options::{ReplicaOptions, StartError};
+use super::peers::{Roster, dial};
+use super::{has_entries, identity_of, membership_of};
+
+/// The successor's term and membership version are this much higher than the survivor's. The lost members may have gone
+/// on without the survivor, and a name server that knows no histories gives id 0 to the highest term.
+const LEAP: u64 = 1_000;
+
+/// Makes the log the beginning of a new history. `address` is where the member's peers will reach it.
+pub(crate) async fn begin_successor<D: Disk>(
+    log: &mut Log<D>,
+    options: &ReplicaOptions,
+    address: String,
+) -> Result<History, StartError> {
+    debug_assert!(log.last_index() > LogIndex(0), "an empty log has nothing to recover");
+    let version = membership_of(log, options)?.version + LEAP;
+    let former = log.history_file().load()?.map(|record| record.history);
+    let history = History::successor_of(former.as_ref(), random_id());
+    log.history_file().store(&HistoryRecord::new(HistoryState::Committed, history.clone()))?;
+
+    let hard_state = log.initial_state()?.hard_state;
+    log.set_hard_state(HardState { term: hard_state.term + LEAP, vote: 0, ..hard_state });
+    log.begin_sync().await?;
+    log.set_standing(Standing::Voter)?;
+    let alone = Membership::first([options.member].into(), [(options.member, address)].into());
+    log.members_file().store(&Membership { version, ..alone })?;
+    Ok(history)
+}
+
+/// The other members of a stopped member's group that run with entries of its history, with their addresses.
+pub(crate) async fn running_peers<D: Disk>(
+    log: &Log<D>,
+    options: &ReplicaOptions,
+) -> Result<BTreeMap<u64, String>, StartError> {
+    let membership = membership_of(log, options)?;
+    let roster = Roster::open(options, membership, log.history_file(), has_entries(log))?;
+    let (table, identity) = (roster.table(), &identity_of(options, roster));
+    let asked = table.values().map(|peer| async move {
+        dial::find_running(identity, peer).await.map(|address| (peer.id, address))
+    });
+    Ok(futures_util::future::join_all(asked).await.into_iter().flatten().collect())
+}

@@ -1,0 +1,433 @@
+//! The history to which this member's log belongs. All of the member's tasks share it.
+//!
+//! Raft decides the id like an entry. A leader draws it, every append carries it, and a follower stores it before the
+//! entries. It is committed with the first entry that the leader appended after drawing it, because every later leader
+//! has that entry. From then on handshakes carry it, and [`rules`] decides what follows from them.
+//!
+//! Invariants: a history is durable before this member acts on it. No entry of one committed history reaches the log
+//! of another. A fenced member stays fenced.
+
+mod rules;
+mod stamp;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, Hasher as _, RandomState};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use raft::eraftpb::{Message, MessageType};
+use raft_log::{Disk, History, HistoryFile, HistoryRecord, HistoryState, LogError, Origin};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Duration, Instant};
+
+use super::MemberName;
+use super::wire::HistoryReport;
+use rules::{Own, Verdict};
+use stamp::Stamp;
+
+/// A peer of another history connects again every second. After this long without that, it counts as stopped.
+const CONFLICT_MEMORY: Duration = Duration::from_secs(10);
+/// The most peers of other histories that are remembered.
+const CONFLICTS_MAX: usize = 16;
+
+/// What name servers and operators are told of a member's history.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct HistoryStatus {
+    /// The committed history.
+    pub history: Option<History>,
+    /// Whether the log has entries with a payload.
+    pub has_entries: bool,
+    /// The history that has taken this member's place.
+    pub fenced_by: Option<History>,
+}
+
+/// Whether a member with a new directory may found its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Founding {
+    /// Nothing shows that the group exists.
+    #[default]
+    Allowed,
+    /// Not everybody who could know has been asked.
+    Waits,
+    /// The group exists.
+    Forbidden,
+}
+
+/// Replaces the file `history`.
+type Store = Box<dyn Fn(&HistoryRecord) -> Result<(), LogError> + Send + Sync>;
+
+/// See the module.
+pub(crate) struct Lineage {
+    group: String,
+    inner: Mutex<Inner>,
+    store: Store,
+    status: watch::Sender<HistoryStatus>,
+    /// Wakes the owner.
+    wake: Arc<Notify>,
+}
+
+#[derive(Default)]
+struct Inner {
+    own: Own,
+    /// The encoded [`Stamp`] of the record; empty without one.
+    stamp: Bytes,
+    founding: Founding,
+    /// All members know histories, so a log that is older than its id may get one.
+    may_name: bool,
+    /// The peers whose programs keep no history id.
+    earlier_programs: BTreeSet<u64>,
+    /// The history that all name servers list in place of this member's. It fences the member until its next start.
+    rival: Option<History>,
+    /// The peers of other histories, and when each was heard last.
+    conflicts: BTreeMap<u64, Instant>,
+    /// A peer has told this process the history, and no leader had.
+    is_from_peer: bool,
+    /// This member has moved to another history, so its votes are not those that the group knows.
+    has_moved: bool,
+    /// A failure of the disk, for the owner.
+    failure: Option<LogError>,
+}
+
+impl Inner {
+    fn status(&self) -> HistoryStatus {
+        HistoryStatus {
+            history: self.own.history(HistoryState::Committed).cloned(),
+            has_entries: self.own.has_entries,
+            fenced_by: self.fenced_by().cloned(),
+        }
+    }
+
+    fn fenced_by(&self) -> Option<&History> {
+        self.own.history(HistoryState::Fenced).or(self.rival.as_ref())
+    }
+
+    fn set_record(&mut self, record: Option<HistoryRecord>) {
+        self.stamp = record.as_ref().map(|record| Stamp::of(record).encode()).unwrap_or_default();
+        if record.as_ref().is_some_and(|record| record.state != HistoryState::Proposed) {
+            self.founding = Founding::Forbidden;
+        }
+        self.own.record = record;
+    }
+}
+
+/// A number that no other group draws.
+pub(super) fn random_id() -> u64 {
+    RandomState::new().build_hasher().finish()
+}
+
+impl Lineage {
+    /// The history in a log's directory.
+    pub(super) fn open<D: Disk>(
+        group: &str,
+        file: HistoryFile<D>,
+        has_entries: bool,
+        wake: Arc<Notify>,
+    ) -> Result<Lineage, LogError> {
+        let mut inner = Inner { own: Own { record: None, has_entries }, ..Inner::default() };
+        inner.set_record(file.load()?);
+        if let Some(successor) = inner.fenced_by() {
+            log_fence(group, successor);
+        }
+        Ok(Lineage {
+            group: group.to_owned(),
+            status: watch::Sender::new(inner.status()),
+            inner: Mutex::new(inner),
+            store: Box::new(move |record| file.store(record)),
+            wake,
+        })
+    }
+
+    /// The status, now and whenever it changes.
+    pub fn watch(&self) -> watch::Receiver<HistoryStatus> {
+        self.status.subscribe()
+    }
+
+    /// Whether another history has taken this member's place.
+    pub fn is_fenced(&self) -> bool {
+        self.inner.lock().fenced_by().is_some()
+    }
+
+    /// The peers of other histories that have tried to connect lately.
+    pub fn conflicts(&self) -> Vec<u64> {
+        let inner = self.inner.lock();
+        let lately = inner.conflicts.iter().filter(|(_, at)| at.elapsed() < CONFLICT_MEMORY);
+        lately.map(|(peer, _)| *peer).collect()
+    }
+
+    /// Whether a member with a new directory may found the group.
+    pub fn founding(&self) -> Founding {
+        self.inner.lock().founding
+    }
+
+    /// Changes whether this member may found the group. Once founding is forbidden, it stays so.
+    pub fn set_founding(&self, founding: Founding) {
+        let mut inner = self.inner.lock();
+        if inner.founding != Founding::Forbidden {
+            inner.founding = founding;
+            self.wake.notify_one();
+        }
+    }
+
+    /// All members know histories. So a leader may draw an id for a log that has entries already.
+    pub fn allow_naming(&self) {
+        self.inner.lock().may_name = true;
+    }
+
+    /// A name server lists another history. If that one replaces this member's, it counts like a peer's word.
+    pub fn hear_of(&self, listed: &History) {
+        let mut inner = self.inner.lock();
+        let is_successor = listed.succeeds(inner.own.history(HistoryState::Committed));
+        if is_successor && inner.fenced_by().is_none() {
+            let report = HistoryReport { history: listed.encode(), ..HistoryReport::default() };
+            let verdict = rules::meet(&inner.own, 0, Some(&report));
+            self.carry_out(&mut inner, verdict);
+        }
+    }
+
+    /// All name servers list an unrelated history. Only an operator can say which of the two is right.
+    pub fn yield_to(&self, rival: History) {
+        let mut inner = self.inner.lock();
+        if inner.fenced_by().is_none() {
+            tracing::error!(
+                group = self.group, %rival,
+                "the name servers list another group under this broker name, so this member takes \
+                 no part until it is started again: stop the group that is not wanted, and compare \
+                 the two with raftmq inspect"
+            );
+            inner.rival = Some(rival);
+            self.publish(&inner);
+        }
+    }
+
+    /// What this member says in a handshake with a peer.
+    pub(super) fn report_to(&self, peer: u64) -> HistoryReport {
+        let inner = self.inner.lock();
+        let own = &inner.own;
+        // A fenced member names its successor, so that the other old members are fenced too.
+        let is_fenced = inner.fenced_by().is_some();
+        let history =
+            own.history(if is_fenced { HistoryState::Fenced } else { HistoryState::Committed });
+        HistoryReport {
+            history: history.map(History::encode).unwrap_or_default(),
+            has_entries: own.has_entries,
+            is_fenced,
+            vouches: own.vouches_for(peer),
+        }
+    }
+
+    /// Takes a peer's handshake. An error says why the two members must not exchange anything.
+    pub(super) fn meet(&self, peer: u64, report: Option<&HistoryReport>) -> Result<(), String> {
+        let mut inner = self.inner.lock();
+        if report.is_some_and(|report| report.has_entries || !report.history.is_empty()) {
+            inner.founding = Founding::Forbidden;
+        }
+        let verdict = match inner.fenced_by() {
+            Some(_) => Verdict::Refuse,
+            None => rules::meet(&inner.own, peer, report),
+        };
+        let fits = self.carry_out(&mut inner, verdict.clone());
+        let name = MemberName(peer);
+        if let Some(successor) = inner.fenced_by() {
+            return Err(format!("history {successor} has taken this member's place"));
+        }
+        if report.is_some_and(|report| report.is_fenced) {
+            return Err(format!("member {name} is fenced"));
+        }
+        if verdict == Verdict::Refuse {
+            inner.conflicts.retain(|_, at| at.elapsed() < CONFLICT_MEMORY);
+            if inner.conflicts.len() < CONFLICTS_MAX {
+                inner.conflicts.insert(peer, Instant::now());
+            }
+            return Err(format!(
+                "member {name} has the log of another history: compare both directories with \
+                 raftmq inspect, and start the wrong member with an empty one"
+            ));
+        }
+        if fits { Ok(()) } else { Err("the disk has no room for the group's history".to_owned()) }
+    }
+
+    /// Whether a peer that was accepted with this report still fits, after this member's history has changed.
+    pub(super) fn still_fits(&self, peer: u64, report: Option<&HistoryReport>) -> bool {
+        let inner = self.inner.lock();
+        inner.fenced_by().is_none() && rules::meet(&inner.own, peer, report) == Verdict::Accept
+    }
+
+    /// Notes which program a member of the group runs, after its handshake was accepted.
+    pub(super) fn note_program(&self, peer: u64, report: Option<&HistoryReport>) {
+        let mut inner = self.inner.lock();
+        match report {
+            None => inner.earlier_programs.insert(peer),
+            Some(report) if report.history.is_empty() && report.has_entries => return,
+            Some(_) => inner.earlier_programs.remove(&peer),
+        };
+        let is_founded = |record: &&HistoryRecord| {
+            record.state == HistoryState::Committed && record.history.origin == Origin::Founded
+        };
+        if let Some(record) = inner.own.record.as_ref().filter(is_founded)
+            && record.unnamed_members.contains(&peer) != report.is_none()
+        {
+            let mut record = record.clone();
+            record.unnamed_members = &record.unnamed_members ^ &BTreeSet::from([peer]);
+            self.adopt(&mut inner, record);
+        }
+    }
+
+    /// Lets an append or a snapshot of a leader say to which history its entries belong.
+    pub(super) fn stamp(&self, message: &mut Message) {
+        if carries_entries(message) {
+            message.context = self.inner.lock().stamp.clone();
+        }
+    }
+
+    /// Whether raft may receive a message of the present leader. Stores the leader's history first.
+    pub(super) fn admits(&self, message: &Message) -> bool {
+        if !carries_entries(message) {
+            return true;
+        }
+        let mut inner = self.inner.lock();
+        let stamp = Stamp::decode(&message.context);
+        let fits = match (inner.own.history(HistoryState::Committed), stamp) {
+            _ if inner.fenced_by().is_some() => false,
+            (Some(own), Some(stamp)) => own.id == stamp.id,
+            (Some(own), None) => own.origin != Origin::Recovered,
+            (None, Some(_)) if inner.stamp == message.context => true,
+            (None, Some(stamp)) => stamp.record().is_some_and(|new| {
+                rules::may_follow(&inner.own, &new.history) && self.adopt(&mut inner, new)
+            }),
+            (None, None) => true,
+        };
+        let has_payload = || message.entries.iter().any(|entry| !entry.data.is_empty());
+        if fits && !inner.own.has_entries && (message.has_snapshot() || has_payload()) {
+            inner.own.has_entries = true;
+            self.publish(&inner);
+        }
+        fits
+    }
+
+    /// The state of this member's history; none without an id.
+    pub(super) fn state(&self) -> Option<HistoryState> {
+        self.inner.lock().own.record.as_ref().map(|record| record.state)
+    }
+
+    /// Draws an id as the leader of a history without one. False if that has to wait.
+    pub(super) fn propose(&self, is_first_entry: bool) -> bool {
+        let mut inner = self.inner.lock();
+        // A leader with an earlier program passes no id on, so a later leader could draw a second one.
+        let history = match is_first_entry && inner.earlier_programs.is_empty() {
+            _ if inner.own.record.is_some() => return false,
+            true if !inner.own.has_entries => History::founded(random_id()),
+            _ if inner.may_name => History::upgraded(random_id()),
+            _ => return false,
+        };
+        self.adopt(&mut inner, HistoryRecord::new(HistoryState::Proposed, history))
+    }
+
+    /// A majority has stored the proposed id.
+    pub(super) fn commit(&self) {
+        let mut inner = self.inner.lock();
+        if let Some(history) = inner.own.history(HistoryState::Proposed).cloned() {
+            self.adopt(&mut inner, HistoryRecord::new(HistoryState::Committed, history));
+        }
+    }
+
+    /// This member is about to propose entries with a payload.
+    pub(super) fn note_entries(&self) {
+        let mut inner = self.inner.lock();
+        if !std::mem::replace(&mut inner.own.has_entries, true) {
+            self.publish(&inner);
+        }
+    }
+
+    /// Whether this member has just found that its votes belong to another history. `leads_empty` says that it was
+    /// elected with an empty log: in a history that a peer knew to be committed, a majority has entries.
+    pub(super) fn take_move(&self, leads_empty: bool) -> bool {
+        let mut inner = self.inner.lock();
+        let is_usurper = leads_empty && std::mem::take(&mut inner.is_from_peer);
+        std::mem::take(&mut inner.has_moved) || is_usurper
+    }
+
+    /// A failure of the disk that ends the member.
+    pub(super) fn take_failure(&self) -> Option<LogError> {
+        self.inner.lock().failure.take()
+    }
+
+    /// Returns whether the peer's history is this member's now.
+    fn carry_out(&self, inner: &mut Inner, verdict: Verdict) -> bool {
+        match verdict {
+            Verdict::Accept => true,
+            Verdict::Refuse => false,
+            Verdict::Adopt(history) => {
+                let is_same = inner.own.record.as_ref().map(|own| own.history.id == history.id);
+                let is_stored =
+                    self.adopt(inner, HistoryRecord::new(HistoryState::Committed, history));
+                if is_stored && !inner.own.has_entries {
+                    inner.has_moved |= is_same == Some(false);
+                    inner.is_from_peer = is_same.is_none();
+                }
+                is_stored
+            }
+            Verdict::Fence(successor) => {
+                log_fence(&self.group, &successor);
+                // The member is fenced even if its disk has no room for the record.
+                inner.rival = Some(successor.clone());
+                self.publish(inner);
+                self.adopt(inner, HistoryRecord::new(HistoryState::Fenced, successor));
+                false
+            }
+        }
+    }
+
+    /// Stores a record and acts on it. False if the disk did not take it.
+    fn adopt(&self, inner: &mut Inner, mut record: HistoryRecord) -> bool {
+        debug_assert!(inner.own.history(HistoryState::Fenced).is_none(), "a fence stays");
+        let committed = inner.own.history(HistoryState::Committed);
+        let is_known = committed == Some(&record.history);
+        debug_assert!(
+            committed.is_none() || is_known || record.history.succeeds(committed),
+            "only a successor replaces a committed history"
+        );
+        if record.state == HistoryState::Committed && record.history.origin == Origin::Founded {
+            record.unnamed_members.extend(&inner.earlier_programs);
+        }
+        match (self.store)(&record) {
+            Ok(()) => {}
+            Err(LogError::NoSpace { .. }) => return false,
+            Err(error) => {
+                inner.failure.get_or_insert(error);
+                self.wake.notify_one();
+                return false;
+            }
+        }
+        if record.state == HistoryState::Committed && !is_known {
+            let (history, origin) = (&record.history, record.history.origin.word());
+            tracing::info!(group = self.group, %history, origin, "the group's history");
+        }
+        inner.set_record(Some(record));
+        self.publish(inner);
+        true
+    }
+
+    fn publish(&self, inner: &Inner) {
+        let status = inner.status();
+        self.status.send_if_modified(|published| {
+            let is_new = *published != status;
+            *published = status;
+            is_new
+        });
+        self.wake.notify_one();
+    }
+}
+
+fn carries_entries(message: &Message) -> bool {
+    matches!(message.get_msg_type(), MessageType::MsgAppend | MessageType::MsgSnapshot)
+}
+
+fn log_fence(group: &str, successor: &History) {
+    tracing::error!(
+        group, %successor,
+        "this member is fenced and takes no part: a forced recovery has replaced its history. Its \
+         data is kept, and raftmq inspect reads it. To use this machine again, start it with an \
+         empty directory and run raftmq admin addMember"
+    );
+}

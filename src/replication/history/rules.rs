@@ -1,0 +1,163 @@
+//! Decides whether two members belong to one history, and what a member learns from the other.
+//!
+//! Invariant: every decision follows from the two reports alone, without clock or I/O. A member with entries never
+//! moves from one committed history to another.
+
+use raft_log::{History, HistoryRecord, HistoryState, Origin};
+
+use crate::replication::wire::HistoryReport;
+
+/// What a member knows of its own history.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Own {
+    /// The content of the file `history`.
+    pub record: Option<HistoryRecord>,
+    /// The log has, or had, an entry with a payload. The empty entries that open terms are the same in every history.
+    pub has_entries: bool,
+}
+
+impl Own {
+    /// The history in the file, if it has this state.
+    pub fn history(&self, state: HistoryState) -> Option<&History> {
+        self.record.as_ref().filter(|record| record.state == state).map(|record| &record.history)
+    }
+
+    /// Whether a peer has taken part in this history with a program that keeps no id.
+    pub fn vouches_for(&self, peer: u64) -> bool {
+        self.record.as_ref().is_some_and(|record| record.unnamed_members.contains(&peer))
+    }
+}
+
+/// The result of a handshake, as far as histories are concerned.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// The two members may exchange entries.
+    Accept,
+    /// They may, once this member has stored the peer's history.
+    Adopt(History),
+    /// This history has replaced the member's own.
+    Fence(History),
+    /// The peer belongs to another history.
+    Refuse,
+}
+
+/// Judges a peer's report. Programs that keep no history id send none.
+pub(super) fn meet(own: &Own, peer: u64, report: Option<&HistoryReport>) -> Verdict {
+    let committed = own.history(HistoryState::Committed);
+    let origin = committed.map(|history| history.origin);
+    let accept_if = |fits| if fits { Verdict::Accept } else { Verdict::Refuse };
+    let Some(report) = report else {
+        // Nothing tells whether such a member is one of those that a recovery left behind.
+        return accept_if(origin != Some(Origin::Recovered));
+    };
+    if report.history.is_empty() {
+        return accept_if(match origin {
+            _ if !report.has_entries => true,
+            None | Some(Origin::Upgraded) => true,
+            Some(Origin::Founded) => own.vouches_for(peer),
+            Some(_) => false,
+        });
+    }
+    let Some(theirs) = History::decode(&report.history) else { return Verdict::Refuse };
+    let known = own.record.as_ref().map(|record| &record.history);
+    if theirs.succeeds(committed) || theirs.succeeds(known) {
+        return if own.has_entries { Verdict::Fence(theirs) } else { Verdict::Adopt(theirs) };
+    }
+    if let Some(committed) = committed {
+        return accept_if(committed.id == theirs.id);
+    }
+    if may_follow(own, &theirs) || report.vouches {
+        Verdict::Adopt(theirs)
+    } else {
+        Verdict::Refuse
+    }
+}
+
+/// Whether a log without a committed id can belong to a history. A founded history has had its id since its first
+/// entry, so a log with entries and without that id is another group's.
+pub(super) fn may_follow(own: &Own, history: &History) -> bool {
+    let is_proposed = own.record.as_ref().is_some_and(|record| record.history.id == history.id);
+    !own.has_entries || is_proposed || history.origin == Origin::Upgraded
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PEER: u64 = 2;
+
+    fn own(record: Option<(HistoryState, &History)>, has_entries: bool) -> Own {
+        let record = record.map(|(state, history)| HistoryRecord::new(state, history.clone()));
+        Own { record, has_entries }
+    }
+
+    fn of(history: &History) -> Own {
+        own(Some((HistoryState::Committed, history)), true)
+    }
+
+    fn report(history: Option<&History>, has_entries: bool) -> HistoryReport {
+        let history = history.map(History::encode).unwrap_or_default();
+        HistoryReport { history, has_entries, ..HistoryReport::default() }
+    }
+
+    fn meets(own: &Own, history: &History) -> Verdict {
+        meet(own, PEER, Some(&report(Some(history), true)))
+    }
+
+    #[test]
+    fn members_of_two_histories_refuse_each_other() {
+        let (one, other) = (History::founded(1), History::founded(2));
+        assert_eq!(meets(&of(&one), &one), Verdict::Accept);
+        assert_eq!(meets(&of(&one), &other), Verdict::Refuse);
+        assert_eq!(meets(&of(&one), &History::upgraded(3)), Verdict::Refuse);
+        let [left, right] = [4, 5].map(|id| History::successor_of(Some(&one), id));
+        assert_eq!(meets(&of(&left), &right), Verdict::Refuse, "two recoveries of one group");
+    }
+
+    #[test]
+    fn a_member_without_entries_takes_the_history_of_its_peer() {
+        let history = History::founded(1);
+        let outvoted = History::founded(2);
+        for empty in [own(None, false), own(Some((HistoryState::Proposed, &outvoted)), false)] {
+            assert_eq!(meets(&empty, &history), Verdict::Adopt(history.clone()));
+        }
+        assert_eq!(meet(&of(&history), PEER, Some(&report(None, false))), Verdict::Accept);
+    }
+
+    #[test]
+    fn a_successor_fences_members_with_entries_and_takes_those_without() {
+        let old = History::founded(1);
+        let new = History::successor_of(Some(&old), 2);
+        assert_eq!(meets(&of(&old), &new), Verdict::Fence(new.clone()));
+        assert_eq!(meets(&of(&new), &old), Verdict::Refuse);
+        let waiting = own(Some((HistoryState::Committed, &old)), false);
+        assert_eq!(meets(&waiting, &new), Verdict::Adopt(new.clone()));
+        assert_eq!(meet(&of(&new), PEER, None), Verdict::Refuse, "an earlier program");
+        assert_eq!(meet(&of(&new), PEER, Some(&report(None, true))), Verdict::Refuse);
+        let after_unnamed = History::successor_of(None, 3);
+        assert_eq!(meets(&own(None, true), &after_unnamed), Verdict::Fence(after_unnamed.clone()));
+        assert_eq!(meets(&of(&old), &after_unnamed), Verdict::Refuse);
+    }
+
+    #[test]
+    fn a_log_of_an_earlier_release_is_not_spliced_with_a_new_group() {
+        let (unnamed, founded, upgraded) =
+            (own(None, true), History::founded(1), History::upgraded(2));
+        let says_unnamed = report(None, true);
+        assert_eq!(meets(&unnamed, &founded), Verdict::Refuse);
+        assert_eq!(meet(&of(&founded), PEER, Some(&says_unnamed)), Verdict::Refuse);
+        assert_eq!(meets(&unnamed, &upgraded), Verdict::Adopt(upgraded.clone()));
+        assert_eq!(meet(&of(&upgraded), PEER, Some(&says_unnamed)), Verdict::Accept);
+    }
+
+    #[test]
+    fn a_member_that_took_part_with_an_earlier_program_stays_after_its_upgrade() {
+        let founded = History::founded(1);
+        let mut witness = of(&founded);
+        assert_eq!(meet(&witness, PEER, None), Verdict::Accept);
+        witness.record.as_mut().unwrap().unnamed_members.insert(PEER);
+        assert_eq!(meet(&witness, PEER, Some(&report(None, true))), Verdict::Accept);
+        let vouching = HistoryReport { vouches: true, ..report(Some(&founded), true) };
+        assert_eq!(meet(&own(None, true), PEER, Some(&vouching)), Verdict::Adopt(founded));
+    }
+}

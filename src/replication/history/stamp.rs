@@ -1,0 +1,76 @@
+//! The history id as a leader's appends carry it, in the field `context`, which raft does not use there.
+//!
+//! A handshake is too early for the id: the first leader draws it when the connections are open already.
+
+use bytes::{BufMut as _, Bytes};
+use raft_log::{History, HistoryRecord, HistoryState, Origin};
+
+/// The bit that says that the id is committed.
+const COMMITTED: u8 = 1;
+/// The bits that name the origin; both clear for a founded history.
+const UPGRADED: u8 = 2;
+const RECOVERED: u8 = 4;
+
+/// What an append says of its leader's history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Stamp {
+    pub id: u64,
+    flags: u8,
+}
+
+impl Stamp {
+    /// The stamp of a leader with this record.
+    pub fn of(record: &HistoryRecord) -> Stamp {
+        let origin = match record.history.origin {
+            Origin::Founded => 0,
+            Origin::Upgraded => UPGRADED,
+            _ => RECOVERED,
+        };
+        let state = if record.state == HistoryState::Committed { COMMITTED } else { 0 };
+        Stamp { id: record.history.id, flags: origin | state }
+    }
+
+    /// The record that a follower stores. None for a recovered history, which only a handshake tells in full.
+    pub fn record(self) -> Option<HistoryRecord> {
+        let history = match self.flags & !COMMITTED {
+            0 => History::founded(self.id),
+            UPGRADED => History::upgraded(self.id),
+            _ => return None,
+        };
+        let is_committed = self.flags & COMMITTED != 0;
+        let state = if is_committed { HistoryState::Committed } else { HistoryState::Proposed };
+        Some(HistoryRecord::new(state, history))
+    }
+
+    pub fn encode(self) -> Bytes {
+        let mut bytes = self.id.to_be_bytes().to_vec();
+        bytes.put_u8(self.flags);
+        bytes.into()
+    }
+
+    /// None for the append of a leader that has no id.
+    pub fn decode(context: &[u8]) -> Option<Stamp> {
+        let (id, rest) = context.split_first_chunk()?;
+        Some(Stamp { id: u64::from_be_bytes(*id), flags: *rest.first()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_gets_the_record_of_its_leader() {
+        let sent = |record| Stamp::decode(&Stamp::of(record).encode()).unwrap();
+        let records = [
+            HistoryRecord::new(HistoryState::Proposed, History::founded(7)),
+            HistoryRecord::new(HistoryState::Committed, History::upgraded(u64::MAX)),
+        ];
+        for record in &records {
+            assert_eq!(sent(record).record().as_ref(), Some(record));
+        }
+        let recovered = HistoryRecord::new(HistoryState::Committed, History::successor_of(None, 9));
+        assert_eq!((sent(&recovered).id, sent(&recovered).record()), (9, None));
+        assert_eq!(Stamp::decode(b""), None);
+    }
+}

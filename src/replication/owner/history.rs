@@ -1,0 +1,84 @@
+//! The owner's part in the group's history: a leader draws and commits the id, and a fenced member steps down.
+//!
+//! Invariant: a new group's id is committed before its first entry with a payload is proposed, unless the disk is full.
+
+use raft::eraftpb::Entry;
+use raft::{INVALID_ID, StateRole};
+use raft_log::{Disk, HistoryState};
+
+use super::Owner;
+use super::lead::Leading;
+use crate::replication::fatal::MemberError;
+use crate::replication::history::Founding;
+use crate::replication::machine::Sequencer;
+
+/// The entry with which a proposed id is committed.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Naming {
+    term: u64,
+    index: u64,
+}
+
+impl<D: Disk, S: Sequencer> Owner<D, S> {
+    /// Acts on what this member has learned of its history. Called before raft's messages are sent.
+    pub(super) async fn keep_history(&mut self) -> Result<(), MemberError> {
+        if let Some(error) = self.lineage.take_failure() {
+            return Err(error.into());
+        }
+        let raft = &self.raft.raft;
+        if self.lineage.is_fenced() {
+            if raft.state != StateRole::Follower || raft.leader_id != INVALID_ID {
+                self.step_down();
+            }
+            return Ok(());
+        }
+        if self.lineage.take_move(self.leading.is_some_and(|leading| leading.first_index == 1)) {
+            return self.become_lost().await;
+        }
+        if let Some(leading) = self.leading {
+            self.name_history(leading);
+        }
+        Ok(())
+    }
+
+    /// Draws an id if the history has none, and commits a proposed one.
+    fn name_history(&mut self, leading: Leading) {
+        let raft_log = &self.raft.raft.raft_log;
+        let (term, last_index, committed) =
+            (leading.term, raft_log.last_index(), raft_log.committed);
+        match self.lineage.state() {
+            // The first entry of the term has not left this member yet.
+            None if self.raft.store().last_index().0 < leading.first_index => {
+                self.lineage.propose(leading.first_index == 1);
+            }
+            None => {
+                let has_room = self.may_propose() && self.raft.store().check_space().is_ok();
+                if leading.serving && has_room && self.lineage.propose(false) {
+                    self.naming = Some(Naming { term, index: last_index + 1 });
+                    self.step_proposal(Entry::default());
+                }
+            }
+            Some(HistoryState::Proposed) => {
+                let naming = self.naming.filter(|naming| naming.term == term);
+                if committed >= naming.map_or(leading.first_index, |naming| naming.index) {
+                    self.lineage.commit();
+                }
+            }
+            Some(_) => {}
+        }
+        if leading.serving {
+            self.lineage.note_entries();
+        }
+    }
+
+    /// Whether this member may found its group, if its directory is new. A peer that refuses it knows of a group that
+    /// differs from the configured one.
+    pub(super) fn founding(&self) -> Founding {
+        match self.lineage.founding() {
+            Founding::Allowed if self.peers.table().values().any(|peer| peer.refuses()) => {
+                Founding::Waits
+            }
+            founding => founding,
+        }
+    }
+}

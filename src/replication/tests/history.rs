@@ -1,0 +1,81 @@
+//! How a group gets its history id, and what the id keeps apart.
+
+use raft_log::fault::{Loss, SimDisk};
+use raft_log::{Disk, History, Origin};
+
+use super::cluster::{Cluster, Settings, within};
+use super::{append_many, values};
+use crate::replication::forced::begin_successor;
+
+impl<D: Disk> Cluster<D> {
+    /// The committed history of a member, once it has one.
+    async fn history(&self, id: u64) -> History {
+        let mut status = self.handle(id).lineage().watch();
+        let named = within("a history", status.wait_for(|status| status.history.is_some())).await;
+        named.unwrap().history.clone().unwrap()
+    }
+}
+
+/// A stopped group of three with ten values on every member, and its history.
+async fn stopped_group<D: Disk>(disk: impl Fn(u64) -> D) -> (Cluster<D>, History) {
+    let mut cluster = Cluster::running_on(Settings::default(), disk).await;
+    let leader = cluster.leader().await;
+    append_many(&cluster, leader, 0, 10, 10).await;
+    cluster.converge(leader).await;
+    let history = cluster.history(leader).await;
+    for id in 1..=3 {
+        assert_eq!(cluster.history(id).await, history);
+    }
+    cluster.kill_all().await;
+    (cluster, history)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_of_an_earlier_release_gets_an_id_once_that_is_allowed() {
+    let (mut cluster, founded) = stopped_group(|_| raft_log::RealDisk::new()).await;
+    assert_eq!(founded.origin, Origin::Founded);
+    (1..=3).for_each(|id| std::fs::remove_file(cluster.log_dir(id).join("history")).unwrap());
+    cluster.start_member(1).await;
+    cluster.start_member(2).await;
+    let leader = cluster.leader().await;
+    append_many(&cluster, leader, 10, 10, 10).await;
+    assert!(!cluster.log_dir(leader).join("history").exists());
+
+    cluster.handle(leader).lineage().allow_naming();
+    let upgraded = cluster.history(leader).await;
+    assert_eq!(upgraded.origin, Origin::Upgraded);
+    cluster.start_member(3).await;
+    append_many(&cluster, leader, 20, 10, 10).await;
+    cluster.converge(leader).await;
+    for id in 1..=3 {
+        assert_eq!(cluster.history(id).await, upgraded);
+        assert_eq!(values(&cluster, id), Vec::from_iter(0..30));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_that_loses_power_at_any_call_never_leads_the_old_history_alone() {
+    let (mut cluster, old) = stopped_group(|_| SimDisk::new()).await;
+    let options = cluster.options(1).await;
+    let mut interruptions = 0;
+    for call in 1.. {
+        let mut log = cluster.open_log(1);
+        cluster.disk(1).power_off_at_call(call);
+        let recovered = begin_successor(&mut log, &options, "host:1".to_owned()).await;
+        drop(log);
+        cluster.lose_power(1, Loss::All);
+        let log = cluster.open_log(1);
+        let history = log.history_file().load().unwrap().unwrap().history;
+        let is_alone = log.members_file().load().unwrap().is_some();
+        assert!(!is_alone || history.succeeds(Some(&old)), "{call}");
+        if let Ok(recovered) = recovered {
+            assert!(is_alone && history == recovered);
+            break;
+        }
+        interruptions += 1;
+    }
+    assert!(interruptions > 5, "{interruptions}");
+    cluster.start_member(1).await;
+    append_many(&cluster, cluster.leader().await, 10, 10, 10).await;
+    assert_eq!(values(&cluster, 1), Vec::from_iter(0..20));
+}
