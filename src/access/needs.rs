@@ -248,6 +248,7 @@ impl<'a> Gatherer<'a> {
             | request::DELETE_KV_CONFIG
             | request::REGISTER_BROKER
             | request::UNREGISTER_BROKER
+            | request::REPORT_FENCED_BROKER
             | request::BROKER_HEARTBEAT
             | request::WIPE_WRITE_PERM_OF_BROKER
             | request::ADD_WRITE_PERM_OF_BROKER

@@ -7,6 +7,7 @@ use crate::config::{Environment, LOCKED_KEYS, NamesrvConfig, Properties, RESTART
 use crate::protocol::body::KvTable;
 use crate::protocol::code::{request, response};
 use crate::protocol::fastjson::JsonBody;
+use crate::protocol::history::FENCED_BROKERS;
 use crate::protocol::route::{BrokerData, TopicList, TopicRouteData};
 use crate::remoting::RemotingCommand;
 
@@ -33,7 +34,7 @@ impl Service {
     /// Answers the requests that come neither from brokers nor from clients.
     pub(super) fn answer_operator(&mut self, command: &RemotingCommand) -> Result {
         match command.code {
-            request::GET_BROKER_CLUSTER_INFO => Ok(with_body(self.table.cluster_info().encode())),
+            request::GET_BROKER_CLUSTER_INFO => Ok(self.cluster_info()),
             request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => {
                 let topics = self.table.topics();
                 listed(self.config.enable_all_topic_list, topics)
@@ -96,6 +97,16 @@ impl Service {
                 format!(" request type {code} not supported"),
             )),
         }
+    }
+
+    fn cluster_info(&self) -> Answer {
+        let mut answer = with_body(self.table.cluster_info().encode());
+        let fenced = Vec::from_iter(self.histories.fenced());
+        if !fenced.is_empty() {
+            let listed = serde_json::json!(fenced).to_string();
+            answer.response.ext_fields.insert(FENCED_BROKERS, listed.as_str());
+        }
+        answer
     }
 
     fn unit_topics(&self, which: UnitTopics) -> Result {

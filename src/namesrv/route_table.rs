@@ -290,6 +290,35 @@ impl RouteTable {
         Departure { broker_name, broker_addr, broker_id }
     }
 
+    /// Removes a group's fence, and its members of a term after `term`; all members without a `term`.
+    pub(super) fn forget_terms(&mut self, broker_name: &str, term: Option<i64>) -> Vec<Departure> {
+        self.fences.remove(broker_name);
+        #[cfg(madsim)]
+        {
+            // The terms that follow are not compared with the earlier ones.
+            self.life = crate::hooks::observe::new_route_table();
+        }
+        let gone = self.terms_of(broker_name).filter(|(_, own)| term.is_none() || *own > term);
+        let gone: Vec<String> = gone.map(|(address, _)| address.to_owned()).collect();
+        gone.iter().filter_map(|address| self.unregister(broker_name, address)).collect()
+    }
+
+    /// The address and the term of each member of a group.
+    pub(super) fn terms_of<'a>(
+        &'a self,
+        broker_name: &'a str,
+    ) -> impl Iterator<Item = (&'a str, Option<i64>)> {
+        let from_first = self.members.range((broker_name.to_owned(), String::new())..);
+        let own = from_first.take_while(move |((name, _), _)| name == broker_name);
+        own.map(|((_, address), member)| (address.as_str(), member.term))
+    }
+
+    /// The highest term of a group's fence and members.
+    pub(super) fn highest_term(&self, broker_name: &str) -> Option<i64> {
+        let fence = self.fences.get(broker_name).map(|fence| fence.term);
+        self.terms_of(broker_name).map(|(_, term)| term).fold(fence, Option::max)
+    }
+
     /// Records that a broker is alive. Returns whether the broker is known.
     pub fn heard(&mut self, now_ms: i64, broker_name: &str, broker_addr: &str) -> bool {
         let key = (broker_name.to_owned(), broker_addr.to_owned());

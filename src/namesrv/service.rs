@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use raft_log::History;
 use tracing::{info, warn};
 
 use crate::config::NamesrvConfig;
@@ -12,8 +13,10 @@ use crate::protocol::body::{KvTable, RegisterBrokerBody};
 use crate::protocol::code::{request, response};
 use crate::protocol::data_version::DataVersion;
 use crate::protocol::fastjson::{BodyError, JsonBody};
+use crate::protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, SET_BACK_FROM};
 use crate::remoting::{FieldError, RemotingCommand};
 
+use super::histories::{Claimed, Histories};
 use super::kv::{KvConfig, ORDER_TOPIC_CONFIG};
 use super::readiness::Readiness;
 use super::record::Change;
@@ -81,6 +84,7 @@ pub(super) type Result = std::result::Result<Answer, Refusal>;
 pub struct Service {
     pub(super) config: NamesrvConfig,
     pub(super) table: RouteTable,
+    pub(super) histories: Histories,
     pub(super) readiness: Readiness,
     pub(super) kv: KvConfig,
 }
@@ -90,7 +94,13 @@ impl Service {
     pub fn new(config: NamesrvConfig, kv: KvConfig, now_ms: i64) -> Service {
         let expired_timeout_ms = i64::try_from(config.broker_expired_timeout_ms);
         let table = RouteTable::new(expired_timeout_ms.unwrap_or(i64::MAX));
-        Service { config, table, readiness: Readiness::new(now_ms), kv }
+        Service {
+            config,
+            table,
+            histories: Histories::default(),
+            readiness: Readiness::new(now_ms),
+            kv,
+        }
     }
 
     /// The path of the key-value settings.
@@ -108,6 +118,7 @@ impl Service {
         let answer = match command.code {
             request::REGISTER_BROKER => self.register_broker(now_ms, connection, command),
             request::UNREGISTER_BROKER => self.unregister_broker(command),
+            request::REPORT_FENCED_BROKER => self.note_fenced(now_ms, connection, command),
             request::QUERY_DATA_VERSION => self.query_data_version(now_ms, command),
             request::BROKER_HEARTBEAT => self.heartbeat(now_ms, command),
             request::GET_ROUTEINFO_BY_TOPIC => self.route(now_ms, command),
@@ -118,12 +129,14 @@ impl Service {
 
     /// Removes the brokers that registered on a closed connection.
     pub fn connection_closed(&mut self, connection: ConnectionId) {
+        self.histories.connection_closed(connection);
         log_departures("connection closed", &self.table.connection_closed(connection));
     }
 
     /// Removes brokers that were silent for too long.
     pub fn scan(&mut self, now_ms: i64) {
         log_departures("silent for too long", &self.table.expire(now_ms));
+        self.histories.expire(now_ms, &self.table);
     }
 
     fn register_broker(
@@ -166,8 +179,19 @@ impl Service {
         let name = registration.broker_name.clone();
         let address = registration.broker_addr.clone();
         let (id, term) = (registration.broker_id, registration.raft_term);
+        match self.histories.admit(now_ms, &mut self.table, &registration, &claimed(command)?) {
+            Ok(departures) => log_departures("its history was replaced or set back", &departures),
+            Err(listed) => {
+                warn!(broker_name = name, address, %listed, "a broker of another history is refused");
+                let remark = format!("{name} is listed with another history, {listed}");
+                let refusal = RemotingCommand::error(response::SYSTEM_ERROR, remark);
+                return Ok(refusal.with_ext(HISTORY, listed.encode().as_str()).into());
+            }
+        }
+        let exists = self.histories.group_exists(&self.table, &registration);
         let outcome = self.table.register(now_ms, registration);
-        let mut answer = RemotingCommand::response(response::SUCCESS);
+        let mut answer =
+            RemotingCommand::response(response::SUCCESS).with_ext(GROUP_EXISTS, exists);
         match outcome {
             Outcome::Accepted { new_member, leader_changed } => {
                 if new_member {
@@ -186,7 +210,8 @@ impl Service {
                     address, id, term, known_term, "stale registration ignored"
                 );
                 if let Some(known_term) = known_term {
-                    answer = answer.with_ext(RAFT_TERM, known_term);
+                    let highest = self.table.highest_term(&name).unwrap_or(known_term);
+                    answer = answer.with_ext(RAFT_TERM, known_term).with_ext(HIGHEST_TERM, highest);
                 }
             }
         }
@@ -208,6 +233,18 @@ impl Service {
         let address = named(command, "brokerAddr")?;
         let departure = self.table.unregister(&name, &address);
         log_departures("unregistered", departure.as_slice());
+        Ok(success())
+    }
+
+    fn note_fenced(
+        &mut self,
+        now_ms: i64,
+        connection: ConnectionId,
+        command: &RemotingCommand,
+    ) -> Result {
+        let name = named(command, "brokerName")?;
+        let address = named(command, "brokerAddr")?;
+        self.histories.note_fenced(now_ms, &name, &address, connection);
         Ok(success())
     }
 
@@ -253,6 +290,16 @@ impl Service {
         }
         Ok(RemotingCommand::response(response::SUCCESS).with_body(route.encode()).into())
     }
+}
+
+/// What a registration says of its sender's history.
+fn claimed(command: &RemotingCommand) -> std::result::Result<Claimed, Refusal> {
+    let unreadable = || Refusal::new(response::SYSTEM_ERROR, format!("{HISTORY} cannot be read"));
+    let history = command.ext_fields.get(HISTORY).map(History::decode);
+    Ok(Claimed {
+        history: history.map(|history| history.ok_or_else(unreadable)).transpose()?,
+        set_back_from: command.ext_fields.get_i64(SET_BACK_FROM)?,
+    })
 }
 
 /// The value of a field that must be present and not blank.

@@ -169,6 +169,8 @@ pub mod request {
         /// raftmq's own: a follower asks the leader how far it must apply the log to know everything acknowledged. No
         /// fields. The answer has the field `index`.
         GET_READ_INDEX = 9021,
+        /// raftmq's own: a broker tells a name server that it is fenced, with the fields of an unregistration.
+        REPORT_FENCED_BROKER = 9022,
         POP_MESSAGE = 200_050,
         ACK_MESSAGE = 200_051,
         PEEK_MESSAGE = 200_052,

@@ -14,6 +14,7 @@ pub mod fastjson;
 pub mod filter;
 pub mod group;
 pub mod heartbeat;
+pub(crate) mod history;
 mod lenient;
 pub mod light_queue;
 pub mod lite_topic;

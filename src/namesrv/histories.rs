@@ -1,0 +1,256 @@
+//! The history that is listed under each broker name.
+//!
+//! Terms order the leaders of one history only. So this check comes before the route table's, and clears the table's
+//! terms when the history changes. A pure state machine without clock or I/O.
+//!
+//! Invariant: the routes never name members of two histories under one broker name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_log::{History, Origin};
+
+use super::registration::Registration;
+use super::route_table::{ConnectionId, Departure, RouteTable};
+
+/// After a forced recovery, members of the old history are refused for this long even if no new member is registered.
+const SUCCESSOR_MEMORY_MS: i64 = 24 * 60 * 60 * 1000;
+/// The most brokers that are remembered as fenced.
+const FENCED_MAX: usize = 256;
+
+/// What a registration says of its sender's history.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Claimed {
+    /// None from a member whose group has no id, from one that has not learned it, and from other programs.
+    pub history: Option<History>,
+    /// The sender has learned that this term is the highest one here, and a majority has confirmed it as leader since.
+    /// So the whole group was set back to backups.
+    pub set_back_from: Option<i64>,
+}
+
+#[derive(Debug)]
+struct Listed {
+    history: History,
+    /// The addresses that have registered with this history.
+    addresses: BTreeSet<String>,
+    confirmed_ms: i64,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Histories {
+    listed: BTreeMap<String, Listed>,
+    /// Brokers of other histories, by broker name and address, with their connection and when they were heard last.
+    fenced: BTreeMap<(String, String), (ConnectionId, i64)>,
+}
+
+impl Histories {
+    /// Makes room in the table for a registration, and returns the brokers that had to leave.
+    ///
+    /// # Errors
+    /// With the listed history, if the registration belongs to another one.
+    pub fn admit(
+        &mut self,
+        now_ms: i64,
+        table: &mut RouteTable,
+        registration: &Registration,
+        claimed: &Claimed,
+    ) -> Result<Vec<Departure>, History> {
+        let (name, address) = (&registration.broker_name, &registration.broker_addr);
+        if let Some(listed) = self.rival(table, registration, claimed.history.as_ref()) {
+            let listed = listed.clone();
+            self.note_fenced(now_ms, name, address, registration.connection);
+            return Err(listed);
+        }
+        self.fenced.remove(&(name.clone(), address.clone()));
+        let Some(history) = &claimed.history else {
+            if let Some(listed) = self.listed.get_mut(name) {
+                listed.addresses.remove(address);
+            }
+            return Ok(Vec::new());
+        };
+        let known = self.listed.get(name).map(|listed| listed.history.id);
+        let departures = match known {
+            Some(id) if id == history.id => match claimed.set_back_from {
+                Some(term) if table.highest_term(name) == Some(term) => {
+                    table.forget_terms(name, registration.raft_term)
+                }
+                _ => Vec::new(),
+            },
+            // The members that are registered without an id have not learned it yet.
+            None if history.origin != Origin::Recovered
+                && table.terms_of(name).next().is_some() =>
+            {
+                Vec::new()
+            }
+            _ => table.forget_terms(name, None),
+        };
+        if known != Some(history.id) {
+            self.listed.remove(name);
+        }
+        let listed = self.listed.entry(name.clone()).or_insert_with(|| Listed {
+            history: history.clone(),
+            addresses: BTreeSet::new(),
+            confirmed_ms: now_ms,
+        });
+        listed.addresses.insert(address.clone());
+        listed.confirmed_ms = now_ms;
+        Ok(departures)
+    }
+
+    /// The listed history, if it keeps a registration out.
+    fn rival(
+        &self,
+        table: &RouteTable,
+        registration: &Registration,
+        claimed: Option<&History>,
+    ) -> Option<&History> {
+        let listed = &self.listed.get(&registration.broker_name)?.history;
+        let runs = self.has_other_member(table, registration);
+        let is_rival = match claimed {
+            Some(claimed) if claimed.id == listed.id || claimed.succeeds(Some(listed)) => false,
+            Some(claimed) => runs || listed.succeeds(Some(claimed)),
+            // A recovered group has no members without its id, except new ones, which have no term either.
+            None => {
+                let has_term = registration.raft_term.is_some_and(|term| term > 0);
+                has_term && listed.origin == Origin::Recovered && (runs || listed.succeeds(None))
+            }
+        };
+        is_rival.then_some(listed)
+    }
+
+    /// Whether a member at another address is registered with the listed history.
+    fn has_other_member(&self, table: &RouteTable, registration: &Registration) -> bool {
+        let name = &registration.broker_name;
+        let mut addresses = self.listed.get(name).into_iter().flat_map(|listed| &listed.addresses);
+        addresses
+            .any(|other| *other != registration.broker_addr && is_registered(table, name, other))
+    }
+
+    /// Whether another member shows that the sender's group has been founded.
+    pub fn group_exists(&self, table: &RouteTable, registration: &Registration) -> bool {
+        let has_voted = |(address, term): (&str, Option<i64>)| {
+            address != registration.broker_addr && term.is_some_and(|term| term > 0)
+        };
+        self.has_other_member(table, registration)
+            || table.terms_of(&registration.broker_name).any(has_voted)
+    }
+
+    /// Notes a broker that runs with another history.
+    pub fn note_fenced(&mut self, now_ms: i64, name: &str, address: &str, on: ConnectionId) {
+        let key = (name.to_owned(), address.to_owned());
+        if self.fenced.len() < FENCED_MAX || self.fenced.contains_key(&key) {
+            self.fenced.insert(key, (on, now_ms));
+        }
+    }
+
+    /// The names and addresses of the brokers that run with another history.
+    pub fn fenced(&self) -> impl Iterator<Item = &(String, String)> {
+        self.fenced.keys()
+    }
+
+    pub fn connection_closed(&mut self, connection: ConnectionId) {
+        self.fenced.retain(|_, (on, _)| *on != connection);
+    }
+
+    /// Forgets what no registration has confirmed for too long.
+    pub fn expire(&mut self, now_ms: i64, table: &RouteTable) {
+        self.fenced.retain(|_, (_, heard_ms)| now_ms - *heard_ms <= table.expired_timeout_ms);
+        self.listed.retain(|name, listed| {
+            listed.addresses.retain(|address| is_registered(table, name, address));
+            let memory_ms = match listed.history.origin {
+                Origin::Recovered => SUCCESSOR_MEMORY_MS,
+                _ => table.expired_timeout_ms,
+            };
+            !listed.addresses.is_empty() || now_ms - listed.confirmed_ms <= memory_ms
+        });
+    }
+}
+
+fn is_registered(table: &RouteTable, name: &str, address: &str) -> bool {
+    table.terms_of(name).any(|(registered, _)| registered == address)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Server(Histories, RouteTable);
+
+    impl Server {
+        fn new() -> Server {
+            Server(Histories::default(), RouteTable::new(120_000))
+        }
+
+        /// Registers a leader, and returns the history that keeps it out.
+        fn lead(&mut self, address: &str, term: i64, claimed: Claimed) -> Option<History> {
+            let registration = registration(address, term);
+            let refusal = self.0.admit(0, &mut self.1, &registration, &claimed).err();
+            if refusal.is_none() {
+                self.1.register(0, registration);
+            }
+            self.1.assert_invariants();
+            refusal
+        }
+
+        fn leader(&self) -> Option<&str> {
+            self.1.leader("a").map(|(address, _)| address)
+        }
+    }
+
+    fn registration(address: &str, term: i64) -> Registration {
+        let (broker_name, broker_addr) = ("a".to_owned(), address.to_owned());
+        Registration { broker_name, broker_addr, raft_term: Some(term), ..Registration::default() }
+    }
+
+    fn of(history: &History) -> Claimed {
+        Claimed { history: Some(history.clone()), set_back_from: None }
+    }
+
+    #[test]
+    fn a_second_history_is_listed_only_when_the_first_has_left() {
+        let (first, second, mut server) = (History::founded(1), History::founded(2), Server::new());
+        assert_eq!(server.lead("one:1", 7, of(&first)), None);
+        assert_eq!(server.lead("two:1", 9, of(&second)), Some(first));
+        assert_eq!((server.leader(), server.0.fenced().count()), (Some("one:1"), 1));
+        server.1.unregister("a", "one:1");
+        assert_eq!(server.lead("two:1", 1, of(&second)), None);
+        assert_eq!((server.leader(), server.0.fenced().count()), (Some("two:1"), 0));
+    }
+
+    #[test]
+    fn a_successor_is_listed_at_once_and_keeps_its_ancestor_out() {
+        for old in [Some(History::founded(1)), None] {
+            let (new, mut server) = (History::successor_of(old.as_ref(), 2), Server::new());
+            let of_old = Claimed { history: old, set_back_from: None };
+            assert_eq!(server.lead("old:1", 5_000, of_old.clone()), None);
+            assert_eq!(server.lead("new:1", 3, of(&new)), None);
+            assert_eq!(server.leader(), Some("new:1"));
+            server.1.unregister("a", "new:1");
+            server.0.expire(3_600_000, &server.1);
+            assert_eq!(server.lead("old:1", 5_001, of_old), Some(new));
+        }
+    }
+
+    #[test]
+    fn a_lower_term_leads_only_with_the_proof_that_the_group_was_set_back() {
+        let (history, mut server) = (History::founded(1), Server::new());
+        let set_back = |term| Claimed { set_back_from: Some(term), ..of(&history) };
+        server.lead("one:1", 7, of(&history));
+        for claimed in [of(&history), set_back(6)] {
+            server.lead("two:1", 3, claimed);
+            assert_eq!(server.leader(), Some("one:1"));
+        }
+        server.lead("two:1", 3, set_back(7));
+        assert_eq!(server.leader(), Some("two:1"));
+    }
+
+    #[test]
+    fn only_another_member_that_has_taken_part_shows_that_the_group_exists() {
+        let mut server = Server::new();
+        server.lead("one:1", 0, Claimed::default());
+        assert!(!server.0.group_exists(&server.1, &registration("two:1", 0)));
+        server.lead("one:1", 1, Claimed::default());
+        assert!(server.0.group_exists(&server.1, &registration("two:1", 0)));
+        assert!(!server.0.group_exists(&server.1, &registration("one:1", 0)));
+    }
+}
