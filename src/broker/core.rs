@@ -134,9 +134,9 @@ impl Core {
         Arc::clone(&self.replica.members().borrow())
     }
 
-    /// False before this broker is added to its group, and after it was removed.
+    /// False before this broker is added to its group, and after it was removed or fenced.
     pub fn is_member(&self) -> bool {
-        self.members().is_member(self.config.raft_id())
+        self.members().is_member(self.config.raft_id()) && !self.replica.lineage().is_fenced()
     }
 
     /// The client addresses of the other members, as far as they are known.

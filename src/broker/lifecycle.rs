@@ -7,10 +7,12 @@
 //! Invariant: a starting broker serves nothing before its state is complete. An orderly stop answers every request
 //! that can be answered.
 
+mod options;
+
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
-use raft_log::{Disk, Log, LogError, LogOptions, Membership, Position};
+use raft_log::{Disk, Log, LogError, Membership, Position};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant, sleep, timeout};
@@ -37,14 +39,14 @@ use super::grpc_port;
 use super::lead::agreement::{Agreement, Distrust};
 use super::lead::duties::{self, Effects};
 use super::lead::registrar::Registrar;
-use super::lead::{comparison, feature_level, name_servers, preferred_leader, retention};
+use super::lead::{comparison, feature_level, history, name_servers, preferred_leader, retention};
 use super::live::LiveSettings;
 use super::produce::Producing;
 use super::room;
 use super::secured::Secured;
 #[cfg(not(madsim))]
 use super::vip_port;
-use crate::config::{BrokerConfig, FlushDiskType};
+use crate::config::BrokerConfig;
 use crate::engine::{self, DedupLimits, Group, GroupOptions, GroupView};
 #[cfg(not(madsim))]
 use crate::front::grpc;
@@ -55,10 +57,11 @@ use crate::remoting::{
     ServerOptions, ServerSecurity,
 };
 use crate::replication::MemberName;
+use crate::replication::history::Founding;
 use crate::replication::machine::Machine as _;
 use crate::replication::{
-    FlushMode, Listen, MendedLog, Replica, ReplicaOptions, ReplicaStatus, ScrubPace, StartError,
-    handover_limit, mend_log, open_log,
+    Listen, MendedLog, Replica, ReplicaOptions, ReplicaStatus, StartError, handover_limit,
+    mend_log, open_log,
 };
 use crate::tls::Port;
 
@@ -196,7 +199,7 @@ impl Broker {
             });
         }
         let secured = Secured::as_configured(&config)?;
-        let mut options = replica_options(&config, listen);
+        let mut options = config.replica_options(listen);
         options.tls = secured.members;
         options.on_fatal = host.on_fatal();
         let long_polling = Arc::new(LongPolling::new(config.long_polling_requests_max));
@@ -231,7 +234,7 @@ impl Broker {
         }
 
         options.client_addr.clone_from(&told_address);
-        let replica = Replica::start(options, log, sequencer, machine).await?;
+        let replica = Replica::start_as(Founding::Waits, options, log, sequencer, machine).await?;
         let agreement = Agreement::new(replica.status(), distrust.is_some());
         let status = agreement.confirmed_role();
         let identity = Identity {
@@ -297,6 +300,7 @@ impl Broker {
             tokio::spawn(duties::doubt_indexes(core.clone())),
             tokio::spawn(flush::flush_commits(core.clone())),
             tokio::spawn(duties::follow_role(core.clone())),
+            tokio::spawn(history::allow(core.clone())),
             tokio::spawn(comparison::keep(core.clone())),
             tokio::spawn(preferred_leader::keep_preferred(core.clone())),
             tokio::spawn(feature_level::raise_in_time(core.clone())),
@@ -343,6 +347,11 @@ impl Broker {
     /// The group's members, now and after every change.
     pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
         self.core.replica.members()
+    }
+
+    /// Whether another history has taken this member's place.
+    pub fn is_fenced(&self) -> bool {
+        self.core.replica.lineage().is_fenced()
     }
 
     /// Waits until this member's state is found to differ from the group's. The broker then has to be shut down,
@@ -433,21 +442,6 @@ async fn hand_over(core: &Core) {
     }
 }
 
-fn log_options(config: &BrokerConfig, boot: String) -> LogOptions {
-    let cluster = &config.broker_cluster_name;
-    let mut options =
-        LogOptions::new(cluster, &config.dleger_group, config.member_id(), config.voters());
-    if config.raft_joins_group {
-        options.voters.retain(|id| *id != config.raft_id());
-    }
-    options.segment_bytes = config.mapped_file_size_commit_log;
-    options.tail_bytes_max = threshold!(TailBytes, config.memory_shares().tail_bytes);
-    mistake!(KeepsWholeTail => options.tail_bytes_max = usize::MAX / 2);
-    mistake!(CutsUnreadableTail => options.cuts_unreadable_tail = true);
-    options.boot = boot;
-    options
-}
-
 /// Opens the log and the data derived from it. Damage that the start finds is repaired.
 async fn open_whole<H: Host>(
     host: &H,
@@ -457,7 +451,7 @@ async fn open_whole<H: Host>(
     mut distrust: Option<Distrust>,
 ) -> Result<(Log<H::Disk>, Group), BrokerError> {
     let directory = &config.store_path_dledger_commit_log;
-    let mut log_options = log_options(config, host.boot());
+    let mut log_options = config.log_options(host.boot());
     let mut may_make_room = true;
     loop {
         let log = match open_log(host.disk(), directory, log_options.clone(), options).await {
@@ -603,42 +597,4 @@ async fn resolved(config: &BrokerConfig, port: u16) -> Result<SocketAddr, Broker
     let failed = |source| BrokerError::Address { address: host.to_owned(), source };
     let mut found = tokio::net::lookup_host((host, port)).await.map_err(failed)?;
     found.next().ok_or_else(|| failed(std::io::Error::other("it resolves to nothing")))
-}
-
-fn replica_options(config: &BrokerConfig, listen: Listen) -> ReplicaOptions {
-    let own = config.raft_id();
-    let peers = config.dleger_peers.iter().filter(|peer| peer.raft_id() != own);
-    let mut options =
-        ReplicaOptions::new(&config.broker_cluster_name, &config.dleger_group, own, listen);
-    options.peers = peers.map(|peer| (peer.raft_id(), peer.address())).collect();
-    options.flush_mode = match config.flush_disk_type {
-        FlushDiskType::SyncFlush => FlushMode::Sync,
-        FlushDiskType::AsyncFlush => FlushMode::Async,
-    };
-    options.scrub = (config.log_scrub_bytes_per_second > 0).then_some(ScrubPace {
-        bytes_per_second: config.log_scrub_bytes_per_second,
-        pause: Duration::from_millis(config.log_scrub_interval_ms),
-    });
-    options.election_timeout_ms = config.raft_election_timeout_ms;
-    options.heartbeat_interval_ms = config.raft_heartbeat_interval_ms;
-    options.slow_sync_ms = config.raft_slow_sync_ms;
-    options.doubt_wait_ms = config.raft_doubt_wait_ms;
-    options.entry_bytes_target = config.raft_entry_bytes_max;
-    options.waiting_proposals_max = config.send_queue_capacity;
-    let shares = config.memory_shares();
-    options.waiting_bytes_max = shares.waiting_bytes;
-    options.uncommitted_bytes_max = shares.uncommitted_bytes;
-    options.unapplied_bytes_max = shares.unapplied_bytes;
-    options.committed_bytes_max = options.committed_bytes_max.min(shares.unapplied_bytes as u64);
-    options.peer_queue_bytes_max = shares.peer_queue_bytes;
-    options.entry_bytes_limit = shares.entry_bytes_max;
-    options.message_bytes_max = shares.append_bytes as u64;
-    options.inflight_messages_max = shares.appends_in_flight;
-    #[cfg(madsim)]
-    {
-        let usual = (options.message_bytes_max, options.inflight_messages_max);
-        (options.message_bytes_max, options.inflight_messages_max) =
-            crate::hooks::buggify::appends(usual);
-    }
-    options
 }

@@ -13,6 +13,7 @@ const GROUP_KEYS: [&str; 3] = ["dLegerGroup", "dLegerPeers", "dLegerSelfId"];
 /// container, while the store stays.
 const UNNAMED_GROUP: &str = "DEFAULT_BROKER";
 const MEMBER_NUMBER: u32 = 0;
+const LOCAL: &str = "127.0.0.1";
 /// The Raft port when the system chooses `listenPort`.
 const RAFT_PORT: u16 = 40_911;
 
@@ -38,13 +39,22 @@ pub(super) fn complete(
         name: name.clone(),
         number: MEMBER_NUMBER,
         // The address is local, because no other host may reach the Raft port.
-        host: "127.0.0.1".to_owned(),
+        host: LOCAL.to_owned(),
         port: raft_port(config.listen_port),
     };
     config.enable_dleger_commit_log = true;
     config.dleger_peers = vec![own];
     config.dleger_self_id = name;
     Ok(true)
+}
+
+impl BrokerConfig {
+    /// Whether this is a group of one whose Raft address no other machine can reach.
+    pub(crate) fn is_standalone(&self) -> bool {
+        let is_implied =
+            |own: &PeerAddress| own.host == LOCAL && own.port == raft_port(self.listen_port);
+        matches!(&self.dleger_peers[..], [own] if is_implied(own))
+    }
 }
 
 /// The port on which RocketMQ's master listens for its slaves.

@@ -5,6 +5,7 @@ pub mod comparison;
 pub mod due;
 pub mod duties;
 pub mod feature_level;
+pub mod history;
 pub mod members;
 pub mod name_servers;
 mod old_timers;

@@ -14,7 +14,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Duration, sleep};
 
 use super::registrar::Known;
-use super::registration::{Told, broker_id, identified, tell};
+use super::registration::{Told, Untold, broker_id, identified, tell};
 use crate::broker::core::Core;
 use crate::protocol::code::request;
 
@@ -51,16 +51,25 @@ async fn keep_registered(core: Arc<Core>, at: usize) {
     let mut failing = false;
     let mut told = Told::default();
     let (own, mut members) = (core.config.raft_id(), core.replica.members());
+    let mut history = core.replica.lineage().watch();
     loop {
+        if history.borrow_and_update().fenced_by.is_some() {
+            return report_fenced(&core, address).await;
+        }
         // A broker outside of its group gets no messages, so routes must not name it.
-        while !members.borrow_and_update().is_member(own) {
+        if !members.borrow_and_update().is_member(own) {
             unregister_at(&core, address).await;
             told = Told::default();
-            let _ = members.changed().await;
+            tokio::select! {
+                biased;
+                _ = members.changed() => {}
+                _ = history.changed() => {}
+            }
+            continue;
         }
         let number = *wanted.borrow_and_update();
         let outcome = tell(&core, address, &mut told, number).await;
-        if let Err(error) = &outcome
+        if let Err(Untold { reason: error, .. }) = &outcome
             && !failing
         {
             tracing::warn!(name_server = address, error, "registration failed, and is tried again");
@@ -70,8 +79,14 @@ async fn keep_registered(core: Arc<Core>, at: usize) {
         failing = outcome.is_err();
         let pause = if failing { retry } else { told.due_in(&core) };
         retry = if failing { (retry * 2).min(RETRY_MAX) } else { RETRY_MIN };
-        let leader = outcome.ok().flatten();
-        known.send_replace(Known { tried: number, answered: !failing, leader });
+        let (leader, rival) = match outcome {
+            Ok(leader) => (leader, None),
+            Err(untold) => (None, untold.rival),
+        };
+        known.send_replace(Known { tried: number, answered: !failing, leader, rival });
+        if let Some(rival) = core.registrar.rival() {
+            core.replica.lineage().yield_to(rival);
+        }
         tokio::select! {
             biased;
             // This comes first, so that a stream of changes does not hide it.
@@ -79,8 +94,20 @@ async fn keep_registered(core: Arc<Core>, at: usize) {
             // The sender belongs to `core`, so this does not fail.
             _ = wanted.changed() => {}
             _ = members.changed() => {}
+            _ = history.changed() => told = Told::default(),
             () = sleep(pause) => {}
         }
+    }
+}
+
+/// Leaves the routes for good, and says so in every period, so that `doctor` can name this broker.
+async fn report_fenced(core: &Core, address: &str) {
+    unregister_at(core, address).await;
+    loop {
+        let command = identified(core, request::REPORT_FENCED_BROKER, broker_id(core));
+        // RocketMQ's name server does not know the request, and nothing depends on it.
+        let _ = core.client.invoke(address, command, GOODBYE).await;
+        sleep(Duration::from_millis(core.config.register_name_server_period_ms)).await;
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use raft_log::History;
 use tokio::sync::watch;
 use tokio::time::{Duration, timeout};
 
@@ -24,6 +25,8 @@ pub(super) struct Known {
     pub(super) answered: bool,
     /// The leader that the name server knows, if it is another member.
     pub(super) leader: Option<String>,
+    /// The history that the name server lists in place of this member's.
+    pub(super) rival: Option<History>,
 }
 
 /// Collects the changes for the name servers.
@@ -88,6 +91,30 @@ impl Registrar {
         };
         // A slower name server learns of the change a moment later.
         let _ = timeout(PROMPT, all).await;
+    }
+
+    /// Waits until every name server has been asked, and one of them has answered.
+    pub async fn first_answers(&self) {
+        let mut all: Vec<_> =
+            self.name_servers.iter().map(|(_, known)| known.subscribe()).collect();
+        for known in &mut all {
+            // Cannot fail, because `self` owns the sender.
+            let _ = known.wait_for(|known| known.tried > 0).await;
+        }
+        let answers = all
+            .iter_mut()
+            .map(|known| Box::pin(async { drop(known.wait_for(|known| known.answered).await) }));
+        if !self.name_servers.is_empty() {
+            futures_util::future::select_all(answers).await;
+        }
+    }
+
+    /// The history that is listed in place of this member's, if no name server lists this member.
+    pub fn rival(&self) -> Option<History> {
+        let all: Vec<Known> =
+            self.name_servers.iter().map(|(_, known)| known.borrow().clone()).collect();
+        let is_unlisted = all.iter().all(|known| known.tried > 0 && !known.answered);
+        all.into_iter().find_map(|known| known.rival).filter(|_| is_unlisted)
     }
 
     /// Whether every name server that answers knows another member as leader.

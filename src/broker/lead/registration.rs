@@ -11,13 +11,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use raft_log::History;
 use tokio::time::{Duration, Instant};
 
+use super::history;
 use crate::broker::core::Core;
 use crate::protocol::body::{RegisterBrokerBody, TopicConfigSerializeWrapper};
 use crate::protocol::code::{request, response};
 use crate::protocol::data_version::DataVersion;
 use crate::protocol::fastjson::JsonBody;
+use crate::protocol::history::SET_BACK_FROM;
 use crate::protocol::names::SCHEDULE_TOPIC;
 use crate::protocol::route::{MASTER_ID, QueueData, TopicRouteData};
 use crate::remoting::RemotingCommand;
@@ -52,6 +55,20 @@ impl Told {
     }
 }
 
+/// Why a name server was not informed.
+#[derive(Debug)]
+pub struct Untold {
+    pub reason: String,
+    /// The history that the name server lists in place of this member's.
+    pub rival: Option<History>,
+}
+
+impl From<String> for Untold {
+    fn from(reason: String) -> Untold {
+        Untold { reason, rival: None }
+    }
+}
+
 /// The part of the topics that a registration contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Topics {
@@ -69,7 +86,7 @@ pub async fn tell(
     address: &str,
     told: &mut Told,
     change: u64,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, Untold> {
     let outcome = tell_news(core, address, told, change).await;
     match &outcome {
         Ok(leader) => {
@@ -86,7 +103,7 @@ async fn tell_news(
     address: &str,
     told: &mut Told,
     change: u64,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, Untold> {
     let count = core.view.topic_count();
     let is_short = count <= LISTED_MAX;
     let serving = core.serving();
@@ -176,25 +193,33 @@ async fn register(
     core: &Arc<Core>,
     address: &str,
     topics: Topics,
-) -> Result<Option<String>, String> {
-    let term = core.status.borrow().term.0;
+) -> Result<Option<String>, Untold> {
+    let term = core.status.borrow().term;
     let mut command = identified(core, request::REGISTER_BROKER, broker_id(core));
     let compressed = topics == Topics::All && core.view.topic_count() > PLAIN_MAX;
     let fields = &mut command.ext_fields;
     fields.insert("haServerAddr", &core.identity.told_address);
     fields.insert("compressed", compressed);
     fields.insert("bodyCrc32", 0);
-    fields.insert("raftTerm", term);
+    fields.insert("raftTerm", term.0);
+    let has_history = history::describe(core, &mut command);
     command.body = match topics {
         Topics::Later => Bytes::new(),
         Topics::Same(version) => version_of_list(version).encode(),
         Topics::All => list(core, compressed).await?,
     };
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
-    let answer = core.client.invoke(address, command, limit).await.map_err(|e| e.to_string())?;
+    let invoke = async |command| {
+        core.client.invoke(address, command, limit).await.map_err(|error| error.to_string())
+    };
+    let mut answer = invoke(command.clone()).await?;
+    if has_history && let Some(highest) = history::set_back_from(core, &answer, term).await {
+        answer = invoke(command.with_ext(SET_BACK_FROM, highest)).await?;
+    }
+    let rival = history::learn(core, &answer);
     if answer.code != response::SUCCESS {
         let remark = answer.remark.unwrap_or_default();
-        return Err(format!("it answered {}: {remark}", answer.code));
+        return Err(Untold { reason: format!("it answered {}: {remark}", answer.code), rival });
     }
     Ok(answer.ext_fields.get("masterAddr").filter(|text| !text.is_empty()).map(str::to_owned))
 }

@@ -68,6 +68,7 @@ pub fn raft_status(core: &Core) -> Outcome {
     });
     let members = core.members();
     let role = match status.member {
+        _ if core.replica.lineage().is_fenced() => "Fenced".to_owned(),
         own if members.votes(own) => format!("{:?}", status.role),
         own if members.is_member(own) => "Learner".to_owned(),
         own if members.has_removed(own) => "Removed".to_owned(),

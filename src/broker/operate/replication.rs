@@ -46,7 +46,7 @@ pub fn ha_status(core: &Core) -> Outcome {
     Ok(success_with(info.encode()))
 }
 
-/// What `doctor` needs to know of the group's members, as a part of the runtime information.
+/// What `doctor` needs to know of the group's members and its history, as a part of the runtime information.
 pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
     let members = core.members();
     let highest_id = members.addresses.keys().max().copied().unwrap_or(0);
@@ -54,6 +54,14 @@ pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
         ("raftMembersVersion".to_owned(), members.version.to_string()),
         ("raftUnusedName".to_owned(), MemberName(highest_id.saturating_add(1)).to_string()),
     ]);
+    let lineage = core.replica.lineage();
+    if let Some(history) = &lineage.watch().borrow().history {
+        info.insert("raftHistory".to_owned(), history.to_string());
+    }
+    let conflicts = lineage.conflicts();
+    if !conflicts.is_empty() {
+        info.insert("raftOtherHistory".to_owned(), MemberName::list(&conflicts));
+    }
     if members.is_changing() {
         info.insert("raftMembersGoal".to_owned(), MemberName::list(&members.goal));
         let learners = members.goal.difference(&members.voters);

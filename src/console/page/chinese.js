@@ -142,6 +142,7 @@ export default {
   Recovering: "恢复中",
   Remove: "移除",
   Removed: "已移除",
+  Fenced: "已隔离",
   "Reset offsets": "重置位点",
   Resource: "资源",
   "Retries before a dead letter": "进入死信前的重试次数",

@@ -18,6 +18,7 @@ const ROLES = {
   Learner: ["warn", t("Learner")],
   Joining: ["warn", t("Joining")],
   Removed: ["plain", t("Removed")],
+  Fenced: ["warn", t("Fenced")],
   Silent: ["bad", t("No answer")],
 };
 
