@@ -140,6 +140,16 @@ impl Admin {
         Ok(brokers_of(&info, None))
     }
 
+    /// The names and addresses of the brokers that a name server keeps out, because they have another history.
+    pub(crate) async fn fenced_known_to(
+        &self,
+        name_server: &str,
+    ) -> Result<Vec<(String, String)>, ClientError> {
+        let answer = self.broker(name_server, &Ask::new(request::GET_BROKER_CLUSTER_INFO)).await?;
+        let listed = answer.text(crate::protocol::history::FENCED_BROKERS);
+        Ok(listed.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
+    }
+
     /// The broker's configuration in effect.
     ///
     /// # Errors

@@ -29,6 +29,8 @@ const ONE_CLOCK: &str =
 const ALL_CLOCKS: &str =
     "synchronize both clocks with NTP: delays and retention depend on the clocks of most members";
 const START_IT: &str = "start it; its own log says why it ended";
+const START_OR_RECOVER: &str =
+    "start it; its own log says why it ended. If a majority is lost for good, see raftmq recover";
 const SENDS_AWAY: &str = "closes new connections at once: there is no room for more clients";
 
 /// Whether who was asked closed the connection instead of answering. The reset may be here before the connection
@@ -99,7 +101,9 @@ pub(super) fn examine(facts: &Facts) -> Vec<Finding> {
             "start the brokers, and see that their namesrvAddr names these name servers",
         ));
     }
+    findings.extend(facts.fenced.iter().map(super::history::fenced));
     for group in groups {
+        group.histories(&mut findings);
         group.members(&mut findings);
         group.change(&mut findings);
         group.leader(&mut findings);
@@ -242,7 +246,7 @@ impl<'a> Group<'a> {
             findings.push(if works {
                 warning(place, what, self.replacement(*member).as_deref().unwrap_or(START_IT))
             } else {
-                error(place, what, START_IT)
+                error(place, what, START_OR_RECOVER)
             });
         }
         if self.members.len() == 1 {
@@ -505,6 +509,7 @@ pub(super) mod tests {
             (format!("h:{member}"), Broker { group: "g".to_owned(), said })
         };
         Facts {
+            fenced: BTreeSet::new(),
             name_servers: vec![("ns:1".to_owned(), None)],
             brokers: (1..=3).map(broker).collect(),
         }

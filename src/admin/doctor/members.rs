@@ -8,7 +8,7 @@ const GONE_AFTER_S: u64 = 15 * 60;
 
 impl Group<'_> {
     /// The values that the members report under a key.
-    fn reported<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a String> {
+    pub(super) fn reported<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a String> {
         self.said.values().filter_map(move |(_, said)| said.runtime.get(key))
     }
 

@@ -6,6 +6,7 @@
 
 mod access;
 mod examine;
+mod history;
 mod members;
 pub(super) mod status;
 
@@ -29,6 +30,8 @@ struct Facts {
     name_servers: Vec<(String, Option<String>)>,
     /// By address.
     brokers: BTreeMap<String, Broker>,
+    /// The names and addresses of the brokers that name servers keep out of the routes.
+    fenced: BTreeSet<(String, String)>,
 }
 
 /// One broker, or what others say of one.
@@ -109,6 +112,9 @@ async fn gather(admin: &Admin) -> Facts {
         }
         facts.name_servers.push((address, problem));
     }
+    let answering = facts.name_servers.iter().filter(|(_, problem)| problem.is_none());
+    let fenced = join_all(answering.map(|(address, _)| admin.fenced_known_to(address))).await;
+    facts.fenced = fenced.into_iter().flatten().flatten().collect();
     while !todo.is_empty() {
         let asked = std::mem::take(&mut todo).into_iter().map(|(address, group)| async move {
             let said = ask(admin, &address).await;

@@ -1,0 +1,55 @@
+//! Findings about two histories under one broker name.
+
+use std::collections::BTreeSet;
+
+use super::examine::{Finding, Group, error, warning};
+
+const CHOOSE: &str = "compare the directories with raftmq inspect, stop the members that are not \
+                      wanted, and start those with empty directories";
+
+/// A broker that a name server keeps out of the routes.
+pub(super) fn fenced((name, address): &(String, String)) -> Finding {
+    let what = "is fenced: its log belongs to another history than the group in the routes";
+    let advice = "stop it; raftmq inspect reads its messages. To use the machine again, start it \
+                  with an empty directory and run addMember";
+    warning(format!("{name} ({address})"), what, advice)
+}
+
+impl Group<'_> {
+    pub(super) fn histories(&self, findings: &mut Vec<Finding>) {
+        // Two name servers may each list one of them.
+        let ids: BTreeSet<&str> = self.reported("raftHistory").map(String::as_str).collect();
+        if ids.len() > 1 {
+            let what = format!("has the histories {}", Vec::from_iter(ids).join(" and "));
+            findings.push(error(self.name, what, CHOOSE));
+        }
+        if let Some(members) = self.reported("raftOtherHistory").next() {
+            let what = format!("refuses {members}, whose log belongs to another history");
+            findings.push(warning(self.name, what, CHOOSE));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Said;
+    use super::*;
+
+    #[test]
+    fn two_histories_under_one_name_are_an_error() {
+        let says = |history: &str| {
+            let runtime = [("raftHistory".to_owned(), history.to_owned())].into();
+            Said { runtime, ..Said::default() }
+        };
+        let found = |one: &Said, other: &Said| {
+            let said = [(1, ("host:1", one)), (2, ("host:2", other))].into();
+            let mut findings = Vec::new();
+            let group = Group { name: "a", said, silent: Vec::new(), members: [1, 2].into() };
+            group.histories(&mut findings);
+            findings
+        };
+        assert_eq!(found(&says("1f"), &says("1f")), []);
+        let two = error("a", "has the histories 1f and 2e", CHOOSE);
+        assert_eq!(found(&says("1f"), &says("2e")), [two]);
+    }
+}
