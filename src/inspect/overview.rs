@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use raft_log::{
-    Depth, EntryKind, LogError, Membership, Overview, Position, RealDisk, Standing, StoppedLog,
-    StoredEntry,
+    Depth, EntryKind, HistoryRecord, HistoryState, LogError, Membership, Overview, Position,
+    RealDisk, Standing, StoppedLog, StoredEntry,
 };
 use serde_json::{Value, json};
 
@@ -84,6 +84,7 @@ impl Shown<'_> {
             ("directory", self.directory.display().to_string()),
             ("member", member.unwrap_or_else(unknown)),
             ("members", members.unwrap_or_else(unknown)),
+            ("history", found.history.as_ref().map_or_else(|| "no id".to_owned(), history_text)),
             ("standing", standing(found.standing).to_owned()),
             ("hard state", hard_state.unwrap_or_else(unknown)),
             ("log begins", first.unwrap_or_else(unknown)),
@@ -135,6 +136,10 @@ impl Shown<'_> {
                 "version": members.version, "voters": members.voters, "outgoing": members.outgoing,
                 "goal": members.goal, "addresses": members.addresses,
             })),
+            "history": found.history.as_ref().map(|record| json!({
+                "id": record.history.to_string(), "state": record.state.word(),
+                "origin": record.history.origin.word(), "generation": record.history.generation,
+            })),
             "standing": standing(found.standing),
             "hardState": found.hard_state.map(|hard| json!({
                 "term": hard.term.0, "vote": hard.vote, "commit": hard.commit.0,
@@ -159,6 +164,15 @@ impl Shown<'_> {
     fn last_stored_ms(&self) -> Option<i64> {
         let entry = self.found.last_payload.as_ref()?;
         Some(payload::parse(&entry.payload).ok()?.batch.store_timestamp_ms)
+    }
+}
+
+fn history_text(record: &HistoryRecord) -> String {
+    let history = &record.history;
+    match record.state {
+        HistoryState::Fenced => format!("fenced by {history}"),
+        HistoryState::Proposed => format!("{history}, not committed"),
+        _ => format!("{history}, {}, generation {}", history.origin.word(), history.generation),
     }
 }
 

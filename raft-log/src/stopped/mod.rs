@@ -18,6 +18,7 @@ pub use self::walk::{Found, Walk};
 use crate::disk::{Disk, DiskFile};
 use crate::entry::{EntryKind, StoredEntry};
 use crate::error::{IoContext, LogError};
+use crate::files::history::HistoryRecord;
 use crate::files::members::Membership;
 use crate::files::segment::{TRAILER_BYTES, Witness};
 use crate::files::snapshot::BoundarySnapshot;
@@ -105,6 +106,8 @@ pub struct Overview {
     pub identity: Option<LogIdentity>,
     /// The `members` file. None while the group has its first members, or if the file is damaged.
     pub members: Option<Membership>,
+    /// The `history` file. None while the history has no id, or if the file is damaged.
+    pub history: Option<HistoryRecord>,
     /// The standing in the directory, or the one that a start gives for a damaged standing or hard state.
     pub standing: Standing,
     /// None if no slot is valid.
@@ -227,6 +230,7 @@ impl<D: Disk> StoppedLog<D> {
         let mut overview = Overview {
             identity: small.identity.clone(),
             members: small.members.clone(),
+            history: small.history.clone(),
             standing: small.standing,
             hard_state: small.hard_state,
             is_unsynced: small.is_unsynced,

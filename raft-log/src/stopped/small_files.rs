@@ -1,4 +1,4 @@
-//! The small files of a stopped log: identity, members, standing, hard state and the marker of an installation.
+//! The small files of a stopped log: identity, members, history, standing, hard state and the marker of an installation.
 //!
 //! Invariant: a file that does not check is a flaw, unless a newer program wrote it; that is an error.
 
@@ -7,6 +7,7 @@ use std::path::Path;
 use super::{Flaw, LogIdentity, StoredHardState};
 use crate::disk::{Disk, DiskFile, PAGE_BYTES, read_or_lost};
 use crate::error::{IoContext, LogError};
+use crate::files::history::{self, HistoryRecord};
 use crate::files::identity::{self, Identity};
 use crate::files::members::{self, Membership};
 use crate::files::standing::{self, Standing};
@@ -17,6 +18,7 @@ use crate::types::{LogIndex, Term};
 pub(super) struct SmallFiles {
     pub(super) identity: Option<LogIdentity>,
     pub(super) members: Option<Membership>,
+    pub(super) history: Option<HistoryRecord>,
     pub(super) standing: Standing,
     pub(super) hard_state: Option<StoredHardState>,
     pub(super) is_unsynced: bool,
@@ -46,6 +48,8 @@ impl SmallFiles {
         });
         let decode = |text: &str| Membership::decode(text.as_bytes());
         let members = reader.text(files::MEMBERS, members::TITLE, decode)?;
+        let decode = |text: &str| HistoryRecord::decode(text.as_bytes());
+        let history = reader.text(files::HISTORY, history::TITLE, decode)?;
         let standing = match reader.text(files::STANDING, standing::TITLE, Standing::decode)? {
             Some(standing) => standing,
             None if has(files::STANDING)? => Standing::Lost,
@@ -61,6 +65,7 @@ impl SmallFiles {
         Ok(SmallFiles {
             identity,
             members,
+            history,
             standing: if hard_state.is_some() { standing } else { standing.without_votes() },
             hard_state,
             is_unsynced: has(files::UNSYNCED)?,
