@@ -47,6 +47,8 @@ pub mod protocol;
 // The quickstart starts processes, which a simulation does not have.
 #[cfg(not(madsim))]
 pub mod quickstart;
+#[doc(hidden)]
+pub mod recover;
 pub mod remoting;
 pub mod replication;
 pub mod sign_in;

@@ -55,6 +55,10 @@ enum Command {
     Import(raftmq::import::ImportArgs),
     /// Shows and checks what the store of a stopped broker holds; changes nothing.
     Inspect(raftmq::inspect::InspectArgs),
+    /// Makes the furthest log of the stopped survivors the group, after its majority is lost for good.
+    Recover(raftmq::recover::RecoverArgs),
+    /// Declares a group new, although its name is still in use.
+    Init(raftmq::recover::InitArgs),
     /// Looks at a cluster and changes it.
     Admin(Tool<admin::AdminArgs>),
     /// Serves a page on which to look at a cluster and to change it.
@@ -178,6 +182,8 @@ fn main() -> ExitCode {
         Command::Proxy(arguments) => proxy(&arguments, &logging),
         Command::Import(arguments) => raftmq::import::run(arguments),
         Command::Inspect(arguments) => raftmq::inspect::run(&arguments),
+        Command::Recover(arguments) => raftmq::recover::run(&arguments),
+        Command::Init(arguments) => raftmq::recover::init(&arguments),
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
         Command::Console(tool) => tool.run(raftmq::console::run),

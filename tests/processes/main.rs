@@ -24,6 +24,7 @@ mod failover;
 mod failover_table;
 mod first_commands;
 mod follower_reads;
+mod history;
 mod import;
 mod in_order;
 mod inspect;

@@ -52,7 +52,13 @@ impl Fleet {
 
     /// Starts a machine, with its data if it has run before. Its files name only the founders and itself.
     pub fn start(&mut self, machine: usize) {
-        let files = Vec::from_iter(self.groups.iter().map(|group| self.write_file(group, machine)));
+        self.start_with(machine, "");
+    }
+
+    /// Like `start`, with more lines in its files. They replace earlier lines with the same key.
+    pub fn start_with(&mut self, machine: usize, more: &str) {
+        let write = |group: &&str| self.write_file(group, machine, more);
+        let files = Vec::from_iter(self.groups.iter().map(write));
         let process = raftmq(self.directory(), "broker", &files);
         for _ in self.groups {
             process.await_line("boot success", BOOT_LIMIT);
@@ -60,7 +66,7 @@ impl Fleet {
         self.machines.insert(machine, process);
     }
 
-    fn write_file(&self, group: &str, machine: usize) -> String {
+    fn write_file(&self, group: &str, machine: usize, more: &str) -> String {
         let joins = machine >= self.founders;
         let peers = self.peers(group, (0..self.founders).chain(joins.then_some(machine)));
         let (port, name_servers) = (self.address(group, machine).port(), self.name_servers());
@@ -69,7 +75,7 @@ impl Fleet {
             "brokerClusterName=RaftCluster\nbrokerName={group}\nbrokerIP1=127.0.0.1\n\
              listenPort={port}\nnamesrvAddr={name_servers}\nstorePathRootDir={}\n\
              dLegerGroup={group}\ndLegerPeers={peers}\ndLegerSelfId=n{machine}\n\
-             raftJoinsGroup={joins}\nmappedFileSizeCommitLog=67108864\n{STEADY}{OWN_PORTS}{ROOMY_DISK}",
+             raftJoinsGroup={joins}\nmappedFileSizeCommitLog=67108864\n{STEADY}{OWN_PORTS}{ROOMY_DISK}{more}",
             store.display()
         );
         let file = format!("n{machine}-{group}.conf");
@@ -83,6 +89,10 @@ impl Fleet {
 
     pub fn process(&self, machine: usize) -> &Process {
         &self.machines[&machine]
+    }
+
+    pub fn process_mut(&mut self, machine: usize) -> &mut Process {
+        self.machines.get_mut(&machine).unwrap()
     }
 
     pub fn directory(&self) -> &Path {

@@ -1,0 +1,279 @@
+//! A group has one history: wrong files found no second group, and a lost majority is recovered by a command.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use crate::support::cluster::built;
+use crate::support::fleet::Fleet;
+use crate::support::load::{Acknowledged, Load};
+use crate::support::poll;
+use crate::support::wire::{SUCCESS, Wire};
+
+const GROUP: &str = "broker-a";
+const TOPIC: &str = "History";
+const QUEUES: i32 = 4;
+const LIMIT: Duration = Duration::from_secs(120);
+const IS_LOST: &str = "this member's directory is new, but its group is not";
+
+/// A group with the messages that it has acknowledged, and that all of its members hold.
+fn served(founders: usize) -> (Fleet, Acknowledged) {
+    let fleet = Fleet::found(&[GROUP], founders);
+    fleet.order(&format!("updateTopic -c RaftCluster -t {TOPIC} -r {QUEUES} -w {QUEUES}"));
+    let mut acknowledged = Acknowledged::default();
+    send(&fleet, 0, &mut acknowledged);
+    (0..founders).for_each(|machine| await_copy(&fleet, machine));
+    (fleet, acknowledged)
+}
+
+/// Sends some hundred messages to the leader.
+fn send(fleet: &Fleet, round: usize, acknowledged: &mut Acknowledged) {
+    let load = Load::start(fleet.address(GROUP, fleet.await_leader(GROUP)), TOPIC, QUEUES, round);
+    poll::until("sends are acknowledged", LIMIT, || (load.acknowledged() >= 200).then_some(()));
+    load.finish(acknowledged);
+}
+
+fn status(fleet: &Fleet, machine: usize, field: &str) -> u64 {
+    let printed = fleet.order(&format!("raftStatus -o json -b {}", fleet.address(GROUP, machine)));
+    serde_json::from_str::<serde_json::Value>(&printed).unwrap()[0]["status"][field]
+        .as_u64()
+        .unwrap()
+}
+
+/// Waits until a member has applied all that is committed now.
+fn await_copy(fleet: &Fleet, machine: usize) {
+    let commit = status(fleet, fleet.await_leader(GROUP), "commit");
+    let has_all = || (status(fleet, machine, "applied") >= commit).then_some(());
+    poll::until("the member has the log", LIMIT, has_all);
+}
+
+fn assert_served(fleet: &Fleet, machines: &[usize], acknowledged: &Acknowledged) {
+    let leader = fleet.address(GROUP, fleet.await_members(GROUP, machines));
+    acknowledged.assert_stored(&mut Wire::connect(leader).unwrap(), TOPIC, QUEUES);
+}
+
+fn await_said(fleet: &Fleet, machine: usize, part: &str) {
+    poll::until(part, LIMIT, || fleet.process(machine).said(part).then_some(()));
+}
+
+fn store(fleet: &Fleet, machine: usize) -> PathBuf {
+    fleet.directory().join(format!("n{machine}"))
+}
+
+fn lose_disk(fleet: &mut Fleet, machine: usize) {
+    fleet.kill(machine);
+    std::fs::remove_dir_all(store(fleet, machine)).unwrap();
+}
+
+/// Settings that make a member one of these first members.
+fn founders(fleet: &Fleet, machines: &[usize]) -> String {
+    format!("dLegerPeers={}\nraftJoinsGroup=false\n", fleet.peers(GROUP, machines.iter().copied()))
+}
+
+/// Runs a subcommand on the files of some machines. Returns its success and all that it printed.
+fn run(fleet: &Fleet, words: &str, machines: &[usize], typed: &str) -> (bool, String) {
+    let mut command = Command::new(built());
+    command.args(words.split(' '));
+    for machine in machines {
+        command.arg("-c").arg(fleet.directory().join(format!("n{machine}-{GROUP}.conf")));
+    }
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    // A command that asks nothing may have ended already.
+    let _ = child.stdin.take().unwrap().write_all(typed.as_bytes());
+    let output = child.wait_with_output().unwrap();
+    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+/// The messages in the store of a stopped member.
+fn inspected(fleet: &Fleet, machine: usize) -> Acknowledged {
+    let (is_done, said) = run(fleet, &format!("inspect -t {TOPIC} -o json"), &[machine], "");
+    assert!(is_done, "{said}");
+    let mut held = Acknowledged::default();
+    for line in said.lines().filter(|line| line.starts_with('{')) {
+        let message: serde_json::Value = serde_json::from_str(line).unwrap();
+        let [queue, offset] = ["queueId", "queueOffset"].map(|key| message[key].as_i64().unwrap());
+        held.add(queue as i32, offset, message["body"].as_str().unwrap().into());
+    }
+    held
+}
+
+fn copy(from: &Path, to: &Path) {
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}
+
+#[test]
+fn new_members_whose_files_name_the_future_group_found_none() {
+    let (mut fleet, acknowledged) = served(3);
+    // Without a name server, the refusal of n0 is the only sign.
+    let settings = founders(&fleet, &[0, 3, 4]) + "namesrvAddr=\n";
+    for machine in [3, 4] {
+        fleet.start_with(machine, &settings);
+        await_said(&fleet, machine, IS_LOST);
+    }
+    for machine in [3, 4] {
+        fleet.kill(machine);
+        fleet.start_with(machine, &founders(&fleet, &[0, 3, 4]));
+    }
+    let new = fleet.peers(GROUP, [3, 4]);
+    fleet.order(&format!("replaceMember -g {GROUP} -m n1;n2 --with {new}"));
+    fleet.kill(0);
+    assert_served(&fleet, &[3, 4], &acknowledged);
+}
+
+#[test]
+fn the_first_member_of_a_grown_group_comes_back_after_losing_its_disk() {
+    let (mut fleet, mut acknowledged) = served(1);
+    (1..3).for_each(|machine| fleet.start(machine));
+    fleet.order(&format!("addMember -g {GROUP} -m {}", fleet.peers(GROUP, [1, 2])));
+    fleet.await_members(GROUP, &[0, 1, 2]);
+    lose_disk(&mut fleet, 0);
+    // Its file names only itself, and the others cannot tell it more. The name server can.
+    (1..3).for_each(|machine| fleet.process_mut(machine).pause());
+    fleet.start(0);
+    await_said(&fleet, 0, IS_LOST);
+    (1..3).for_each(|machine| fleet.process_mut(machine).resume());
+    send(&fleet, 1, &mut acknowledged);
+    assert_served(&fleet, &[0, 1, 2], &acknowledged);
+}
+
+#[test]
+fn a_group_that_was_founded_by_mistake_is_never_spliced_with_the_real_one() {
+    let (mut fleet, acknowledged) = served(3);
+    // These two reach neither a member nor a name server, so nothing keeps them from founding.
+    for machine in [3, 4] {
+        fleet.start_with(machine, &(founders(&fleet, &[3, 4]) + "namesrvAddr=\n"));
+    }
+    (3..5).for_each(|machine| await_said(&fleet, machine, "the group's history"));
+    let add = format!("addMember -g {GROUP} -m {} --noWait", fleet.peers(GROUP, [3, 4]));
+    fleet.order(&add);
+    let doctor_says = |fleet: &Fleet, part: &str| {
+        poll::until(part, LIMIT, || fleet.admin("doctor").printed.contains(part).then_some(()));
+    };
+    doctor_says(&fleet, "whose log belongs to another history");
+    fleet.order(&format!("removeMember -g {GROUP} -m n3"));
+
+    fleet.kill(3);
+    fleet.start_with(3, &founders(&fleet, &[3, 4]));
+    fleet.await_role(GROUP, 3, "Fenced");
+    doctor_says(&fleet, "is fenced");
+    assert_served(&fleet, &[0, 1, 2], &acknowledged);
+}
+
+#[test]
+fn an_operator_can_found_a_group_whose_name_is_still_listed() {
+    let (mut fleet, _) = served(1);
+    fleet.start_with(1, &founders(&fleet, &[1]));
+    await_said(&fleet, 1, IS_LOST);
+    (0..2).for_each(|machine| fleet.kill(machine));
+    let (is_done, said) = run(&fleet, "init", &[0], "");
+    assert!(!is_done && said.contains("belongs to a group already"), "{said}");
+    let (is_done, said) = run(&fleet, "init", &[1], "");
+    assert!(is_done, "{said}");
+    fleet.start_with(1, &founders(&fleet, &[1]));
+    assert_eq!(fleet.await_leader(GROUP), 1);
+}
+
+/// `RAFTMQ_RECOVERIES` asks for more rounds than one.
+#[test]
+fn one_survivor_of_three_becomes_the_group_and_the_old_members_are_fenced() {
+    let rounds = std::env::var("RAFTMQ_RECOVERIES").map_or(1, |count| count.parse().unwrap());
+    (0..rounds).for_each(recover_from_one_survivor);
+}
+
+fn recover_from_one_survivor(round: usize) {
+    let (mut fleet, acknowledged) = served(3);
+    // In turn a follower, the other follower and the leader survive.
+    let leader = fleet.await_leader(GROUP);
+    let survivor = (leader + 1 + round) % 3;
+    let old = Vec::from_iter((0..3).filter(|machine| *machine != survivor));
+    let load = Load::start(fleet.address(GROUP, leader), TOPIC, QUEUES, 1);
+    poll::until("sends go on", LIMIT, || (load.acknowledged() >= 200).then_some(()));
+    old.iter().for_each(|machine| fleet.kill(*machine));
+    assert!(!run(&fleet, "recover --yes", &[survivor], "").0, "the survivor runs");
+    fleet.kill(survivor);
+    load.finish(&mut Acknowledged::default());
+    // The survivor need not have the last acknowledged messages, but must keep all that it has.
+    let mut held = inspected(&fleet, survivor);
+    assert!(held.len() >= acknowledged.len());
+    let (is_done, said) = run(&fleet, "recover", &[survivor], "yes\n");
+    assert!(!is_done && said.contains("nothing was changed"), "{said}");
+    let (is_done, said) = run(&fleet, "recover", &[survivor], &format!("{GROUP}\n"));
+    assert!(is_done && said.contains("generation 1"), "{said}");
+
+    fleet.start(survivor);
+    let members = [survivor, 3, 4];
+    for machine in [3, 4] {
+        let peers = fleet.peers(GROUP, members);
+        fleet.start_with(machine, &format!("dLegerPeers={peers}\n"));
+    }
+    fleet.await_leader(GROUP);
+    fleet.order(&format!("addMember -g {GROUP} -m {}", fleet.peers(GROUP, [3, 4])));
+    send(&fleet, 2, &mut held);
+
+    // The old members are a majority of their history. In odd rounds only the name server can tell them.
+    if round % 2 == 1 {
+        fleet.kill(survivor);
+    }
+    old.iter().for_each(|machine| fleet.start(*machine));
+    for machine in &old {
+        let mut wire = Wire::connect(fleet.address(GROUP, *machine)).unwrap();
+        wire.request_send(TOPIC, 0, b"to the old history").unwrap();
+        assert_ne!(wire.receive().unwrap().code, SUCCESS);
+        fleet.await_role(GROUP, *machine, "Fenced");
+        await_said(&fleet, *machine, "this member is fenced");
+    }
+    if round % 2 == 1 {
+        fleet.start(survivor);
+    }
+    assert_served(&fleet, &members, &held);
+    fleet.kill(old[0]);
+    assert!(inspected(&fleet, old[0]).len() >= acknowledged.len(), "it keeps its data");
+    assert!(run(&fleet, "inspect", &old[..1], "").1.contains("fenced by"));
+    let (is_done, said) = run(&fleet, "recover --yes", &old[..1], "");
+    assert!(!is_done && said.contains("is fenced"), "{said}");
+    println!("round {round}: {} messages read back, 0 taken by the old history", held.len());
+}
+
+#[test]
+fn recovery_takes_the_furthest_survivor_and_the_empty_members_that_waited() {
+    let (mut fleet, mut acknowledged) = served(3);
+    fleet.kill(1);
+    send(&fleet, 1, &mut acknowledged);
+    await_copy(&fleet, 2);
+    lose_disk(&mut fleet, 0);
+    fleet.start(0);
+    await_said(&fleet, 0, IS_LOST);
+    let (is_done, said) = run(&fleet, "recover --yes", &[1], "");
+    assert!(!is_done && said.contains("member n2 runs"), "{said}");
+    fleet.kill(2);
+    let (is_done, said) = run(&fleet, "recover --yes", &[1, 2], "");
+    assert!(is_done && said.contains("n2 becomes the only member"), "{said}");
+
+    fleet.start(2);
+    fleet.await_role(GROUP, 0, "Joining");
+    fleet.await_leader(GROUP);
+    fleet.order(&format!("addMember -g {GROUP} -m {}", fleet.peers(GROUP, [0])));
+    assert_served(&fleet, &[0, 2], &acknowledged);
+}
+
+#[test]
+fn a_group_that_is_set_back_to_backups_is_routed_to_at_once() {
+    let (mut fleet, acknowledged) = served(3);
+    let backup = |fleet: &Fleet, machine| store(fleet, machine).with_extension("backup");
+    (0..3).for_each(|machine| fleet.kill(machine));
+    (0..3).for_each(|machine| copy(&store(&fleet, machine), &backup(&fleet, machine)));
+    (0..3).for_each(|machine| fleet.start(machine));
+    for _ in 0..5 {
+        let next = (fleet.await_members(GROUP, &[0, 1, 2]) + 1) % 3;
+        fleet.order(&format!("transferLeader --brokerName {GROUP} --member n{next}"));
+        poll::until("it leads", LIMIT, || (fleet.await_leader(GROUP) == next).then_some(()));
+    }
+    (0..3).for_each(|machine| lose_disk(&mut fleet, machine));
+    (0..3).for_each(|machine| copy(&backup(&fleet, machine), &store(&fleet, machine)));
+    (0..3).for_each(|machine| fleet.start(machine));
+    let leader = fleet.await_leader(GROUP);
+    assert!(fleet.process(leader).said("the group was set back"), "its old term has not expired");
+    assert_served(&fleet, &[0, 1, 2], &acknowledged);
+}
