@@ -14,6 +14,7 @@ use crate::support::admin;
 use crate::support::cluster::{BOOT_LIMIT, raftmq};
 use crate::support::disk::ROOMY_DISK;
 use crate::support::poll;
+use crate::support::pop::PopGroup;
 use crate::support::ports::HeldPorts;
 use crate::support::process::Process;
 use crate::support::wire::{Record, SUCCESS, Wire};
@@ -50,6 +51,7 @@ const SEND_MESSAGE_V2: i32 = 310;
 const QUERY_CONSUMER_OFFSET: i32 = 14;
 const UPDATE_CONSUMER_OFFSET: i32 = 15;
 const UPDATE_GROUP: i32 = 200;
+const DELETE_GROUP: i32 = 207;
 const END_TRANSACTION: i32 = 37;
 /// The system flags of a half message and of its commit.
 const HALF: i32 = 4;
@@ -83,6 +85,26 @@ fn topics_that_an_earlier_version_created_again_are_readable() {
         let bodies: Vec<Vec<u8>> = records.into_iter().map(|record| record.body).collect();
         assert_eq!(bodies, [b"new-0", b"new-1", b"new-2"], "{topic}");
     }
+}
+
+/// At the level of that store, a deletion ends the flight of the group's messages.
+#[test]
+fn a_group_that_is_deleted_before_the_level_rises_skips_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = fixtures().join("store-topics-created-again.tar.gz");
+    tar(&["-xzf", archive.to_str().unwrap()], folder.path());
+    let (member, mut wire) = Member::start(folder.path(), "");
+    let group = PopGroup {
+        group: GROUP,
+        topic: ORDERS,
+        invisible_ms: 3_600_000,
+        poll_ms: 0,
+        attempt_id: None,
+    };
+    assert_eq!(group.pop(&mut wire, 32).len(), 3);
+    wire.call(DELETE_GROUP, json!({ "groupName": GROUP }), b"").unwrap().succeeded().unwrap();
+    assert_eq!(group.pop(&mut wire, 32).len(), 3);
+    assert!(member.feature_level() < LEVEL);
 }
 
 /// Runs always, so that the next archive can be written when it is needed.
