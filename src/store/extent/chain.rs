@@ -61,6 +61,15 @@ impl Chain {
     /// Adds a unit to a run of this chain. The unit is behind all others in the log.
     pub(super) fn append(&mut self, run: &mut ChainedRun, unit: Unit) {
         let at = self.links.len() as u32;
+        debug_assert!(
+            unit.position.0.checked_sub(self.start).is_some_and(|distance| distance >> 32 == 0),
+            "a record belongs to the extent in which it starts"
+        );
+        // A record has a unit in its topic and in each of its light queues.
+        debug_assert!(
+            at == 0 || self.unit(at - 1).position <= unit.position,
+            "units are in log order"
+        );
         self.links.push(Link {
             distance: (unit.position.0 - self.start) as u32,
             size: unit.size,
@@ -75,6 +84,7 @@ impl Chain {
         if run.len().is_multiple_of(STRIDE) {
             run.marks.push(at);
         }
+        debug_assert_eq!(run.marks.len(), run.len() / STRIDE, "each full stride is marked");
     }
 
     /// The unit of a run by its number.

@@ -271,6 +271,7 @@ pub fn encode(extent: &OpenExtent, extent_bytes: u64) -> Vec<u8> {
             });
         }
     }
+    debug_assert_eq!(units.len(), unit_count * FILE_UNIT_BYTES, "each unit is in one run");
     let mut keys = extent.keys.clone();
     keys.sort_unstable();
     let counts = [extent.topics.len(), names.len(), runs.len() / RUN_BYTES, unit_count, keys.len()];

@@ -121,6 +121,10 @@ impl OpenExtent {
 
     /// Records that an entry begins in this extent.
     pub fn entry(&mut self, mark: EntryMark) {
+        debug_assert!(
+            self.last_entry.index < mark.index && self.last_entry.position <= mark.position,
+            "entries are indexed once, in log order"
+        );
         self.last_entry = mark;
     }
 

@@ -315,6 +315,10 @@ impl Extents {
         // Copies the list only while a reader holds it.
         let extents = Arc::make_mut(&mut closed);
         let at = extents.partition_point(|other| other.number < number);
+        debug_assert!(
+            extents.get(at).is_none_or(|next| next.number > number),
+            "an extent is closed once"
+        );
         extents.insert(at, Arc::clone(&extent));
         extent
     }
