@@ -11,6 +11,7 @@ pub mod command;
 mod defaults;
 mod fit;
 mod groups;
+mod invariants;
 pub mod level;
 mod light_queues;
 mod locks;
@@ -112,6 +113,8 @@ pub struct State {
     voids: VoidEntries,
     /// What changed since the last checkpoint; topics also carry a mark, to be found at once.
     changed: BTreeSet<Key>,
+    /// It was restored from pieces that break an invariant. Known in debug builds only.
+    came_broken: bool,
 }
 
 impl State {

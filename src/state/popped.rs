@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::command::{AckedBatch, ChangeInvisibleTime, CommittedOffset, PopMessages};
+use super::invariants::{Broken, holds};
 use super::popped_in_order::PoppedInOrder;
 use super::snapshot::Key;
 use super::{State, level};
@@ -246,6 +247,23 @@ impl Popped {
             self.forget_if_empty(&queue);
         }
         Some(queue)
+    }
+
+    /// Checks that a queue's batches agree with their count and their order in time.
+    pub(super) fn check(
+        &self,
+        queue: &GroupQueue,
+        in_flight: &QueueInFlight,
+    ) -> Result<(), Broken> {
+        holds(!in_flight.is_empty(), "a queue without messages in flight is not kept")?;
+        let mut count = 0;
+        for (id, batch) in &in_flight.batches {
+            holds(batch.unacked != 0, "an acknowledged batch is not kept")?;
+            let visible = (id.visible_at_ms(batch), queue.clone(), *id);
+            holds(self.by_visible_time.contains(&visible), "each batch becomes visible again")?;
+            count += batch.unacked.count_ones() as usize;
+        }
+        holds(count == in_flight.message_count, "messages in flight are counted once")
     }
 
     fn forget_if_empty(&mut self, queue: &GroupQueue) {

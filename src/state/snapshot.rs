@@ -228,11 +228,20 @@ impl State {
             }
         }
         check_format(format)?;
+        state.note_if_broken();
         Ok(state)
     }
 
     /// Every piece, in the order of the keys.
     pub fn entries(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
+        self.keys().filter_map(|key| {
+            let value = self.value(&key)?;
+            Some((key.encode(), value))
+        })
+    }
+
+    /// The keys of all pieces, and of some that may be absent.
+    pub(super) fn keys(&self) -> impl Iterator<Item = Key> + '_ {
         let meta = std::iter::once(Key::Meta);
         let topics = self.topics.iter().map(|(name, _)| Key::Topic(Arc::clone(name)));
         let groups = self.groups.iter().map(|(name, _)| Key::Group(Arc::clone(name)));
@@ -251,17 +260,14 @@ impl State {
         let light = self.light_queues.names().map(|name| Key::LightQueue(Arc::clone(name)));
         let keys = keys.chain(light).chain([Key::LightQueuesBegin]);
         let accounts = self.accounts.iter().map(|(user, _)| Key::Account(Arc::clone(user)));
-        let keys = keys.chain(accounts).chain(self.audit.numbers().map(Key::Audit));
-        keys.filter_map(|key| {
-            let value = self.value(&key)?;
-            Some((key.encode(), value))
-        })
+        keys.chain(accounts).chain(self.audit.numbers().map(Key::Audit))
     }
 
     /// Hands out the pieces changed since the last call.
     pub fn take_changes(&mut self) -> Vec<Change> {
         let mut keys = std::mem::take(&mut self.changed);
         for key in &keys {
+            self.assert_piece(key);
             if let Key::Topic(name) = key
                 && let Some(topic) = self.topics.by_name.get_mut(name)
             {

@@ -16,6 +16,7 @@ use super::command::{
     CheckTransactions, Command, EndTransaction, KeepTransaction, Kind, OpenTransaction,
 };
 use super::fit::Misfit;
+use super::invariants::{Broken, holds};
 use super::snapshot::Key;
 
 /// Transactions that share a piece of the snapshot, by offset.
@@ -150,6 +151,18 @@ impl Transactions {
         let first = piece * PIECE_TRANSACTIONS;
         let open = self.open.range(first..first.saturating_add(PIECE_TRANSACTIONS));
         open.map(|(offset, transaction)| (*offset, transaction))
+    }
+
+    /// Checks that the transactions of a piece are known by their time and by their producer group.
+    pub(super) fn check_piece(&self, piece: i64) -> Result<(), Broken> {
+        holds(self.due.len() == self.open.len(), "only open transactions are checked")?;
+        self.of_piece(piece).try_for_each(|(offset, open)| {
+            holds(
+                self.due.contains(&(open.check_at_ms, offset)),
+                "an open transaction is checked",
+            )?;
+            holds(self.groups.contains_key(&open.producer_group), "its producer group is known")
+        })
     }
 
     /// Every piece with a transaction.
