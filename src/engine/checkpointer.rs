@@ -15,6 +15,9 @@ use crate::state::{Change, State};
 use crate::store::checkpoint::{CheckpointStore, StateDigest, Tally, seal};
 use crate::store::worker::Worker;
 
+/// Debug builds compare the digest of the changes with that of the whole state, if it has at most so many pieces.
+const COMPARED_PIECES_MAX: u64 = 256;
+
 pub(super) struct Checkpointer {
     store: Arc<Mutex<Box<dyn CheckpointStore>>>,
     worker: Arc<Worker>,
@@ -28,6 +31,8 @@ pub(super) struct Checkpointer {
     tally: Tally,
     /// Changes since the last save that were already taken from the state for a digest.
     changed: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// The last comparison found the digests equal. They need not be after a start from wrong pieces.
+    was_whole: bool,
 }
 
 impl Checkpointer {
@@ -48,6 +53,7 @@ impl Checkpointer {
             saved_at,
             tally,
             changed: BTreeMap::new(),
+            was_whole: false,
         }
     }
 
@@ -56,7 +62,15 @@ impl Checkpointer {
         let changes = state.take_changes();
         self.tally.take(&changes);
         self.changed.extend(changes);
-        self.tally.digest()
+        let digest = self.tally.digest();
+        if cfg!(debug_assertions) && digest.pieces <= COMPARED_PIECES_MAX {
+            let mut whole = Tally::default();
+            whole.take(&all_of(state));
+            let is_whole = whole.digest() == digest;
+            debug_assert!(is_whole || !self.was_whole, "the state notes every piece that changes");
+            self.was_whole = is_whole;
+        }
+        digest
     }
 
     /// Whether enough log was applied since the last save.

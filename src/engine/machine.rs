@@ -194,6 +194,8 @@ impl Machine for GroupMachine {
             payload_position: entry.payload_position,
             payload: entry.payload,
         };
+        debug_assert!(entry.index > self.applied(), "entries are applied once, in order");
+        debug_assert!(entry.position >= self.applied_end(), "positions rise");
         let level = payload::level(&entry.payload);
         assert!(
             level <= LEVEL,

@@ -63,6 +63,7 @@ pub(super) fn is_marked(index: LogIndex, opens_term: bool) -> bool {
 impl Marks {
     pub(super) fn note(&self, mark: Mark) {
         let mut marks = self.marks.lock();
+        debug_assert!(marks.back().is_none_or(|last| last.index < mark.index), "marks rise");
         if marks.len() >= KEPT {
             marks.pop_front();
         }

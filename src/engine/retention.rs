@@ -44,6 +44,7 @@ pub fn retain_position(
     settings: &RetentionSettings,
     disk: DiskUse,
 ) -> Option<Position> {
+    debug_assert!(segments.is_sorted_by_key(|segment| segment.end), "the oldest segment is first");
     let forced = disk.used_percent >= settings.forced_percent;
     if !forced && !disk.is_time && disk.used_percent < settings.max_used_percent {
         return None;

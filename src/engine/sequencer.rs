@@ -456,6 +456,13 @@ impl Plan {
             let entering = self.sends.iter_mut().flat_map(PlannedSend::entering);
             light_queues::renumber(&mut entering.collect::<Vec<_>>());
         }
+        debug_assert!(
+            self.sends.iter().zip(self.sends.iter().skip(1)).all(|(before, send)| {
+                let next = before.first_offset + before.proposal.messages.len() as i64;
+                before.ordinal != send.ordinal || next == send.first_offset
+            }),
+            "the sends of a queue continue each other"
+        );
         let entering = entering_light_queues(&self.sends);
         self.commands.extend(entering);
         let batch = CommandBatch { commands: self.commands, store_timestamp_ms };

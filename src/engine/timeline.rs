@@ -99,6 +99,11 @@ impl Timeline {
         if outcome.is_err() {
             *self = Timeline::with_room_for(self.timers_max);
         }
+        debug_assert!(self.waiting.len() <= self.timers_max, "the timeline is bounded");
+        debug_assert!(
+            self.waiting.last_key_value().is_none_or(|(last, _)| *last <= self.until),
+            "the timeline has no timer behind its end"
+        );
         outcome.map(|()| read)
     }
 

@@ -160,6 +160,8 @@ impl KeyWindow {
         }
         self.slots.push_back(Slot { key, place });
         self.trim();
+        debug_assert!(self.slots.len() <= self.limits.keys_max, "the window is bounded");
+        debug_assert!(self.numbers.len() <= self.slots.len(), "each key has a slot");
     }
 
     /// Removes the messages below a position, because the log no longer has them.

@@ -95,11 +95,11 @@ fn who_sent_what_became_void_is_told_to_send_it_again() {
     let mut node = Node::new();
     node.create_topic("t");
     node.send("t", 0, "0");
+    // Another message gets the offset, as if this leader had counted wrongly.
+    let other = node.append_rogue("t", 1, "other");
     node.offer("t", 0, &[message("1", "", "")]);
     node.sequence();
-    // Another message gets the offset, as if this leader had counted wrongly.
     let (entry, pending) = node.in_flight.pop_front().unwrap();
-    let other = node.append_rogue("t", 1, "other");
     node.apply(other, None);
     node.apply(entry, Some(pending));
     assert_eq!(*node.outcomes.lock(), [SendOutcome::Refused(Refusal::Unknown)]);
