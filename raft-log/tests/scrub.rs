@@ -191,16 +191,43 @@ fn mending_a_lost_page_may_lose_power_during_any_disk_call() {
 }
 
 #[test]
-fn what_lies_where_the_log_is_written_waits() {
+fn the_last_page_is_mended_while_nothing_is_appended() {
+    for is_lost in [false, true] {
+        let disk = filled();
+        let mut log = open(&disk);
+        let (path, offset) = place(&log, ENTRIES);
+        let before = disk.content(&path).unwrap();
+        let last_byte = offset + 47 + entry(ENTRIES).data.len() as u64;
+        assert!(if is_lost {
+            disk.lose_page(&path, last_byte)
+        } else {
+            disk.flip_bit(&path, last_byte, 2)
+        });
+        for index in scrub(&log).unwrap() {
+            mend(&log, index).unwrap();
+        }
+        assert_eq!(log.reader().damaged(), []);
+        assert_eq!(disk.content(&path).unwrap(), before);
+        log.append(&[entry(ENTRIES + 1)]).unwrap();
+        log.begin_sync().wait().unwrap();
+        assert_eq!(scrub(&log).unwrap(), Vec::<u64>::new());
+    }
+}
+
+#[test]
+fn the_writer_does_not_bring_back_damage_that_it_had_read() {
     let disk = filled();
     let mut log = open(&disk);
     let (path, offset) = place(&log, ENTRIES);
-    assert!(disk.flip_bit(&path, offset + 60, 2));
-    assert_eq!(scrub(&log).unwrap(), vec![ENTRIES]);
-    assert!(matches!(mend(&log, ENTRIES), Err(MendError::TooNew(LogIndex(ENTRIES)))));
-    log.append(&(ENTRIES + 1..=ENTRIES + 9).map(entry).collect::<Vec<_>>()).unwrap();
-    log.begin_sync().wait().unwrap();
-    mend(&log, ENTRIES).unwrap();
+    assert!(disk.flip_bit(&path, offset + 47 + entry(ENTRIES).data.len() as u64, 2));
+    for index in ENTRIES + 1..=ENTRIES + 2 {
+        log.append(&[Entry { data: vec![1].into(), ..entry(index) }]).unwrap();
+        log.begin_sync().wait().unwrap();
+        if index == ENTRIES + 1 {
+            assert_eq!(scrub(&log).unwrap(), vec![ENTRIES]);
+            assert_eq!(mend(&log, ENTRIES).unwrap(), Mended::Whole);
+        }
+    }
     assert_eq!(scrub(&log).unwrap(), Vec::<u64>::new());
 }
 
@@ -220,7 +247,7 @@ fn an_entry_that_is_taken_back_is_damaged_no_more() {
 
 #[test]
 fn mending_may_lose_power_during_any_disk_call() {
-    for (index, at) in [(40, 12), (41, 300)] {
+    for (index, at) in [(40, 12), (41, 300), (ENTRIES, 60)] {
         let before = filled().content(&place(&open(&filled()), index).0).unwrap();
         for nth in 1.. {
             let disk = filled();
@@ -238,7 +265,12 @@ fn mending_may_lose_power_during_any_disk_call() {
             }
             drop(log);
             disk.restart(Loss::Torn(nth));
-            let log = open(&disk);
+            // A start reads the newest segment, and finds the damage if it is still there.
+            let Ok(log) = Log::open(disk.clone(), Path::new(DIR), options("n0")) else {
+                assert!(index == ENTRIES && disk.flip_bit(&path, offset + at, 1));
+                assert_eq!(disk.content(&path).unwrap(), before, "power lost during call {nth}");
+                continue;
+            };
             let left = scrub(&log).unwrap();
             assert!(left.is_empty() || left == [index], "{left:?}");
             mend(&log, index).unwrap();

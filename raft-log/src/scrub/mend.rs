@@ -10,8 +10,8 @@
 //! log is opened again with that segment doubted ([`doubted`](crate::LogOptions::doubted)), is found damaged, and
 //! `repair` takes the entries back.
 //!
-//! Invariants: what is written over a damaged entry is what was there before the damage, in pages that the log's
-//! writer is done with. An entry is whole again only when it was read again and checked.
+//! Invariants: what is written over a damaged entry is what was there before the damage. The log's writer waits
+//! while the page in which the log ends is written. An entry is whole again only when it was read again and checked.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ pub enum MendError {
     /// The group has committed another entry in its place.
     #[error("the group has committed another entry {0} than this log had")]
     GivenUp(LogIndex),
-    /// The log's writer is not done with its pages yet.
+    /// The log's writer has not written all of it yet.
     #[error("entry {0} lies where the log is being written")]
     TooNew(LogIndex),
     /// The log or its disk refused.
@@ -150,13 +150,19 @@ impl<D: Disk> Shared<D> {
         let Proved { segment, position, bytes } =
             proved.map_err(|error| self.judge_other(error, committed))?;
         let end = position + bytes.len() as u64;
-        // The page in which the log ends is written again, past the page cache.
-        let written_to = self.written_position.load(Ordering::Acquire);
-        if end.next_multiple_of(PAGE_BYTES) > page_begin(written_to) {
+        let (first, last) = (page_begin(position), end.next_multiple_of(PAGE_BYTES));
+        // The writer writes the page in which the log ends again with every group.
+        let written_to = || self.written_position.load(Ordering::Acquire);
+        let mut persist = (last > page_begin(written_to())).then(|| self.persist());
+        let written_to = written_to();
+        if end > written_to {
             return Err(MendError::TooNew(LogIndex(entry.index)));
         }
+        if let Some(persist) = &mut persist {
+            // It may have read the page with the damage.
+            persist.writer.forget_from(written_to);
+        }
         let mut patchwork = Patchwork::around(&segment, position - segment.start, &bytes)?;
-        let (first, last) = (page_begin(position), end.next_multiple_of(PAGE_BYTES));
         // In the order of the log, so that what is behind is known from the same walk.
         if patchwork.lost_before {
             match self.known(first, position) {
@@ -165,13 +171,19 @@ impl<D: Disk> Shared<D> {
             }
         }
         if patchwork.lost_behind {
-            match self.known(end, last.min(segment.end())) {
-                Some(known) => patchwork.put_behind(&known),
+            match self.known(end, last.min(written_to)) {
+                Some(known) => {
+                    // Zeros stand behind the log's end.
+                    let mut behind = known.to_vec();
+                    behind.resize((last - end) as usize, 0);
+                    patchwork.put_behind(&behind);
+                }
                 None => patchwork.drop_last_page(),
             }
         }
         patchwork.write(&segment)?;
         self.latch(segment.sync())?;
+        drop(persist);
         self.table_mut().damaged.hold(position, bytes);
         let waiting = self.table().damaged.waiting(first, last);
         for other in waiting {
