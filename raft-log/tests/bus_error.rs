@@ -77,7 +77,8 @@ fn a_page_that_is_gone_under_a_map_ends_the_process_in_good_order() {
     let output = in_a_process("process_that_reads_a_page_which_is_gone", dir.path());
     let told = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(Fatal::PageUnreadable.exit_code()), "{told}");
-    let (path, offset) = (segment(dir.path(), 0), KEPT_BYTES + PAGE_BYTES);
+    // The entry begins in the page before the bytes, and is checked from its beginning.
+    let (path, offset) = (segment(dir.path(), 0), KEPT_BYTES);
     let line =
         format!("cannot read {PAGE_BYTES} bytes at byte {offset} of {}; noted", path.display());
     assert!(told.contains(&line) && told.contains("Exit code 9: start again"), "{told}");
@@ -98,8 +99,9 @@ fn a_page_that_is_gone_under_a_map_ends_the_process_in_good_order() {
 
 #[test]
 fn process_whose_kernel_reads_a_page_which_is_gone() {
-    let Some((dir, log)) = log_of_this_process() else { return };
-    let bytes = log.reader().read(raft_log::Position(LOST_OFFSET), 10).unwrap();
+    let Some((dir, _log)) = log_of_this_process() else { return };
+    let map = RealDisk::new().open(&segment(&dir, 0)).unwrap().map(SEGMENT_BYTES_MIN).unwrap();
+    let bytes = map.slice(LOST_OFFSET..LOST_OFFSET + 10);
     set_len(&segment(&dir, 0), KEPT_BYTES);
     let (mut socket, _peer) = UnixStream::pair().unwrap();
     let refused = socket.write_all(&bytes).unwrap_err();
@@ -295,7 +297,8 @@ fn the_hostile_disk_tells_whom_it_ends_and_leaves_the_same_note() {
     let log = open(disk.clone(), dir);
     assert!(disk.lose_page(&segment(dir, 0), LOST_OFFSET));
     assert!(!disk.has_bus_error(), "nobody touched it");
-    assert_eq!(log.reader().read(position, 10).unwrap().len(), 10);
+    // A real process would not get the result.
+    drop(log.reader().read(position, 10));
     assert!(disk.has_bus_error());
     let met = disk.take_bus_error().unwrap();
     assert!(!disk.has_bus_error(), "it was told");

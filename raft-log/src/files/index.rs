@@ -110,6 +110,18 @@ fn decode_record(index: u64, bytes: &[u8]) -> Option<IndexRecord> {
     })
 }
 
+/// As [`decode_record`], also if one bit has flipped. In so few bytes, two valid records differ in at least six bits.
+/// So the member goes on with the file until its next start writes the index anew.
+fn correct_record(index: u64, bytes: &[u8]) -> Option<IndexRecord> {
+    let stored: &[u8; RECORD_BYTES] = bytes.first_chunk()?;
+    let flipped = |bit: usize| {
+        let mut record = *stored;
+        record[bit / 8] ^= 1 << (bit % 8);
+        decode_record(index, &record)
+    };
+    decode_record(index, stored).or_else(|| (0..8 * RECORD_BYTES).find_map(flipped))
+}
+
 /// A segment's index.
 pub(crate) enum SegmentIndex<D: Disk> {
     /// Of a segment that may still change.
@@ -163,6 +175,16 @@ impl<D: Disk> SegmentIndex<D> {
         }
     }
 
+    /// The last intact record of an entry that begins at `offset` or before.
+    pub(crate) fn last_up_to(&self, offset: u32) -> Option<IndexRecord> {
+        match self {
+            Self::Memory(records) => {
+                records[..records.partition_point(|record| record.offset <= offset)].last().copied()
+            }
+            Self::Sealed(sealed) => sealed.last_up_to(offset),
+        }
+    }
+
     /// The term of the `nth` entry, none beyond the end. Never asks the disk.
     pub(crate) fn term(&self, nth: u64) -> Option<u64> {
         match self {
@@ -184,9 +206,36 @@ impl<D: Disk> SealedIndex<D> {
             return None;
         }
         let at = HEADER_BYTES as u64 + nth * RECORD_BYTES as u64;
-        let decode = |bytes: &[u8]| decode_record(self.header.base_index + nth, bytes);
+        let decode = |bytes: &[u8]| correct_record(self.header.base_index + nth, bytes);
         // A file that is gone is as good as damaged.
         self.map.try_with(at..at + RECORD_BYTES as u64, decode).ok().flatten()
+    }
+
+    fn last_up_to(&self, offset: u32) -> Option<IndexRecord> {
+        let bytes = HEADER_BYTES as u64 + self.header.count * RECORD_BYTES as u64;
+        let search = |bytes: &[u8]| {
+            let (records, _) = bytes.as_chunks::<RECORD_BYTES>();
+            let intact =
+                |nth: usize| decode_record(self.header.base_index + nth as u64, &records[nth]);
+            // To check each record on the way would cost more than to read a small entry. Two neighbours prove the
+            // result.
+            let count = records.partition_point(|record| be32(record, 0) <= offset);
+            let found = count.checked_sub(1).and_then(intact);
+            if found.is_some() && (count == records.len() || intact(count).is_some()) {
+                return found;
+            }
+            let up_to = |nth: usize| (0..=nth).rev().find_map(intact);
+            let (mut low, mut high) = (0, records.len());
+            while low < high {
+                let middle = low + (high - low) / 2;
+                match up_to(middle).is_none_or(|record| record.offset <= offset) {
+                    true => low = middle + 1,
+                    false => high = middle,
+                }
+            }
+            up_to(low.checked_sub(1)?)
+        };
+        self.map.try_with(HEADER_BYTES as u64..bytes, search).ok().flatten()
     }
 
     /// Writes and opens the index of a segment.

@@ -18,12 +18,6 @@ struct Extent {
 }
 
 impl DamagedEntries {
-    /// Whether a damaged entry has bytes in `from..to`. Every read of a file asks this.
-    pub(crate) fn touch(&self, from: u64, to: u64) -> bool {
-        let before = self.0.range(..to).next_back();
-        before.is_some_and(|(_, extent)| extent.end > from)
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

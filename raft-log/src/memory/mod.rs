@@ -1,9 +1,11 @@
 //! What memory holds of a log. The log's writer, its readers and the disk's two helper threads share it.
 //!
-//! Locks are taken in this order: `background`, `persist`, `next`, `table`, `unwritten`. `background` is held
-//! through a piece of preparation, `persist` through a group sync, and the others only for moments.
+//! Locks are taken in this order: `background`, `persist`, `next`, `table`, then `unwritten` or `checksums`.
+//! `background` is held through a piece of preparation, `persist` through a group sync, and the others only for
+//! moments.
 
 pub(crate) mod at_rest;
+pub(crate) mod checksums;
 pub(crate) mod damaged;
 pub(crate) mod given_up;
 pub(crate) mod group_size;
@@ -27,10 +29,16 @@ use crate::files::hard_state::{HardStateFile, HardStateValue};
 use crate::files::segment::{Segment, Witness};
 use crate::files::snapshot::SnapshotStore;
 use crate::memory::at_rest::AtRest;
+use crate::memory::checksums::KnownChecksums;
 use crate::memory::group_size::GroupSize;
 use crate::memory::readers::Readers;
 use crate::memory::table::{Located, Table, TableSegment};
 use crate::types::LogIndex;
+
+/// The checksums of entries that were read may take this part of the memory that the tail may take, and at least so
+/// much. With a tail of 64 MiB they cover up to 4 GiB of the log.
+const CHECKSUMS_PER_TAIL: usize = 4;
+const CHECKSUMS_BYTES_MIN: usize = 1 << 20;
 
 /// State of what is durable; locked while a group sync runs.
 pub(crate) struct Persist<D: Disk> {
@@ -97,6 +105,7 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) snapshot_lost: AtomicBool,
     pub(crate) closed: AtomicBool,
     readers: Mutex<Readers>,
+    checksums: Mutex<KnownChecksums>,
 }
 
 /// Takes a lock, even if a thread panicked while it held the lock. Half a change that the thread left behind does
@@ -117,6 +126,7 @@ impl<D: Disk> Shared<D> {
         let last = table.segments.last().expect("a log has a segment");
         let next = Next { start: last.segment.end(), segment: None };
         let durable = Witness { position: table.end.position.0, index: table.end.index.0 };
+        let checksums_bytes = table.tail.memory_bytes_max() / CHECKSUMS_PER_TAIL;
         Self {
             disk,
             dir,
@@ -153,6 +163,7 @@ impl<D: Disk> Shared<D> {
             snapshot_lost: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             readers: Mutex::new(Readers::default()),
+            checksums: Mutex::new(KnownChecksums::new(checksums_bytes.max(CHECKSUMS_BYTES_MIN))),
         }
     }
 
@@ -203,6 +214,10 @@ impl<D: Disk> Shared<D> {
 
     pub(crate) fn readers(&self) -> MutexGuard<'_, Readers> {
         held(&self.readers)
+    }
+
+    pub(crate) fn checksums(&self) -> MutexGuard<'_, KnownChecksums> {
+        held(&self.checksums)
     }
 
     /// Waits for preparation.

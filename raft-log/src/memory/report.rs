@@ -5,11 +5,20 @@
 use std::sync::atomic::Ordering;
 
 use crate::disk::Disk;
+use crate::error::LogError;
 use crate::files;
 use crate::memory::Shared;
 use crate::types::Position;
 
 impl<D: Disk> Shared<D> {
+    /// Passes the result of a read on, and notes the entry that did not check.
+    pub(crate) fn noting_damage<T>(&self, read: Result<T, LogError>) -> Result<T, LogError> {
+        if let Err(LogError::Corrupt { position, reason, .. }) = &read {
+            self.note_damage(position.0, reason);
+        }
+        read
+    }
+
     /// The entry at `position` was read and did not check.
     pub(crate) fn note_damage(&self, position: u64, reason: &str) {
         let found = self.with_segment(position, |held, data_end| {

@@ -1,23 +1,23 @@
-//! Reading the log from any thread: its end from memory, the rest from files. Entries are read into buffers.
-//! Consumers get slices of the mapped files.
+//! Reading the log from any thread: its end from memory, the rest from files. Whole entries are read into buffers
+//! (`stretch`). Parts of entries are copied from the mapped files (`checked`).
 //!
 //! Invariants:
-//! - Slices are made only of published bytes. A reader announces itself at the segment while the table is locked.
-//!   So a truncation sees every reader, or the reader's slice, before it decides how to take bytes back.
+//! - No byte leaves a file unchecked.
+//! - Only published bytes are read. A reader announces itself at the segment while the table is locked. So a
+//!   truncation sees every reader before it decides how to take bytes back.
 //! - A file is asked only for what was written to it and is not in the tail any more.
 //! - Nobody waits for the disk with the table locked, because the task that owns the Raft node waits for that lock.
 
+mod checked;
 pub(crate) mod fetch;
 mod read_ahead;
 mod stretch;
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-
-use crate::disk::{Disk, DiskMap, is_unreadable};
+use crate::disk::Disk;
 use crate::entry::{EntryDamage, StoredEntry};
-use crate::error::{IoContext, LogError};
+use crate::error::LogError;
 use crate::memory::Shared;
 use crate::memory::tail::TailEntry;
 use crate::read::stretch::{Stretch, damaged};
@@ -49,54 +49,6 @@ impl<D: Disk> LogReader<D> {
         self.shared.will_read(position.0, bytes as u64)
     }
 
-    /// `bytes` bytes from `position` on, as they are stored: a slice of the log, not verified. They
-    /// must lie in one segment, as the parts of one entry do.
-    ///
-    /// # Errors
-    /// `Compacted` or `Unavailable` when the log does not hold them.
-    pub fn read(&self, position: Position, bytes: usize) -> Result<Bytes, LogError> {
-        let table = self.shared.table();
-        if position < table.start.position {
-            return Err(table.compacted());
-        }
-        let unavailable = LogError::Unavailable { what: "position", number: position.0 };
-        let Some(end) = position.0.checked_add(bytes as u64) else { return Err(unavailable) };
-        let held = match table.segment_at(position.0) {
-            Some(held) if end <= table.end.position.0.min(held.segment.end()) => held,
-            _ => return Err(unavailable),
-        };
-        let tail = table.tail.first_position();
-        if position.0 < tail && table.damaged.touch(position.0, end) {
-            return Err(damaged(&held.segment, position.0, "it is being repaired"));
-        }
-        if position.0 >= tail {
-            return table.tail.bytes(position.0, end).ok_or(unavailable);
-        }
-        // Over several entries, the last of which may be in memory.
-        let in_memory = match end > tail {
-            true => Some(table.tail.bytes(tail, end).ok_or(unavailable)?),
-            false => None,
-        };
-        let segment = held.segment.clone();
-        let reading = segment.reading();
-        drop(table);
-        // The file may have to be opened and mapped first.
-        let start = segment.start;
-        let slice = segment.map.try_slice(position.0 - start..end.min(tail) - start);
-        drop(reading);
-        let in_file = match slice {
-            Err(error) if is_unreadable(&error) => {
-                return Err(damaged(&segment, position.0, EntryDamage::Unreadable));
-            }
-            slice => slice.during("read", &segment.path)?,
-        };
-        let Some(in_memory) = in_memory else { return Ok(in_file) };
-        let mut bytes = BytesMut::with_capacity(in_file.len() + in_memory.len());
-        bytes.extend_from_slice(&in_file);
-        bytes.extend_from_slice(&in_memory);
-        Ok(bytes.freeze())
-    }
-
     /// Verified entries from the one whose header is at `position` on (or, when nothing but padding
     /// is left there, from the next segment on): at least one if there is any, then as many as
     /// `limit_bytes` of payload allow. Empty at the tail. Blocks on the disk.
@@ -108,7 +60,8 @@ impl<D: Disk> LogReader<D> {
         position: Position,
         limit_bytes: usize,
     ) -> Result<Vec<StoredEntry>, LogError> {
-        self.noting_damage(self.walk(position, LogIndex(u64::MAX), limit_bytes, &|_, _| Ok(true)))
+        self.shared
+            .noting_damage(self.walk(position, LogIndex(u64::MAX), limit_bytes, &|_, _| Ok(true)))
     }
 
     /// Entries `first..=last`, each checked against the log's index: at least one, then as many as `limit_bytes` of
@@ -125,7 +78,7 @@ impl<D: Disk> LogReader<D> {
     ) -> Result<Vec<StoredEntry>, LogError> {
         let position = Position(self.shared.locate(first.0)?.position);
         let known = |index: u64, crc: u32| Ok(self.shared.locate(index)?.record.header_crc == crc);
-        self.noting_damage(self.walk(position, last, limit_bytes, &known))
+        self.shared.noting_damage(self.walk(position, last, limit_bytes, &known))
     }
 
     /// Entries `first..=last` if memory holds them all.
@@ -135,13 +88,6 @@ impl<D: Disk> LogReader<D> {
         let held = first.0 >= table.tail.first_index() && last <= table.end.index;
         let entries = || table.tail.starting_at_index(first.0).take(count);
         held.then(|| entries().map(TailEntry::stored).collect())
-    }
-
-    fn noting_damage<T>(&self, read: Result<T, LogError>) -> Result<T, LogError> {
-        if let Err(LogError::Corrupt { position, reason, .. }) = &read {
-            self.shared.note_damage(position.0, reason);
-        }
-        read
     }
 
     /// Entries from a position on, up to `last`; what lies behind that is not read. `is_known` says of an index and

@@ -85,6 +85,7 @@ impl<D: Disk> Log<D> {
         table.end = boundary;
         table.tail.clear();
         table.damaged = DamagedEntries::default();
+        shared.checksums().cut(0);
         table.segments = vec![TableSegment {
             segment: self.active.clone(),
             base_index: boundary.index.0 + 1,

@@ -121,6 +121,7 @@ impl<D: Disk> Log<D> {
         let end = std::mem::replace(&mut table.end, keep).position.0;
         table.tail.cut(keep.position.0);
         table.damaged.cut(keep.index.0 + 1);
+        self.shared.checksums().cut(keep.position.0);
         Ok(Removed { end, target, target_was_sealed, segments })
     }
 
