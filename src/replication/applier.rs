@@ -19,7 +19,7 @@ use raft_log::{
 };
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
-use tokio::time::{Duration, timeout};
+use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::conf_change;
 use super::machine::{ApplyOutcome, Committed, Machine};
@@ -29,6 +29,10 @@ use super::peers::Roster;
 const BATCHES_MAX: usize = 16;
 /// How often an applier that waits for the owner checks that the owner still runs.
 const OWNER_LOOK: Duration = Duration::from_millis(100);
+/// How often an applier looks whether a damaged entry is repaired.
+const REPAIR_LOOK: Duration = Duration::from_millis(10);
+/// If no peer has given a damaged entry by then, the member ends. Its next start has more ways to repair its log.
+const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Work that the owner hands to the applier.
 pub(super) enum Work<P> {
@@ -240,14 +244,25 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         Ok(())
     }
 
-    /// Reads entries from the log and applies them. When the owner is gone, the rest is left for the next start.
+    /// Reads entries from the log and applies them. It waits for the repair of a damaged entry. When the owner is gone,
+    /// the rest is left for the next start.
     async fn apply_stored(&mut self, first: LogIndex, last: LogIndex) -> Result<(), ApplyError> {
         let mut reading = self.read(first, last);
+        let (mut next, mut damaged_since) = (first, None);
         while !self.work.is_closed() {
             let entries = match reading.await.unwrap_or(Err(LogError::Closed)) {
                 // A snapshot from beyond these entries replaced the log. Its `Restore` is the next
                 // work.
                 Err(LogError::Compacted { .. }) => return Ok(()),
+                Err(error @ LogError::Corrupt { .. }) => {
+                    if damaged_since.get_or_insert_with(Instant::now).elapsed() > REPAIR_PATIENCE {
+                        return Err(ApplyError::Read(error));
+                    }
+                    sleep(REPAIR_LOOK).await;
+                    // One entry, because the damage may lie behind it.
+                    reading = self.read(next, next);
+                    continue;
+                }
                 entries => entries.map_err(ApplyError::Read)?,
             };
             let none = LogError::Unavailable { what: "index", number: first.0 };
@@ -257,7 +272,8 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
                 self.progress.hold(&batch);
                 return self.apply(batch).await;
             }
-            reading = self.read(LogIndex(upto.0 + 1), last);
+            (next, damaged_since) = (LogIndex(upto.0 + 1), None);
+            reading = self.read(next, last);
             self.progress.hold(&batch);
             self.apply(batch).await?;
             tokio::task::yield_now().await;

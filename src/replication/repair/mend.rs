@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use raft_log::{DamagedEntry, Disk, LogIndex, LogReader, MendError, Mended, Position};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::ask::{AskError, fetch_snapshot, mend_one};
 use crate::complaint::Complaint;
@@ -24,6 +25,9 @@ use crate::replication::peers::dial::Backoff;
 /// Bytes that a scrub reads at a time, if an entry is not larger: about a millisecond of the disk's
 /// time.
 const STEP_BYTES: u64 = 256 << 10;
+/// If a peer has not given an entry by then, the next one is asked too. A peer that stands still would otherwise hold
+/// up the entry's readers for seconds.
+const NEXT_PEER_AFTER: Duration = Duration::from_millis(250);
 
 /// Repairs the damaged entries of a log.
 pub(in crate::replication) struct Mender<D: Disk> {
@@ -177,8 +181,17 @@ impl<D: Disk> Mender<D> {
         let mut compacted = 0;
         let mut problems = Vec::new();
         let peers = self.identity.roster.table();
-        for peer in peers.values() {
-            match mend_one(&self.identity, peer, &self.reader, damaged.index).await {
+        let (mut unasked, mut asked, index) =
+            (peers.values(), FuturesUnordered::new(), damaged.index);
+        loop {
+            if let Some(peer) = unasked.next() {
+                asked.push(async move {
+                    (peer, mend_one(&self.identity, peer, &self.reader, index).await)
+                });
+            }
+            let Ok(answered) = timeout(NEXT_PEER_AFTER, asked.next()).await else { continue };
+            let Some((peer, mended)) = answered else { break };
+            match mended {
                 Ok(Mended::Whole) => return self.tell_mended(&damaged, peer.id),
                 Ok(Mended::Waits) => {
                     waiting.insert(damaged.position, (damaged, peer.id));
@@ -191,11 +204,12 @@ impl<D: Disk> Mender<D> {
                     if let AskError::Mend(MendError::GivenUp(_)) = problem {
                         round.note_given_up(&damaged);
                     }
-                    let (peer, index) = (peer.id, damaged.index);
-                    problems.push(format!("entry {index}, peer {peer}: {problem}"));
+                    problems.push(format!("entry {index}, peer {}: {problem}", peer.id));
                 }
             }
         }
+        // The same reasons give the same text, in whichever order the peers answered.
+        problems.sort();
         if compacted == peers.len() {
             problems.push(format!(
                 "entry {}: retention has removed it from all other members",
@@ -222,11 +236,11 @@ fn places(entries: Vec<DamagedEntry>) -> BTreeMap<Position, DamagedEntry> {
     entries.into_iter().map(|entry| (entry.position, entry)).collect()
 }
 
-/// Reads all full segments, and the snapshot before them, again and again, slowly, until dropped.
+/// Reads the whole log, and the snapshot before it, again and again, slowly, until dropped.
 pub(in crate::replication) async fn scrub<D: Disk>(reader: LogReader<D>, pace: ScrubPace) {
     loop {
         sleep(pace.pause).await;
-        let last = reader.sealed_to();
+        let last = reader.last_index();
         let mut next = reader.first_index();
         while next <= last {
             let began = Instant::now();

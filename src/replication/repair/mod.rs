@@ -5,7 +5,7 @@
 //! [`raft_log::Patch`]) are written in place.
 //!
 //! Before a start, `stage` repairs the log as a whole, and removes entries that the group gave up. In a running member
-//! a scrub reads the full segments again and again. Damage that it or any reader finds is repaired entry by entry.
+//! a scrub reads the log again and again. Damage that it or any reader finds is repaired entry by entry.
 //! Until then only the readers of that entry wait.
 //!
 //! The snapshot at a log's start is fetched in the same way, by its position. Before a start there is no state to apply

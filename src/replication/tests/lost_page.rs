@@ -1,11 +1,12 @@
-//! Members with a page, full of entries, that their disk cannot read any more.
+//! Members with a page, full of entries, that their disk cannot read any more, or with a bit that has flipped.
 
 use raft_log::LogIndex;
 use raft_log::fault::SimDisk;
 use tokio::time::{Duration, timeout};
 
-use super::append_many;
+use super::app::Shared;
 use super::cluster::{Cluster, Settings};
+use super::{append_many, values};
 use crate::replication::mend_log;
 
 const PAGE_BYTES: u64 = 4096;
@@ -43,4 +44,29 @@ async fn a_page_with_many_entries_is_mended_at_once() {
     mended.expect("what shares a page is known at once").unwrap();
     assert_eq!(reader.damaged(), []);
     assert!(!disk.has_lost_pages(&path));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_is_to_apply_a_damaged_entry_waits_for_its_repair() {
+    let settings =
+        Settings { segment_bytes: SEGMENT_BYTES, entry_bytes_target: 1, ..Settings::default() };
+    let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
+    cluster.start_all().await;
+    let leader = cluster.leader().await;
+    append_many(&cluster, leader, 0, 1500, 40).await;
+    cluster.converge(leader).await;
+    let hurt = cluster.others(leader)[0];
+    cluster.kill(hurt).await;
+
+    // The bit flips after the start has checked the log.
+    let (log, options) = cluster.mended_log(hurt).await.unwrap();
+    let reader = log.reader();
+    let position = reader.position_of(LogIndex(200)).unwrap().0;
+    let path = cluster.log_dir(hurt).join(format!("{:020}", 0));
+    assert!(cluster.disk(hurt).flip_bit(&path, position + 50, 3));
+    cluster.start_on(hurt, Shared::default(), log, options).await;
+    cluster.converge(leader).await;
+    assert_eq!(values(&cluster, hurt), (0..1500).collect::<Vec<_>>());
+    assert_eq!((reader.damages(), reader.damaged()), (1, Vec::new()));
+    assert_eq!(*cluster.fatal.lock(), []);
 }
