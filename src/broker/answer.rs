@@ -22,6 +22,8 @@ pub struct Failure {
     pub not_leader: bool,
     /// The setting that forbids a pull: 1 the broker's, 2 the group's, 3 the topic's, 4 broadcasting.
     pub forbidden_type: Option<i32>,
+    /// The request had no effect, because it needs an entry of the log that is being repaired.
+    pub awaits_repair: bool,
 }
 
 /// The result of an operation: the answer or a failure.
@@ -30,7 +32,13 @@ pub type Outcome = Result<RemotingCommand, Failure>;
 impl Failure {
     /// A failure with any code.
     pub fn new(code: i32, remark: impl Into<String>) -> Failure {
-        Failure { code, remark: remark.into(), not_leader: false, forbidden_type: None }
+        Failure {
+            code,
+            remark: remark.into(),
+            not_leader: false,
+            forbidden_type: None,
+            awaits_repair: false,
+        }
     }
 
     /// A failure after which clients send the request again, to this broker or another.
@@ -87,10 +95,11 @@ impl From<FieldError> for Failure {
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Failure {
         // The log has already reported its own damage once.
-        if !matches!(error, StoreError::Damaged { .. }) {
+        let awaits_repair = matches!(error, StoreError::Damaged { .. });
+        if !awaits_repair {
             tracing::error!(%error, "derived data cannot be read");
         }
-        Failure::new(response::SYSTEM_ERROR, error.to_string())
+        Failure { awaits_repair, ..Failure::new(response::SYSTEM_ERROR, error.to_string()) }
     }
 }
 

@@ -16,7 +16,9 @@ use super::core::Core;
 use super::entrance;
 use super::fields::{body, header};
 use super::forward::lead_or_forward;
-use super::{clients, consume, figures, follower_read, lead, long_names, operate, produce};
+use super::{
+    clients, consume, figures, follower_read, lead, long_names, operate, produce, repair_wait,
+};
 use crate::protocol::code::{request, response};
 use crate::protocol::fastjson::JsonBody as _;
 use crate::remoting::header::{
@@ -217,7 +219,8 @@ async fn process(
     connection: &Arc<Connection>,
 ) -> Outcome {
     let operator = Operator::of(command, connection.peer_addr());
-    audit::on_behalf(operator, carry_out(core, command, connection)).await
+    let carried_out = repair_wait::carry_out(|| carry_out(core, command, connection));
+    audit::on_behalf(operator, carried_out).await
 }
 
 async fn carry_out(

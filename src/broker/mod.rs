@@ -39,6 +39,7 @@ mod live;
 mod long_names;
 mod operate;
 mod produce;
+mod repair_wait;
 mod room;
 mod secured;
 // This module handles signals, which a simulation does not have.

@@ -1,10 +1,9 @@
 //! Fetches messages of a queue.
 //!
-//! Invariant: a fetch returns whole records as they are in the log, in queue order, below the queue's applied
-//! maximum. Neighbouring records are returned as one slice of the memory map. Scattered records are copied into
-//! one buffer, which is cheaper than many small slices.
+//! Invariant: a fetch returns whole records as they were appended to the log, in queue order, below the queue's applied
+//! maximum. It ends before a damaged entry, and fails only if that entry holds its first message.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use raft_log::Position;
 use smallvec::SmallVec;
 
@@ -193,7 +192,7 @@ impl GroupView {
         wanted: Wanted<'_>,
         may_read: &dyn Fn(usize) -> bool,
     ) -> Result<Option<FetchResult>, StoreError> {
-        let taken = match wanted {
+        let mut taken = match wanted {
             Wanted::All => self.take_units(queue, offset, bounds.max, limits, None)?,
             Wanted::Tags(accepts) => {
                 self.take_units(queue, offset, bounds.max, limits, Some(accepts))?
@@ -223,7 +222,7 @@ impl GroupView {
         if self.is_in_files(&taken) && !may_read(taken.bytes) {
             return Ok(Some(empty(FetchStatus::NotYet, offset, bounds)));
         }
-        let records = match self.read_spans(&taken) {
+        let records = match self.read_intact(&mut taken) {
             Ok(records) => records,
             Err(error @ StoreError::Damaged { .. }) => return Err(error),
             Err(_) => return removed(),
@@ -304,15 +303,14 @@ impl GroupView {
         self.shared.log.will_read(*first, between.saturating_add(*bytes))
     }
 
-    fn read_spans(&self, taken: &Taken) -> Result<Bytes, StoreError> {
-        if let [(position, bytes)] = taken.spans[..] {
-            return self.shared.log.read(position, bytes);
+    /// The records, up to the first damaged entry.
+    fn read_intact(&self, taken: &mut Taken) -> Result<Bytes, StoreError> {
+        loop {
+            match self.shared.log.read_parts(&taken.spans) {
+                Err(StoreError::Damaged { position }) if taken.end_before(position) => {}
+                records => return records,
+            }
         }
-        let mut records = BytesMut::with_capacity(taken.bytes);
-        for (position, bytes) in &taken.spans {
-            records.extend_from_slice(&self.shared.log.read(*position, *bytes)?);
-        }
-        Ok(records.freeze())
     }
 }
 
@@ -332,6 +330,23 @@ impl Taken {
                 *bytes += size;
             }
             _ => self.spans.push((unit.position, size)),
+        }
+        true
+    }
+
+    /// Leaves out the messages from an entry on. False, and no change, if that would be all of them or none.
+    fn end_before(&mut self, entry: Position) -> bool {
+        let spans = self.spans.iter().take_while(|(position, _)| *position < entry).count();
+        if spans == 0 || spans == self.spans.len() {
+            return false;
+        }
+        self.spans.truncate(spans);
+        let bytes: usize = self.spans.iter().map(|(_, bytes)| bytes).sum();
+        while self.bytes > bytes
+            && let Some((offset, size)) = self.messages.pop()
+        {
+            self.bytes -= size;
+            self.next_offset = offset;
         }
         true
     }

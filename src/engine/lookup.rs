@@ -17,6 +17,8 @@ use crate::store::log::CommittedLog as _;
 
 /// The longest part of a record up to the end of its store timestamp.
 const STORE_TIME_END: usize = 76;
+/// A record begins with its length.
+const SIZE_BYTES: u32 = 4;
 
 /// Which offset a search by time returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -149,28 +151,39 @@ impl GroupView {
         Ok(entries.first().map(|entry| entry.term))
     }
 
-    /// The record at a position, if a visible record begins there.
+    /// The record at a position, if a visible record begins there and can be read now.
     pub fn message_at(&self, position: Position) -> Option<Bytes> {
-        const SIZE_BYTES: u64 = 4;
-        let end = self.max_position();
-        if position < self.min_position() || position.0.checked_add(SIZE_BYTES)? > end.0 {
-            return None;
-        }
-        let size = self.shared.log.read(position, SIZE_BYTES as usize).ok()?;
-        let size = u32::from_be_bytes(size.as_ref().try_into().ok()?);
-        if position.0.checked_add(u64::from(size))? > end.0 {
-            return None;
-        }
-        let bytes = self.shared.log.read(position, size as usize).ok()?;
-        let record = RecordView::parse(&bytes).ok()?;
-        (record.physical_offset == position.0.cast_signed()).then_some(())?;
-        Some(bytes)
+        self.read_message_at(position).ok().flatten()
+    }
+
+    /// The record at a position, if a visible record begins there.
+    ///
+    /// # Errors
+    /// When the log is damaged there, so that nobody can tell.
+    pub(crate) fn read_message_at(&self, position: Position) -> Result<Option<Bytes>, StoreError> {
+        let visible = self.min_position()..self.max_position();
+        let read = |bytes: u32| {
+            let left = visible.end.0.saturating_sub(position.0);
+            if !visible.contains(&position) || u64::from(bytes) > left {
+                return Ok(None);
+            }
+            match self.shared.log.read(position, bytes as usize) {
+                Err(error @ StoreError::Damaged { .. }) => Err(error),
+                read => Ok(read.ok()),
+            }
+        };
+        let size = read(SIZE_BYTES)?.and_then(|size| size.first_chunk().copied());
+        let Some(size) = size else { return Ok(None) };
+        let names_its_place = |bytes: &Bytes| {
+            RecordView::parse(bytes).is_ok_and(|it| it.physical_offset == position.0.cast_signed())
+        };
+        Ok(read(u32::from_be_bytes(size))?.filter(names_its_place))
     }
 
     /// Messages with a key, newest first.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt.
+    /// When an index is damaged and cannot be rebuilt, or a message that may have the key is damaged.
     pub fn query_keys(&self, query: KeyQuery<'_>) -> Result<KeyQueryResult, StoreError> {
         let mut result = KeyQueryResult {
             records: Vec::new(),
@@ -179,6 +192,7 @@ impl GroupView {
         };
         let Some(topic) = self.topic(query.topic) else { return Ok(result) };
         let range = (query.begin_ms, query.end_ms);
+        let mut damage = None;
         self.shared.extents.find_key(query.topic, query.key, range, &mut |position| {
             if result.records.len() >= query.messages {
                 return false;
@@ -186,14 +200,13 @@ impl GroupView {
             if position < topic.created_position {
                 return false;
             }
-            if let Some(bytes) = self.message_at(position)
-                && matches(&bytes, &query)
-            {
-                result.records.push(bytes);
+            match self.read_message_at(position) {
+                Ok(found) => result.records.extend(found.filter(|bytes| matches(bytes, &query))),
+                Err(error) => damage = Some(error),
             }
-            true
+            damage.is_none()
         })?;
-        Ok(result)
+        damage.map_or(Ok(result), Err)
     }
 
     /// Marks all indexes as unchecked, so that each is verified again at its next use.

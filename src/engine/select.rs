@@ -48,8 +48,7 @@ impl GroupView {
         limits: FetchLimits,
         selection: &Selection<'_>,
     ) -> Result<Taken, StoreError> {
-        let damages = self.shared.log.damages();
-        let selected = self.shared.verdicts.known(selection, offset..max, limits.messages, damages);
+        let selected = self.shared.verdicts.known(selection, offset..max, limits.messages);
         let mut taken = Taken { next_offset: offset, ..Taken::default() };
         let mut offsets = selected.offsets.iter().copied().peekable();
         while let Some(next) = offsets.peek().copied() {
@@ -82,11 +81,10 @@ impl GroupView {
         selection: &Selection<'_>,
         may_read: &dyn Fn(usize) -> bool,
     ) -> Result<Option<FetchResult>, StoreError> {
-        let damages = self.shared.log.damages();
         let accepts = |properties: &[u8]| selection.filter.selects(properties);
         let mut chosen = Chosen::from(offset);
         let found = self.select(queue, bounds, limits, &accepts, may_read, &mut chosen);
-        self.shared.verdicts.note(selection, offset, &chosen.selected, damages);
+        self.shared.verdicts.note(selection, offset, &chosen.selected);
         found
     }
 

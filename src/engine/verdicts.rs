@@ -4,8 +4,8 @@
 //! changes, and neither does the verdict on it. So consumers with the same expression share the verdicts, and only the
 //! first one that comes to a message reads it.
 //!
-//! Invariant: a verdict is what the filter says of the message itself. Verdicts take at most [`BLOCKS_MAX`] blocks of
-//! memory, and to forget them changes no result.
+//! Invariant: a verdict is what the filter says of the message's checked record. Verdicts take at most [`BLOCKS_MAX`]
+//! blocks of memory, and to forget them changes no result.
 
 use std::ops::Range;
 
@@ -55,8 +55,6 @@ pub(super) struct Verdicts {
 struct Known {
     new: FastMap<BlockKey, Box<Block>>,
     old: FastMap<BlockKey, Box<Block>>,
-    /// See [`Verdicts::known`].
-    damages: u64,
 }
 
 /// A selection, and the number of the block in the queue.
@@ -83,20 +81,10 @@ impl<'a> Selection<'a> {
 
 impl Verdicts {
     /// The messages that are known to be selected, up to `max` of them, in the part of `offsets` on which the verdicts
-    /// are known. `damages` is how often the log was found damaged so far. What was read of a damaged message may have
-    /// been wrong, so verdicts from before count no more.
-    pub fn known(
-        &self,
-        selection: &Selection<'_>,
-        offsets: Range<i64>,
-        max: usize,
-        damages: u64,
-    ) -> Selected {
+    /// are known.
+    pub fn known(&self, selection: &Selection<'_>, offsets: Range<i64>, max: usize) -> Selected {
         let mut selected = Selected { offsets: SmallVec::new(), until: offsets.start };
         let mut known = self.known.lock();
-        if known.damages != damages {
-            *known = Known { damages, ..Known::default() };
-        }
         for _ in 0..BLOCKS_AT_ONCE {
             let (number, at) = place_of(selected.until);
             if selected.until >= offsets.end {
@@ -120,13 +108,9 @@ impl Verdicts {
         selected
     }
 
-    /// Remembers which messages of a stretch that begins at `from` were selected. `damages` is as of before they were
-    /// read.
-    pub fn note(&self, selection: &Selection<'_>, from: i64, selected: &Selected, damages: u64) {
+    /// Remembers which messages of a stretch that begins at `from` were selected.
+    pub fn note(&self, selection: &Selection<'_>, from: i64, selected: &Selected) {
         let mut known = self.known.lock();
-        if known.damages != damages {
-            return;
-        }
         let mut offsets = &selected.offsets[..];
         let mut next = from;
         while next < selected.until {
@@ -227,13 +211,13 @@ mod tests {
             let selection = Selection::new(&filter, QUEUE);
             let verdicts = Verdicts::default();
             for (from, count) in &stretches {
-                verdicts.note(&selection, *from, &thirds(*from..from + count), 0);
+                verdicts.note(&selection, *from, &thirds(*from..from + count));
             }
             let (last, count) = stretches[stretches.len() - 1];
-            let known = verdicts.known(&selection, last..last + count, usize::MAX, 0);
+            let known = verdicts.known(&selection, last..last + count, usize::MAX);
             prop_assert_eq!(known, thirds(last..last + count), "the newest are remembered");
             for (from, count, max) in asked {
-                let known = verdicts.known(&selection, from..from + count, max, 0);
+                let known = verdicts.known(&selection, from..from + count, max);
                 prop_assert!(known.until <= from + count && known.offsets.len() <= max);
                 prop_assert_eq!(&known, &thirds(from..known.until));
             }
@@ -245,26 +229,13 @@ mod tests {
         let [one, other] = ["a = 1", "a = 2"].map(|text| PropertyFilter::parse(text).unwrap());
         let verdicts = Verdicts::default();
         let knows =
-            |filter, queue| verdicts.known(&Selection::new(filter, queue), 0..9, 9, 0).until > 0;
-        verdicts.note(&Selection::new(&one, QUEUE), 0, &thirds(0..9), 0);
+            |filter, queue| verdicts.known(&Selection::new(filter, queue), 0..9, 9).until > 0;
+        verdicts.note(&Selection::new(&one, QUEUE), 0, &thirds(0..9));
         let same = PropertyFilter::parse("a = 1").unwrap();
         assert!(knows(&one, QUEUE) && knows(&same, QUEUE) && !knows(&other, QUEUE));
         assert!(!knows(&one, QueueKey { topic: "u", ..QUEUE }));
         assert!(!knows(&one, QueueKey { queue_id: 1, ..QUEUE }));
         assert!(!knows(&one, QueueKey { created: Position(8), ..QUEUE }), "of another life");
-    }
-
-    #[test]
-    fn verdicts_from_before_a_damage_count_no_more() {
-        let filter = PropertyFilter::parse("a = 1").unwrap();
-        let selection = Selection::new(&filter, QUEUE);
-        let verdicts = Verdicts::default();
-        verdicts.note(&selection, 0, &thirds(0..9), 0);
-        assert_eq!(verdicts.known(&selection, 0..9, 9, 1).until, 0);
-        verdicts.note(&selection, 0, &thirds(0..9), 0);
-        assert_eq!(verdicts.known(&selection, 0..9, 9, 1).until, 0, "it was read before");
-        verdicts.note(&selection, 0, &thirds(0..9), 1);
-        assert_eq!(verdicts.known(&selection, 0..9, 9, 1).until, 9);
     }
 
     #[test]
@@ -274,11 +245,11 @@ mod tests {
         let verdicts = Verdicts::default();
         let knows = |block: i64| {
             let begin = block * BLOCK_MESSAGES;
-            verdicts.known(&selection, begin..begin + 1, 1, 0).until > begin
+            verdicts.known(&selection, begin..begin + 1, 1).until > begin
         };
         for block in 0..2 * BLOCKS_MAX as i64 {
             let begin = block * BLOCK_MESSAGES;
-            verdicts.note(&selection, begin, &thirds(begin..begin + 1), 0);
+            verdicts.note(&selection, begin, &thirds(begin..begin + 1));
             assert!(knows(0), "it is in use");
         }
         let known = verdicts.known.lock();

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use raft_log::{Disk, EntryKind, LogError, LogIndex, LogReader, Position, Term};
 
 use super::StoreError;
@@ -34,11 +34,26 @@ impl LogEntry {
 
 /// The store's access to the log. Not generic over the disk, so that its users need not be either.
 pub trait CommittedLog: Send + Sync {
-    /// `bytes` bytes from `position` on, without a copy where the log is mapped.
+    /// `bytes` bytes from `position` on, checked if they come from a file.
     ///
     /// # Errors
-    /// When the log does not hold them.
+    /// When the log does not hold them, or they are damaged.
     fn read(&self, position: Position, bytes: usize) -> Result<Bytes, StoreError>;
+
+    /// Several parts of the log, each given by position and length, one after the other.
+    ///
+    /// # Errors
+    /// As [`CommittedLog::read`].
+    fn read_parts(&self, parts: &[(Position, usize)]) -> Result<Bytes, StoreError> {
+        if let [(position, bytes)] = parts {
+            return self.read(*position, *bytes);
+        }
+        let mut all = BytesMut::new();
+        for (position, bytes) in parts {
+            all.extend_from_slice(&self.read(*position, *bytes)?);
+        }
+        Ok(all.freeze())
+    }
 
     /// Announces that a reader needs about `bytes` bytes from `position` on next, and will read on from there. Returns
     /// `false` when they are in memory.
@@ -75,6 +90,11 @@ pub trait CommittedLog: Send + Sync {
 impl<D: Disk> CommittedLog for LogReader<D> {
     fn read(&self, position: Position, bytes: usize) -> Result<Bytes, StoreError> {
         LogReader::read(self, position, bytes).map_err(|error| log_error(position, &error))
+    }
+
+    fn read_parts(&self, parts: &[(Position, usize)]) -> Result<Bytes, StoreError> {
+        let first = parts.first().map_or(Position(0), |(position, _)| *position);
+        LogReader::read_parts(self, parts).map_err(|error| log_error(first, &error))
     }
 
     fn will_read(&self, position: Position, bytes: usize) -> bool {

@@ -79,6 +79,13 @@ impl CommittedLog for VoidingLog {
         self.log.read(position, bytes)
     }
 
+    fn read_parts(&self, parts: &[(Position, usize)]) -> Result<Bytes, StoreError> {
+        match parts.iter().find(|(position, _)| self.is_void(*position)) {
+            Some((void, bytes)) => self.read(*void, *bytes),
+            None => self.log.read_parts(parts),
+        }
+    }
+
     fn will_read(&self, position: Position, bytes: usize) -> bool {
         self.log.will_read(position, bytes)
     }

@@ -8,6 +8,7 @@
 //! Invariant: every answer contains the queue's bounds and a next offset that is safe to commit. A successful answer
 //! always contains messages.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use tokio::time::{Duration, Instant, sleep_until};
@@ -22,7 +23,7 @@ use crate::broker::answer::{Failure, refuse, respond};
 use crate::broker::clients::manager::SubscriptionLookup;
 use crate::broker::core::Core;
 use crate::broker::forward::{forward_pull, no_leader};
-use crate::broker::long_names;
+use crate::broker::{long_names, repair_wait};
 use crate::engine::{FetchLimits, FetchResult, FetchStatus};
 use crate::metrics::traffic::GroupTraffic;
 use crate::protocol::code::response;
@@ -357,8 +358,33 @@ fn look_when_there_is_room(core: &Arc<Core>, pull: Pull) {
     });
 }
 
-fn answer_or_wait(core: &Arc<Core>, mut pull: Pull, bytes_max: usize) {
+fn answer_or_wait(core: &Arc<Core>, pull: Pull, bytes_max: usize) {
     match look(core, &pull, bytes_max) {
+        Verdict::Fail(failure) if failure.awaits_repair => look_after_repair(core, pull),
+        verdict => follow(core, pull, verdict),
+    }
+}
+
+/// The pull's first message is in an entry that is being repaired.
+fn look_after_repair(core: &Arc<Core>, mut pull: Pull) {
+    pull.reader = Reader::HasWaited;
+    let core = core.clone();
+    tokio::spawn(async move {
+        // Only a probe: how much room there is for the answer is known after the wait.
+        let probe = || match look(&core, &pull, usize::MAX) {
+            Verdict::Fail(failure) => ready(Err(failure)),
+            _ => ready(Ok(())),
+        };
+        match repair_wait::carry_out(probe).await {
+            Err(failure) => fail(pull, &failure),
+            Ok(()) if was_reset(&core, &pull) => ask_again(&core, pull),
+            Ok(()) => first_look(&core, pull),
+        }
+    });
+}
+
+fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
+    match verdict {
         Verdict::Answer(code, fetched) => answer(core, pull, code, &fetched),
         Verdict::Fail(failure) => fail(pull, &failure),
         Verdict::NotBefore(turn) => look_again(core, pull, turn),

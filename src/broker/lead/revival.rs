@@ -16,6 +16,7 @@ use tokio::time::{Duration, sleep};
 use super::due::{self, PAUSE_STUCK, is_intact};
 use crate::broker::core::Core;
 use crate::broker::produce::send_back;
+use crate::broker::repair_wait::pause_after;
 use crate::engine::{Advance, DueMessages, FetchLimits, NewMessage, Revival};
 use crate::protocol::names;
 use crate::protocol::properties::{self, FIRST_POP_TIME, PROPERTIES_BYTES_MAX, RETRY_TOPIC};
@@ -71,11 +72,9 @@ async fn look(core: &Core) -> Duration {
             break;
         }
     }
-    if let Some(error) = &revived.stuck {
-        tracing::warn!(%error, "popped messages wait for their next attempt: they cannot be read");
-    }
+    let pause = revived.stuck.as_ref().map(|error| pause_after(error, "popped messages"));
     match revived.batches.is_empty() {
-        true => PAUSE_STUCK,
+        true => pause.unwrap_or(PAUSE_STUCK),
         false => propose(core, revived, now_ms).await,
     }
 }

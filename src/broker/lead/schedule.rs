@@ -14,9 +14,10 @@ use bytes::Bytes;
 use raft_log::{Position, Term};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::due::{self, DueBatch, PAUSE_STUCK, destination, is_intact};
+use super::due::{self, DueBatch, destination, is_intact};
 use crate::broker::core::Core;
 use crate::broker::produce::delayed::level_of_queue;
+use crate::broker::repair_wait::pause_after;
 use crate::engine::{Advance, Boundary, FetchLimits, FetchStatus};
 use crate::protocol::names::SCHEDULE_TOPIC;
 use crate::protocol::record::records;
@@ -111,8 +112,7 @@ async fn look(core: &Core, level: &mut Level) -> Look {
         Ok(None) => Look::Wait(level.head.map(|(_, due_ms)| due_ms)),
         Err(error) => {
             let delay_level = level_of_queue(level.queue_id);
-            tracing::warn!(delay_level, offset = next, %error, "delayed messages wait: they cannot be read");
-            Look::Rest(PAUSE_STUCK)
+            Look::Rest(pause_after(&error, &format!("messages of delay level {delay_level}")))
         }
     }
 }
@@ -147,7 +147,12 @@ fn due(core: &Core, level: &mut Level, next: i64) -> Result<Option<Batch>, Store
         queue_id,
         now_ms.saturating_sub(delay_ms).saturating_add(1),
         Boundary::Lower,
-    )?;
+    );
+    let not_due = match not_due {
+        // The search only saves reading. The messages before a damaged one do not wait for it.
+        Err(StoreError::Damaged { .. }) => next + MESSAGES_MAX,
+        not_due => not_due?,
+    };
     let count = usize::try_from((not_due - next).clamp(1, MESSAGES_MAX)).expect("clamped");
     let limits =
         FetchLimits { messages: count, bytes: core.config.raft_entry_bytes_max, scanned: count };

@@ -18,6 +18,7 @@ use tokio::time::{Duration, sleep, timeout};
 
 use super::due::{self, DueBatch, PAUSE_STUCK, destination, is_intact};
 use crate::broker::core::Core;
+use crate::broker::repair_wait::pause_after;
 use crate::engine::{Advance, FetchLimits, Timeline, TimersAdvance, TimersRead, WaitingTimer};
 use crate::protocol::names::TIMER_TOPIC;
 use crate::protocol::record::RecordView;
@@ -109,10 +110,7 @@ async fn look(
             let left_ms = next_ms.saturating_sub(now_ms).cast_unsigned();
             Err(LOOK_PERIOD.min(Duration::from_millis(left_ms)))
         }
-        Err(error) => {
-            tracing::warn!(%error, "messages with a delivery time wait: they cannot be read");
-            Err(PAUSE_STUCK)
-        }
+        Err(error) => Err(pause_after(&error, "messages with a delivery time")),
     }
 }
 

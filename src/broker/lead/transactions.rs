@@ -9,6 +9,7 @@
 //! messages.
 
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -21,6 +22,7 @@ use crate::broker::core::Core;
 use crate::broker::fields::header;
 use crate::broker::forward::{HOP, is_forwarded};
 use crate::broker::produce::transactions::{self, Half, first_position};
+use crate::broker::repair_wait;
 use crate::engine::{Proposal, TransactionChange, TransactionOutcome, TransactionProposal};
 use crate::protocol::code::response;
 use crate::protocol::message_id::OffsetMessageId;
@@ -61,6 +63,10 @@ pub async fn check(core: Arc<Core>, term: Term) {
 /// Asks about due transactions, or gives them up. Returns the pause before the next round.
 async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     let checks_max = core.config.transaction_check_max;
+    // A check for which the producer cannot be asked must not count.
+    let (damaged, due): (Vec<i64>, Vec<i64>) = due.into_iter().partition(|transaction| {
+        transactions::half(core, *transaction).is_err_and(|failure| failure.awaits_repair)
+    });
     let (exhausted, due): (Vec<i64>, Vec<i64>) = core.view.with_state(|state| {
         let checks = |transaction: &i64| {
             state.transactions().get(*transaction).map_or(0, |open| open.checks)
@@ -69,6 +75,9 @@ async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     });
     let ended = join_all(exhausted.into_iter().map(|transaction| give_up(core, transaction))).await;
     let mut pause = if ended.contains(&false) { PAUSE_STUCK } else { Duration::ZERO };
+    if !damaged.is_empty() {
+        pause = pause.max(LOOK_PERIOD);
+    }
     if due.is_empty() {
         return pause;
     }
@@ -89,7 +98,7 @@ async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     }
     let mut elsewhere = Elsewhere::new();
     for transaction in due {
-        let asked = match transactions::half(core, transaction) {
+        let asked = match read_half(core, transaction).await {
             Ok(Some(half)) => ask(core, &half, turn, &mut elsewhere).await,
             Ok(None) => Ok(()),
             Err(failure) => Err(failure),
@@ -102,9 +111,14 @@ async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     pause
 }
 
+/// An open transaction with its half message, after a repair if that is needed.
+async fn read_half(core: &Core, transaction: i64) -> Result<Option<Half>, Failure> {
+    repair_wait::carry_out(|| ready(transactions::half(core, transaction))).await
+}
+
 /// Gives up a transaction whose checks had no result. Returns whether it has ended.
 async fn give_up(core: &Core, transaction: i64) -> bool {
-    let given_up = match transactions::half(core, transaction) {
+    let given_up = match read_half(core, transaction).await {
         Ok(Some(half)) => transactions::give_up(core, &half).await.map(|()| {
             let (group, checks) = (&half.open.producer_group, half.open.checks);
             tracing::warn!(

@@ -28,7 +28,8 @@ pub fn by_id(core: &Core, asked: &ViewMessageHeader) -> Outcome {
 /// The record of the message that begins at an offset of the log.
 pub fn stored_at(core: &Core, offset: i64) -> Result<Bytes, Failure> {
     let position = u64::try_from(offset).ok().map(Position);
-    position.and_then(|position| core.view.message_at(position)).ok_or_else(|| {
+    let found = position.map(|position| core.view.read_message_at(position)).transpose()?;
+    found.flatten().ok_or_else(|| {
         let remark = format!("can not find message by the offset: {offset}");
         Failure::new(response::SYSTEM_ERROR, remark)
     })

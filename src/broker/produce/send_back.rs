@@ -48,10 +48,9 @@ pub async fn take(
         // The group has no retry queues, which means that it wants no retries.
         return Ok(());
     }
-    let bytes = u64::try_from(header.offset)
-        .ok()
-        .and_then(|offset| core.view.message_at(Position(offset)))
-        .ok_or_else(|| not_there(header.offset))?;
+    let position = u64::try_from(header.offset).map_err(|_| not_there(header.offset))?;
+    let bytes = core.view.read_message_at(Position(position))?;
+    let bytes = bytes.ok_or_else(|| not_there(header.offset))?;
     let record = RecordView::parse(&bytes).map_err(|_| not_there(header.offset))?;
     if !record.body_is_intact() {
         return Err(not_there(header.offset));

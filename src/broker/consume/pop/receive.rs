@@ -179,14 +179,22 @@ pub(super) async fn take_from(
     mut left: usize,
 ) -> Result<(Vec<(PoppedOffsets, Bytes)>, Next), Failure> {
     let (mut taken, mut bytes_left) = (Vec::new(), core.config.max_transfer_bytes);
-    let mut next = Next::Settled;
+    let (mut next, mut damage) = (Next::Settled, None);
     for (kind, key) in queues {
         if left == 0 || bytes_left == 0 {
             break;
         }
         let limits = FetchLimits::of_pull(left, bytes_left);
         let reader = if taken.is_empty() { wish.reader } else { Reader::CannotWait };
-        match take(core, wish, kind, key, limits, reader).await? {
+        let found = match take(core, wish, kind, key, limits, reader).await {
+            // The other queues do not wait for the repair.
+            Err(failure) if failure.awaits_repair => {
+                damage = Some(failure);
+                continue;
+            }
+            found => found?,
+        };
+        match found {
             Ok(None) => {}
             Ok(Some(queue)) => {
                 left -= queue.offsets.offsets.len();
@@ -203,6 +211,9 @@ pub(super) async fn take_from(
         }
     }
     let has_proposed = !taken.is_empty();
+    if let Some(failure) = damage.filter(|_| !has_proposed && matches!(next, Next::Settled)) {
+        return Err(failure);
+    }
     let handed_out = hand_out(core, taken).await?;
     if has_proposed && handed_out.is_empty() {
         next = Next::LookAgain;
