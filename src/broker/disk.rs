@@ -1,8 +1,9 @@
 //! The state of the disk that holds the log.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
 
+use raft_log::Position;
 use tokio::sync::Notify;
 
 use crate::host::DiskSpace;
@@ -17,6 +18,8 @@ pub struct LogDisk {
     earliest_stored_ms: AtomicI64,
     space: SpaceGauge,
     retention_asked: Notify,
+    retention_waits: AtomicBool,
+    leaving_below: AtomicU64,
 }
 
 impl LogDisk {
@@ -28,12 +31,35 @@ impl LogDisk {
             earliest_stored_ms: AtomicI64::new(-1),
             space: Box::new(space),
             retention_asked: Notify::new(),
+            retention_waits: AtomicBool::new(false),
+            leaving_below: AtomicU64::new(0),
         }
     }
 
     /// Whether sends are refused because the disk is full.
     pub fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Acquire)
+    }
+
+    /// Whether delayed and popped messages stay where they are although they are due. A full disk takes their copies
+    /// only if retention cannot make room without that.
+    pub fn holds_up_deliveries(&self) -> bool {
+        self.is_full() && !self.retention_waits.load(Ordering::Acquire)
+    }
+
+    /// Notes whether retention waits for delayed messages or messages in flight.
+    pub fn note_retention_waits(&self, waits: bool) {
+        self.retention_waits.store(waits, Ordering::Release);
+    }
+
+    /// Messages below this position are about to be removed, so no pop hands them out.
+    pub fn leaving_below(&self) -> Position {
+        Position(self.leaving_below.load(Ordering::Acquire))
+    }
+
+    /// Sets [`LogDisk::leaving_below`]; zero if no message is about to be removed.
+    pub fn note_leaving_below(&self, position: Position) {
+        self.leaving_below.store(position.0, Ordering::Release);
     }
 
     /// Used space in percent.

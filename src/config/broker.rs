@@ -201,7 +201,7 @@ settings_with_tls! {
              power at once (see also raftDoubtWaitMs). (RocketMQ's default is ASYNC_FLUSH.)";
         log_scrub_bytes_per_second: u64 = "logScrubBytesPerSecond", "16777216", "bytes/s",
             Between(0, 10 * GIB),
-            "How fast full segments of the log are read again from the disk to find damage. \
+            "How fast all segments of the log are read again from the disk to find damage. \
              Damaged entries are replaced with those of another member. 0: never. (Not a key of \
              RocketMQ.)";
         log_scrub_interval_ms: u64 = "logScrubIntervalMs", "3600000", "ms",
@@ -280,7 +280,7 @@ settings_with_tls! {
             "The delays of the levels 1, 2, ..., in s, m, h or d. A message with the property \
              DELAY=1 reaches consumers after the first of them. Messages that consumers send back \
              wait at level 3, then 4, and so on. If a delay is longer than fileReservedTime, the \
-             message may be deleted before it is delivered.";
+             message keeps its segment and all later ones.";
     }
 
     "Messages with a delivery time" => {

@@ -1,5 +1,7 @@
 //! Members whose disks are full while others have room.
 
+mod waiting;
+
 use raftmq::protocol::code::request;
 use tokio::time::timeout;
 

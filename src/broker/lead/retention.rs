@@ -7,8 +7,13 @@
 //! and those of the followers with the most room that make a majority with it. A member with a smaller disk than
 //! the others costs the group no messages while a majority can do without it.
 //!
-//! Invariant: nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same
-//! messages when it applies the entry.
+//! Invariants:
+//! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
+//!   it applies the entry.
+//! - No waiting message is removed, however full the disk is. Timers and half messages are stored again first. Delayed
+//!   messages and messages in flight keep their segment until they have left it.
+
+mod waiting;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,6 +24,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{old_timers, transactions};
 use crate::broker::core::Core;
+use crate::complaint::Complaint;
 use crate::config::BrokerConfig;
 use crate::engine::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 use crate::replication::GroupDisks;
@@ -39,7 +45,7 @@ const LOOK_BYTES_MIN: u64 = 1 << 20;
 /// reads all of this space.
 const AHEAD_PER_FREE: u64 = 64;
 const AHEAD_AT_REST_BYTES_MAX: u64 = 256 << 20;
-/// Half messages of open transactions may be stored again if they take at most this part of the removed log.
+/// On a full disk, half messages are stored again only if they take at most this part of the removed log.
 const KEPT_PER_GIVEN_UP: u64 = 4;
 /// The interval between checks while the disk is full. It is long enough for removed segments to be deleted.
 const FULL_LOOK: Duration = Duration::from_secs(1);
@@ -84,7 +90,7 @@ pub async fn run<D: Disk>(
     let period = Duration::from_millis(core.config.clean_resource_interval_ms);
     let forced_percent = core.config.disk_space_clean_forcibly_ratio;
     let mut disks = core.replica.disks();
-    let mut asked = false;
+    let (mut asked, mut complaint) = (false, Complaint::default());
     let mut given_up: Option<Instant> = None;
     loop {
         // If the log cannot write, the disk counts as full, whatever the file system reports.
@@ -100,7 +106,8 @@ pub async fn run<D: Disk>(
         let is_settled = given_up.is_none_or(|at| at.elapsed() >= fullest.settles_after(period));
         let is_time =
             asked || core.config.delete_when.contains(hour_of_day(core.replica.wall_clock_ms()));
-        if look(&core, &log, fullest, is_time, is_settled).await {
+        core.disk.note_earliest(time_from(&log, log.first_position()));
+        if is_settled && look(&core, &log, fullest, is_time, &mut complaint).await {
             given_up = Some(Instant::now());
         }
         let is_filling = used < core.config.disk_space_warning_level_ratio;
@@ -159,20 +166,87 @@ async fn filled_elsewhere(disks: &mut watch::Receiver<GroupDisks>, forced_percen
     }
 }
 
+/// What age and disks allow to remove.
+struct Choice {
+    /// The segments below it.
+    position: Position,
+    segments: Vec<SegmentAge>,
+    reserved_ms: i64,
+}
+
 /// Checks age and disks. Returns whether messages were removed.
 async fn look<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
     fullest: Fullest,
     is_time: bool,
-    is_settled: bool,
+    complaint: &mut Complaint,
 ) -> bool {
-    core.disk.note_earliest(time_from(log, log.first_position()));
-    if !core.serving() || !is_settled {
+    let Some(choice) = choose(core, log, fullest, is_time) else {
+        core.disk.note_retention_waits(false);
+        core.disk.note_leaving_below(Position(0));
+        return false;
+    };
+    let before =
+        |first: Option<Position>, end| first.map_or(end, |at| log.segment_start(at).min(end));
+    let without_delayed = before(waiting::first_delayed(core), choice.position);
+    let position = before(waiting::first_in_flight(core), without_delayed);
+    core.disk.note_retention_waits(position < choice.position);
+    let is_forced = fullest.used_percent >= core.config.disk_space_clean_forcibly_ratio;
+    let leaving_below = if is_forced { without_delayed } else { Position(0) };
+    core.disk.note_leaving_below(leaving_below);
+    if position <= core.view.min_position() {
+        let kind = match position < without_delayed {
+            true => "popped messages are in flight there: acknowledge them sooner",
+            false => "delayed messages wait there: shorten messageDelayLevel",
+        };
+        if complaint.is_due(kind.to_owned()) {
+            tracing::warn!(
+                %position, used_percent = fullest.used_percent,
+                "the oldest segment stays, because {kind}, or enlarge the disk"
+            );
+        }
         return false;
     }
+    if !store_again(core, position).await {
+        return false;
+    }
+    core.disk.note_leaving_below(leaving_below.max(position));
+    let removed = has_no_flights(core, position).await
+        && remove(core, &Choice { position, ..choice }, fullest).await;
+    core.disk.note_leaving_below(leaving_below);
+    removed
+}
+
+/// Stores the timers and half messages below a position again. False if one of them stays there.
+async fn store_again(core: &Core, position: Position) -> bool {
+    let given_up_bytes = position.0.saturating_sub(core.view.min_position().0);
+    let bytes_max = match core.check_room() {
+        Ok(()) => u64::MAX,
+        Err(_) => given_up_bytes / KEPT_PER_GIVEN_UP,
+    };
+    transactions::keep_below(core, position, bytes_max).await
+        && old_timers::keep_below(core, position).await
+}
+
+/// Whether no message below a position is in flight, when pops hand out no more of them.
+async fn has_no_flights(core: &Core, position: Position) -> bool {
+    // This entry removes nothing. It is applied after the pops that were proposed until now.
+    let settled = core.propose(Command::retain(core.view.min_position())).await;
+    settled.is_ok() && waiting::first_in_flight(core).is_none_or(|first| first >= position)
+}
+
+/// What a leader may remove; none if that is nothing.
+fn choose<D: Disk>(
+    core: &Core,
+    log: &LogReader<D>,
+    Fullest { used_percent, disk_bytes, .. }: Fullest,
+    is_time: bool,
+) -> Option<Choice> {
+    if !core.serving() {
+        return None;
+    }
     let now_ms = core.replica.now_ms();
-    let Fullest { used_percent, elsewhere, disk_bytes } = fullest;
     let disk = DiskUse { used_percent, is_time };
     let reserved_hours = i64::try_from(core.live.file_reserved_time_hours()).unwrap_or(i64::MAX);
     let settings = RetentionSettings {
@@ -182,22 +256,20 @@ async fn look<D: Disk>(
         segments_max: segments_at_once(&core.config, used_percent, disk_bytes),
     };
     if !disk.is_time && used_percent < settings.max_used_percent {
-        return false;
+        return None;
     }
     let segments =
         full_segments(log, core.view.max_position(), core.config.mapped_file_size_commit_log);
-    let Some(position) = retain_position(&segments, now_ms, &settings, disk) else {
-        return false;
-    };
-    if position <= core.view.min_position() {
-        return false;
-    }
-    let given_up_bytes = position.0 - core.view.min_position().0;
-    transactions::keep_below(core, position, given_up_bytes / KEPT_PER_GIVEN_UP).await;
-    if !old_timers::keep_below(core, position).await {
-        return false;
-    }
-    let early = is_early(&segments, position, now_ms, settings.reserved_ms);
+    let position = retain_position(&segments, now_ms, &settings, disk)?;
+    let choice = Choice { position, segments, reserved_ms: settings.reserved_ms };
+    (position > core.view.min_position()).then_some(choice)
+}
+
+/// Proposes the removal. Returns whether it took place.
+async fn remove(core: &Core, choice: &Choice, fullest: Fullest) -> bool {
+    let (position, reserved_hours) = (choice.position, choice.reserved_ms / HOUR_MS);
+    let Fullest { used_percent, elsewhere, .. } = fullest;
+    let early = is_early(&choice.segments, position, core.replica.now_ms(), choice.reserved_ms);
     let proposed = core.propose(Command::retain(position)).await;
     match &proposed {
         Ok(()) if early => tracing::warn!(

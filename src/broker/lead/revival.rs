@@ -3,8 +3,8 @@
 //! A message gets a copy in the topic for further attempts of its group and topic, or in the group's dead letter topic
 //! if its attempts are used up. The same entry ends its flight ([`crate::engine::Revival`]).
 //!
-//! Invariant: a message that is not acknowledged is delivered again. Only if retention has removed it, its flight ends
-//! without a copy. If it cannot be read or stored now, it is tried again.
+//! Invariant: a message that is not acknowledged is delivered again. If it cannot be read or stored now, it is tried
+//! again. Retention waits for it; only if a leader of an earlier release has removed it, its flight ends without a copy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ async fn look(core: &Core) -> Duration {
         let left_ms = next_ms.map_or(i64::MAX, |next_ms| next_ms.saturating_sub(now_ms).max(1));
         return LOOK_PERIOD.min(Duration::from_millis(left_ms.cast_unsigned()));
     }
-    if core.disk.is_full() {
+    if core.disk.holds_up_deliveries() {
         return LOOK_PERIOD;
     }
     let mut revived = Revived::default();

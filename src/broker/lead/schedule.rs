@@ -5,8 +5,8 @@
 //! ([`crate::engine::DeliveryProposal`]). Each level has at most one such entry in flight.
 //!
 //! Invariant: a message leaves its level once, and never before its store time plus its delay by the group's clock.
-//! If a message cannot be read or stored now, its delivery is tried again. Only messages that retention has removed,
-//! or that have no destination any more, are skipped.
+//! If a message cannot be read or stored now, its delivery is tried again. Retention waits for it. Only messages that a
+//! leader of an earlier release has removed, or that have no destination any more, are skipped.
 
 use std::sync::Arc;
 
@@ -104,7 +104,7 @@ async fn look(core: &Core, level: &mut Level) -> Look {
     {
         return Look::Wait(Some(due_ms));
     }
-    if core.disk.is_full() {
+    if core.disk.holds_up_deliveries() {
         return Look::Rest(LOOK_PERIOD);
     }
     match due(core, level, next) {

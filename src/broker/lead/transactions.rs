@@ -227,27 +227,46 @@ fn question(core: &Core, half: &Half) -> Result<RemotingCommand, Failure> {
 }
 
 /// Stores the half messages of open transactions below a position again, because the log is about to be removed up
-/// to there. Half messages beyond `bytes_max` bytes, and those that cannot be stored, are lost, and their
-/// transactions end.
-pub async fn keep_below(core: &Core, position: Position, bytes_max: u64) {
+/// to there. Returns whether it may be removed. None is stored if they take more than `bytes_max` bytes.
+pub async fn keep_below(core: &Core, position: Position, bytes_max: u64) -> bool {
+    let kept = keep_all_below(core, position, bytes_max).await;
+    if let Err(Failure { remark: reason, .. }) = &kept {
+        tracing::warn!(%position, reason, "messages below stay, because open transactions wait there");
+    }
+    kept.is_ok()
+}
+
+async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Result<(), Failure> {
     let below: Vec<i64> =
         core.view.with_state(|state| state.transactions().below(position).collect());
-    let (mut bytes, mut kept) = (0, 0);
+    if below.is_empty() {
+        return Ok(());
+    }
+    let mut bytes = 0;
     for some in below.chunks(KEPT_AT_ONCE) {
-        let halves = some.iter().filter_map(|transaction| {
-            let half = transactions::half(core, *transaction).ok().flatten()?;
-            bytes += half.record.len() as u64;
-            (bytes <= bytes_max).then_some(half)
-        });
-        let halves: Vec<Half> = halves.collect();
+        bytes +=
+            read_halves(core, some).await?.iter().map(|half| half.record.len() as u64).sum::<u64>();
+        if bytes > bytes_max {
+            return Err(Failure::unavailable(
+                "the disk is too full to store them again: give it more room, or roll them back",
+            ));
+        }
+        tokio::task::yield_now().await;
+    }
+    for some in below.chunks(KEPT_AT_ONCE) {
+        let halves = read_halves(core, some).await?;
         let stored = join_all(halves.iter().map(|half| transactions::keep(core, half))).await;
-        kept += stored.iter().filter(|outcome| outcome.is_ok()).count();
+        stored.into_iter().collect::<Result<(), Failure>>()?;
     }
-    if !below.is_empty() {
-        tracing::info!(
-            kept,
-            of = below.len(),
-            "half messages of open transactions were stored again"
-        );
+    tracing::info!(count = below.len(), "half messages of open transactions were stored again");
+    Ok(())
+}
+
+/// Those of the transactions that are still open.
+async fn read_halves(core: &Core, transactions: &[i64]) -> Result<Vec<Half>, Failure> {
+    let mut halves = Vec::new();
+    for transaction in transactions {
+        halves.extend(read_half(core, *transaction).await?);
     }
+    Ok(halves)
 }

@@ -284,6 +284,9 @@ async fn take<'a>(
         FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),
         _ => (Bytes::new(), begin),
     };
+    if is_leaving(core, &records) {
+        return Ok(Ok(None));
+    }
     let offsets = offsets(&records, topic);
     if committed == Some(until) && offsets.is_empty() {
         return Ok(Ok(None));
@@ -310,6 +313,14 @@ async fn take<'a>(
         PoppedTopic::Retry => renamed(core, &records, &wish.asked.topic, &pop),
     };
     Ok(Ok(Some(Taken { claim, pop, offsets, records, has_more: until < bounds.max })))
+}
+
+/// Whether retention is about to remove the first of these records. It waits for messages in flight, and a consumer
+/// that lags so far behind would let it wait until the disk is full.
+fn is_leaving(core: &Core, stored: &[u8]) -> bool {
+    let below = core.disk.leaving_below().0;
+    let first = || records(stored).next().and_then(Result::ok);
+    below > 0 && first().is_some_and(|record| record.physical_offset.cast_unsigned() < below)
 }
 
 /// The offset of each record in a queue of `topic`.

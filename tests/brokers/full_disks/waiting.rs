@@ -1,0 +1,149 @@
+//! Retention on a disk that is too full. It removes messages whatever their age, but none that waits.
+
+use raftmq::protocol::code::{request, response};
+use raftmq::protocol::message_id::OffsetMessageId;
+use raftmq::remoting::RemotingCommand;
+use tokio::time::timeout;
+
+use crate::ask::{Ask, bodies_of, number, send_command};
+use crate::cluster::{Cluster, LIMIT};
+use crate::machine::Machine;
+
+const FILLERS: i64 = 12;
+const HOLD_MS: i64 = 1_000;
+/// Long enough for retention to look many times after the filler was sent.
+const WAITS_MS: &str = "6000";
+
+async fn start() -> Cluster {
+    // At this disk use full segments are removed at once.
+    let machine = Machine { used_percent: 86, ..Machine::default() };
+    let lines =
+        "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\nmessageDelayLevel=6s\n";
+    let cluster = Cluster::start_on(machine, 1, "", lines).await;
+    cluster.leader().await;
+    cluster
+}
+
+/// Sends a message to `Orders`, and returns the answer and the message's position.
+async fn send(ask: &Ask, at: &str, body: &str, properties: &str) -> (RemotingCommand, String) {
+    let accepted = async {
+        loop {
+            // A new group refuses transactions until its feature level has risen.
+            let sent = ask.request(at, send_command("Orders", 0, body, properties)).await;
+            if sent.code != response::REQUEST_CODE_NOT_SUPPORTED {
+                return sent;
+            }
+        }
+    };
+    let sent = timeout(LIMIT, accepted).await.expect("the feature level rises");
+    assert_eq!(sent.code, response::SUCCESS, "{sent:?}");
+    let id = OffsetMessageId::decode(sent.ext_fields.get("msgId").unwrap()).unwrap();
+    (sent, id.offset.to_string())
+}
+
+/// Fills the segment that is being written.
+async fn fill(ask: &Ask, at: &str) {
+    for _ in 0..FILLERS {
+        ask.send_in_the_end(at, "Filler", &"-".repeat(100_000)).await;
+    }
+}
+
+/// Gives retention time for a few looks: a pull at the end of the filler is held.
+async fn pause(ask: &Ask, at: &str) {
+    ask.pull(at, "Filler", FILLERS, 200).await;
+}
+
+async fn await_removal(ask: &Ask, at: &str, position: &str) {
+    let view = [("offset", position)];
+    let gone = async {
+        while ask.fields(at, request::VIEW_MESSAGE_BY_ID, &view).await.code == response::SUCCESS {
+            pause(ask, at).await;
+        }
+    };
+    timeout(LIMIT, gone).await.expect("its segment is removed");
+}
+
+async fn await_bodies(ask: &Ask, at: &str, topic: &str) -> Vec<String> {
+    let arrived = async {
+        loop {
+            let pulled = ask.pull(at, topic, 0, HOLD_MS).await;
+            if pulled.code == response::SUCCESS {
+                return bodies_of(&pulled.body);
+            }
+        }
+    };
+    timeout(LIMIT, arrived).await.expect("the message that waited arrives")
+}
+
+async fn pop(ask: &Ask, at: &str) -> RemotingCommand {
+    let fields = [
+        ("consumerGroup", "poppers"),
+        ("topic", "Orders"),
+        ("queueId", "0"),
+        ("maxMsgNums", "1"),
+        ("invisibleTime", WAITS_MS),
+        ("pollTime", "0"),
+        ("bornTime", "0"),
+        ("initMode", "0"),
+    ];
+    ask.fields(at, request::POP_MESSAGE, &fields).await
+}
+
+#[tokio::test]
+async fn a_delayed_message_keeps_its_segment_until_it_is_due() {
+    let cluster = start().await;
+    let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
+    let (_, position) = send(&ask, at, "later", "DELAY\u{1}1\u{2}").await;
+    fill(&ask, at).await;
+    await_removal(&ask, at, &position).await;
+    assert_eq!(await_bodies(&ask, at, "Orders").await, ["later"]);
+}
+
+#[tokio::test]
+async fn a_message_in_flight_keeps_its_segment_and_no_other_joins_it() {
+    let cluster = start().await;
+    let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
+    let (_, position) = send(&ask, at, "in flight", "").await;
+    assert_eq!(bodies_of(&pop(&ask, at).await.body), ["in flight"]);
+    // A consumer that takes one of these now and then would keep the segment for ever.
+    for _ in 0..20 {
+        send(&ask, at, "behind", "").await;
+    }
+    fill(&ask, at).await;
+    let refused = async {
+        for _ in 0..20 {
+            if pop(&ask, at).await.code != response::SUCCESS {
+                return true;
+            }
+            pause(&ask, at).await;
+        }
+        false
+    };
+    assert!(refused.await, "pops go on in a segment that is to be removed");
+    await_removal(&ask, at, &position).await;
+    assert_eq!(await_bodies(&ask, at, "%RETRY%poppers_Orders").await[0], "in flight");
+}
+
+#[tokio::test]
+async fn transactions_that_fill_most_of_a_segment_outlive_it() {
+    let cluster = start().await;
+    let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
+    let (body, properties) = ("x".repeat(100_000), "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}payers\u{2}");
+    let mut halves = Vec::new();
+    for _ in 0..6 {
+        halves.push(send(&ask, at, &body, properties).await);
+    }
+    fill(&ask, at).await;
+    await_removal(&ask, at, &halves[0].1).await;
+    for (sent, position) in &halves {
+        let offset = number(sent, "queueOffset").to_string();
+        let fields = [
+            ("producerGroup", "payers"),
+            ("tranStateTableOffset", &offset),
+            ("commitLogOffset", position),
+            ("commitOrRollback", "8"),
+        ];
+        let ended = ask.fields(at, request::END_TRANSACTION, &fields).await;
+        assert_eq!(ended.code, response::SUCCESS, "{ended:?}");
+    }
+}
