@@ -1,6 +1,9 @@
 //! Damage in durable data. A member that finds it at its start repairs it from its peers before it takes part
 //! again. A running member repairs it while it runs. The group loses nothing and goes on serving.
 
+mod flipped_bits;
+mod waiting;
+
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
