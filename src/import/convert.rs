@@ -295,8 +295,7 @@ impl<'a> Converter<'a> {
             let group = record.property(PGROUP).unwrap_or_default();
             let check_at_ms = waiting::check_at_ms(record);
             let open = |offset| Some(Command::open_transaction(offset, group, check_at_ms, None));
-            let (topic, prepared_transaction_offset) = (TRANSACTION_HALF_TOPIC, 0);
-            let parts = RecordParts { topic, queue_id: 0, prepared_transaction_offset, ..parts };
+            let parts = RecordParts { topic: TRANSACTION_HALF_TOPIC, queue_id: 0, ..parts };
             self.at.report.transactions += self.park(parts, open)?;
         } else if !self.at.waiting.is_recalled(record) {
             // A timer is due later than the entry that stores it.
@@ -322,7 +321,9 @@ impl<'a> Converter<'a> {
         let changed = shortened.map(|kept| properties::with(properties, REAL_TOPIC, &kept));
         let properties = changed.as_deref().unwrap_or(properties);
         let queue_offset = self.at.next_offsets.get(topic, queue_id).unwrap_or(0);
-        let parts = RecordParts { queue_offset, properties, ..parts };
+        // A position of RocketMQ's log would be taken for the one at which the message began to wait here.
+        let prepared_transaction_offset = 0;
+        let parts = RecordParts { queue_offset, properties, prepared_transaction_offset, ..parts };
         let is_malformed = parts.check().is_err() || !is_place(queue_id, queue_offset);
         if let Some(reason) = self.why_no_topic(destination).or(is_malformed.then_some("malformed"))
         {
