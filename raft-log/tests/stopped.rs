@@ -20,8 +20,9 @@ fn open(disk: &SimDisk) -> Log<SimDisk> {
 /// A log of four segments, and the position of each entry.
 fn filled() -> (SimDisk, Vec<u64>) {
     let disk = SimDisk::new();
-    let mut log = open(&disk);
-    fill(&mut log);
+    fill(&mut open(&disk));
+    // A start writes the index files that are missing.
+    let log = open(&disk);
     let position = |index| log.reader().position_of(LogIndex(index)).unwrap().0;
     let positions = (1..=ENTRIES).map(position).collect();
     (disk, positions)

@@ -19,8 +19,8 @@ use crate::files;
 
 const MAGIC: u32 = 0x524d_5149; // "RMQI"
 const VERSION: u16 = 1;
-const HEADER_BYTES: usize = 64;
-const RECORD_BYTES: usize = 24;
+pub(crate) const HEADER_BYTES: usize = 64;
+pub(crate) const RECORD_BYTES: usize = 24;
 /// Records encoded at a time when the file is written.
 const RECORDS_PER_WRITE: usize = 16 * 1024;
 
@@ -98,7 +98,7 @@ pub(crate) fn encode_record(index: u64, record: &IndexRecord) -> [u8; RECORD_BYT
     out
 }
 
-fn decode_record(index: u64, bytes: &[u8]) -> Option<IndexRecord> {
+pub(crate) fn decode_record(index: u64, bytes: &[u8]) -> Option<IndexRecord> {
     let record: &[u8; RECORD_BYTES] = bytes.first_chunk()?;
     if be32(record, 20) != record_crc(index, &record[..20]) {
         return None;

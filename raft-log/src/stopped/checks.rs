@@ -7,15 +7,12 @@ use bytes::Bytes;
 use super::small_files::{content, is_unused, read_leniently};
 use super::{Flaw, Overview, StoppedLog};
 use crate::disk::{Disk, DiskFile};
-use crate::entry::{be32, be64};
 use crate::error::{IoContext, LogError};
 use crate::files;
-use crate::files::index::{IndexHeader, IndexRecord, encode_record};
+use crate::files::index::{HEADER_BYTES, IndexHeader, IndexRecord, RECORD_BYTES, decode_record};
 use crate::files::segment::{self, TRAILER_BYTES, WITNESS_OFFSETS, Witness, decode_witness};
 use crate::files::snapshot::{self, BoundarySnapshot};
 
-const HEADER_BYTES: usize = 64;
-const RECORD_BYTES: usize = 24;
 /// So many records of an index file are read at a time.
 const RECORDS_PER_READ: u64 = 16 * 1024;
 
@@ -120,12 +117,6 @@ impl<D: Disk> StoppedLog<D> {
         }
         Ok(())
     }
-}
-
-fn decode_record(index: u64, bytes: &[u8]) -> Option<IndexRecord> {
-    let record =
-        IndexRecord { offset: be32(bytes, 0), header_crc: be32(bytes, 4), term: be64(bytes, 8) };
-    (encode_record(index, &record) == bytes).then_some(record)
 }
 
 fn record_offset(nth: u64) -> u64 {

@@ -1,4 +1,4 @@
-//! The small files of a stopped log: identity, members, history, standing, hard state and the marker of an installation.
+//! The small files of a stopped log: identity, members, history, standing, hard state and install marker.
 //!
 //! Invariant: a file that does not check is a flaw, unless a newer program wrote it; that is an error.
 
