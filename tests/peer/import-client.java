@@ -20,7 +20,7 @@ import org.apache.rocketmq.remoting.protocol.subscription.SubscriptionGroupConfi
 class ImportClient implements TransactionListener {
     static final PrintStream OUT = System.out;
     static final String BROKER = "RaftNode00";
-    static final String LONG_GROUP = "Long" + "g".repeat(150);
+    static final String LONG_GROUP = "Long" + "g".repeat(Integer.getInteger("groupLength") - 4);
     static final int QUEUES = 4;
     static final int DEAD_LETTER_LEVEL = -1;
     static final int LIMIT_MS = 30_000;
