@@ -2,33 +2,39 @@
 //!
 //! `fixtures/store-format-1.tar.gz` was written by this test with the first program of that format, and stays.
 //! The archives `fixtures/store-level-N.tar.gz` are of groups at these feature levels and have an open transaction and
-//! a waiting timer too. A later format or level gets another archive beside them, written by
+//! a waiting timer too. From level 6 on they also have popped messages, a topic that was created again, and changed
+//! members. A later format or level gets another archive beside them, written by
 //! `RAFTMQ_KEEP_STORE=tests/fixtures/store-level-N.tar.gz cargo test --test processes upgrade::`.
+//! `RAFTMQ_WRITER=PATH` has another program write it.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use crate::support::admin;
-use crate::support::cluster::{BOOT_LIMIT, raftmq};
+use crate::support::cluster::{BOOT_LIMIT, built};
 use crate::support::disk::ROOMY_DISK;
 use crate::support::poll;
 use crate::support::pop::PopGroup;
-use crate::support::ports::HeldPorts;
+use crate::support::ports::{HeldPorts, OWN_PORTS};
 use crate::support::process::Process;
 use crate::support::wire::{Record, SUCCESS, Wire};
 use serde_json::{Value, json};
 
 /// The stores of earlier versions, each with the feature level of its group.
-const ARCHIVES: [(&str, u64); 4] = [
+const ARCHIVES: [(&str, u64); 5] = [
     ("store-format-1.tar.gz", 0),
     ("store-level-2.tar.gz", 2),
     ("store-level-3.tar.gz", 3),
     ("store-level-4.tar.gz", 4),
+    ("store-level-6.tar.gz", 6),
 ];
 /// From this feature level on, a store has an open transaction and a timer.
 const LEVEL_OF_TRANSACTIONS: u64 = 2;
+/// From this feature level on, a store has what [`make_more`] writes.
+const LEVEL_OF_MEMBERS: u64 = 6;
 /// The highest feature level of this version.
 const LEVEL: u64 = 7;
 const ARCHIVE_BYTES_MAX: u64 = 300 * 1024;
@@ -37,6 +43,14 @@ const QUEUES: i32 = 2;
 const LATER: &str = "Later";
 const PAYMENTS: &str = "Payments";
 const REMINDERS: &str = "Reminders";
+const REBORN: &str = "Reborn";
+const WORKERS: PopGroup<'_> = PopGroup {
+    group: "Workers",
+    topic: "Jobs",
+    invisible_ms: TIMER_DELAY_MS,
+    poll_ms: 0,
+    attempt_id: None,
+};
 const HALF_MESSAGES: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 /// Longer than it takes to write the store.
 const TIMER_DELAY_MS: i64 = 8_000;
@@ -51,6 +65,7 @@ const SEND_MESSAGE_V2: i32 = 310;
 const QUERY_CONSUMER_OFFSET: i32 = 14;
 const UPDATE_CONSUMER_OFFSET: i32 = 15;
 const UPDATE_GROUP: i32 = 200;
+const DELETE_TOPIC: i32 = 215;
 const DELETE_GROUP: i32 = 207;
 const END_TRANSACTION: i32 = 37;
 /// The system flags of a half message and of its commit.
@@ -71,7 +86,7 @@ fn stores_of_earlier_versions_are_taken_over() {
 }
 
 /// The last release of level 6 wrote this store, and could not read the topic. It had 5 messages, was deleted and
-/// created again, and got 3 messages in an extent that is closed. The same happened to the second topic in the open one.
+/// created again, and got 3 messages in an extent that is closed. The same happened to a second topic in the open one.
 #[test]
 fn topics_that_an_earlier_version_created_again_are_readable() {
     let folder = tempfile::tempdir().unwrap();
@@ -111,11 +126,13 @@ fn a_group_that_is_deleted_before_the_level_rises_skips_nothing() {
 #[test]
 fn the_program_that_makes_such_a_store_still_does() {
     let folder = tempfile::tempdir().unwrap();
-    make(folder.path());
+    let writer = std::env::var_os("RAFTMQ_WRITER");
+    make(writer.as_ref().map_or(built(), Path::new), folder.path());
     check_files(folder.path());
     if let Some(archive) = std::env::var_os("RAFTMQ_KEEP_STORE") {
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(archive);
-        tar(&["--owner=0", "--group=0", "-czf", archive.to_str().unwrap(), "store"], folder.path());
+        let owner = ["--owner=0", "--group=0", "--numeric-owner"];
+        tar(&[&owner[..], &["-czf", archive.to_str().unwrap(), "store"]].concat(), folder.path());
     }
     check(folder.path(), LEVEL);
 }
@@ -129,7 +146,7 @@ fn a_store_of_a_newer_version_is_refused_and_left_as_it_is() {
     let body = &text[..text.rfind("crc32=").unwrap()];
     let newer = format!("{body}crc32={:08x}\n", crc32fast::hash(body.as_bytes()));
     std::fs::write(&identity, &newer).unwrap();
-    let mut refused = Member::spawn(folder.path(), "").process;
+    let mut refused = Member::spawn(built(), folder.path(), "").process;
     let status = poll::until("the broker ends", LIMIT, || refused.ended());
     assert_eq!(status.code(), Some(NEWER_FORMAT_EXIT_CODE), "{}", refused.tail());
     for said in ["identity has format 2", "a newer one has run here"] {
@@ -160,7 +177,7 @@ struct Member {
 }
 
 impl Member {
-    fn spawn(folder: &Path, settings: &str) -> Member {
+    fn spawn(program: &Path, folder: &Path, settings: &str) -> Member {
         let held_ports = HeldPorts::new(2);
         let ports = held_ports.numbers();
         let store = folder.join("store");
@@ -175,7 +192,7 @@ impl Member {
             ports[1],
         );
         std::fs::write(folder.join("member.conf"), text).unwrap();
-        let process = raftmq(folder, "broker", &["member.conf".to_owned()]);
+        let process = spawn(program, folder, "broker", "member");
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, ports[0]));
         Member { process, address, _ports: held_ports }
     }
@@ -190,7 +207,11 @@ impl Member {
 
     /// Starts the member and waits until it leads.
     fn start(folder: &Path, settings: &str) -> (Member, Wire) {
-        let member = Member::spawn(folder, settings);
+        Member::start_as(built(), folder, settings)
+    }
+
+    fn start_as(program: &Path, folder: &Path, settings: &str) -> (Member, Wire) {
+        let member = Member::spawn(program, folder, settings);
         member.process.await_line("boot success", BOOT_LIMIT);
         let wire = poll::until("it leads", LIMIT, || {
             let mut wire = Wire::connect(member.address).ok()?;
@@ -200,10 +221,18 @@ impl Member {
     }
 }
 
-/// Writes a store with files of all kinds. The process is killed twice.
-fn make(folder: &Path) {
+/// Starts a program with the file `NAME.conf` in the folder.
+fn spawn(program: &Path, folder: &Path, role: &str, name: &str) -> Process {
+    let mut command = Command::new(program);
+    command.args([role, "-c", &format!("{name}.conf")]).current_dir(folder).env("RUST_LOG", "info");
+    Process::spawn(name, command, &folder.join(format!("{name}.log")))
+}
+
+/// Writes a store with files of all kinds. The process is killed several times.
+fn make(program: &Path, folder: &Path) {
+    make_more(program, folder);
     // The message is due long after the process has ended.
-    let (mut member, mut wire) = Member::start(folder, "messageDelayLevel=2h");
+    let (mut member, mut wire) = Member::start_as(program, folder, "messageDelayLevel=2h");
     wire.create_topic(ORDERS, QUEUES).unwrap();
     wire.create_topic(LATER, 1).unwrap();
     let group = json!({ "groupName": GROUP, "retryQueueNums": 1 }).to_string();
@@ -221,7 +250,7 @@ fn make(folder: &Path) {
     send_to(&mut wire, REMINDERS, 0, b"reminder", &timer);
     member.process.kill();
     // The second start writes a checkpoint from the newest snapshot.
-    let (mut member, mut wire) = Member::start(folder, "messageDelayLevel=2h");
+    let (mut member, mut wire) = Member::start_as(program, folder, "messageDelayLevel=2h");
     for number in MESSAGES / 2..MESSAGES {
         send(&mut wire, number);
     }
@@ -232,6 +261,63 @@ fn make(folder: &Path) {
     wire.call(UPDATE_CONSUMER_OFFSET, commit, b"").unwrap().succeeded().unwrap();
     assert_eq!(committed(&mut wire), COMMITTED);
     member.process.kill();
+}
+
+/// Begins the store: a second member joins and leaves, a topic is deleted and created again, and of three popped jobs
+/// the second is acknowledged.
+fn make_more(program: &Path, folder: &Path) {
+    let held_ports = HeldPorts::new(3);
+    let [names, clients, peers] = held_ports.numbers()[..] else { unreachable!() };
+    let text = format!("listenPort={names}\nbindAddress=127.0.0.1\nkvConfigPath=kv.json\n");
+    std::fs::write(folder.join("namesrv.conf"), text).unwrap();
+    let name_server = spawn(program, folder, "namesrv", "namesrv");
+    name_server.await_line("boot success", BOOT_LIMIT);
+    let names = format!("127.0.0.1:{names}");
+    let (mut member, mut wire) = Member::start_as(program, folder, &format!("namesrvAddr={names}"));
+
+    let first = std::fs::read_to_string(folder.join("member.conf")).unwrap();
+    let listed = first.lines().find(|line| line.starts_with("dLegerPeers=")).unwrap();
+    let guest = format!("n1-127.0.0.1:{peers}");
+    let text = format!(
+        "{first}listenPort={clients}\nstorePathRootDir=guest\n{listed};{guest}\ndLegerSelfId=n1\n\
+         raftJoinsGroup=true\n{OWN_PORTS}"
+    );
+    std::fs::write(folder.join("guest.conf"), text).unwrap();
+    let second = spawn(program, folder, "broker", "guest");
+    second.await_line("boot success", BOOT_LIMIT);
+    for (command, who) in [("addMember", guest.as_str()), ("removeMember", "n1")] {
+        let words = [command, "-g", "broker-a", "-m", who];
+        poll::until(command, LIMIT, || admin::run_at(&names, None, &words).success().then_some(()));
+    }
+    poll::until("it leads", LIMIT, || wire.create_topic(REBORN, 1).ok());
+
+    send_to(&mut wire, REBORN, 0, b"old", "");
+    wire.call(DELETE_TOPIC, json!({ "topic": REBORN }), b"").unwrap().succeeded().unwrap();
+    wire.create_topic(REBORN, 1).unwrap();
+    assert_eq!(send_to(&mut wire, REBORN, 0, b"new", ""), 1);
+
+    wire.create_topic(WORKERS.topic, 1).unwrap();
+    for job in ["job 0", "job 1", "job 2"] {
+        send_to(&mut wire, WORKERS.topic, 0, job.as_bytes(), "");
+    }
+    let jobs = WORKERS.pop(&mut wire, 3);
+    assert_eq!(WORKERS.ack(&mut wire, &jobs[1]).unwrap(), SUCCESS);
+    member.process.kill();
+}
+
+/// Checks what [`make_more`] wrote.
+fn check_more(folder: &Path, wire: &mut Wire) {
+    let members = std::fs::read_to_string(folder.join("store/dledger-n0/members")).unwrap();
+    assert!(members.contains("\nvoters=1\n") && members.contains(" 2@"), "{members}");
+    assert_eq!(wire.min_offset(REBORN, 0).unwrap(), 1);
+    let reborn = wire.pull_all(REBORN, 0, 1).unwrap();
+    assert_eq!(Vec::from_iter(reborn.into_iter().map(|record| record.body)), [b"new"]);
+    let mut again = BTreeSet::new();
+    poll::until("the jobs without an acknowledgement come again", LIMIT, || {
+        again.extend(WORKERS.pop(wire, 3).into_iter().map(|job| job.body));
+        (again.len() >= 2).then_some(())
+    });
+    assert_eq!(Vec::from_iter(again), ["job 0", "job 2"]);
 }
 
 /// Checks that everything is there that `make` wrote at a feature level, and that the store can be written.
@@ -258,6 +344,9 @@ fn check(folder: &Path, level: u64) {
         commit(&mut wire);
         assert_eq!(arrived(&mut wire, PAYMENTS), b"payment");
         assert_eq!(arrived(&mut wire, REMINDERS), b"reminder");
+    }
+    if level >= LEVEL_OF_MEMBERS {
+        check_more(folder, &mut wire);
     }
     assert_eq!(send(&mut wire, MESSAGES), (MESSAGES / QUEUES as usize) as i64);
 }
