@@ -20,7 +20,7 @@ const MEMBERS: usize = 3;
 const PRODUCERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(60);
 /// The highest feature level of the last release.
-const EARLIER_LEVEL: u64 = 4;
+const EARLIER_LEVEL: u64 = 6;
 /// The highest feature level of this version.
 const LEVEL: u64 = 7;
 /// Acknowledged messages between two steps.
