@@ -4,7 +4,8 @@
 //! if its attempts are used up. The same entry ends its flight ([`crate::engine::Revival`]).
 //!
 //! Invariant: a message that is not acknowledged is delivered again. If it cannot be read or stored now, it is tried
-//! again. Retention waits for it; only if a leader of an earlier release has removed it, its flight ends without a copy.
+//! again. Retention waits for it; only if a leader of an earlier release has removed it, its flight ends without a
+//! copy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
