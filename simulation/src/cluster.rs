@@ -8,32 +8,32 @@
 //! it, so faults may overlap. A process that reports a fatal error is killed before it does anything else. That
 //! is a finding, unless a fault explains the error.
 
+mod processes;
 mod settings;
 
 use std::collections::BTreeSet;
-use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use raft_log::fault::BusError;
 use raft_log::{Fatal, LogOptions, Membership};
+use raftmq::broker::BrokerError;
 use raftmq::broker::group::GroupView;
-use raftmq::broker::{Broker, BrokerError, Distrust, keep};
-use raftmq::config::{BrokerConfig, Configuration, MemoryShares, NamesrvConfig};
-use raftmq::namesrv::NameServer;
-use raftmq::replication::{Listen, ReplicaStatus};
+use raftmq::config::{BrokerConfig, MemoryShares};
+use raftmq::replication::ReplicaStatus;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use self::settings::{broker_settings, with_memory};
+use self::processes::{start_member, start_name_server};
+pub use self::settings::Listing;
+use crate::faults::Flips;
 use crate::invariants::Findings;
 use crate::invariants::one_membership::Memberships;
-use crate::machine::{Flaw, Machine};
+use crate::machine::Machine;
 use crate::network::Network;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
@@ -119,6 +119,8 @@ pub struct Member {
     pub root_dirs: Vec<PathBuf>,
     /// The parts of a broker's memory budget. They are the same for every broker.
     pub memory: MemoryShares,
+    /// The configurations that the next process reads, by group.
+    files: watch::Sender<Vec<BrokerConfig>>,
     running: Mutex<Running>,
     slot: Arc<Mutex<Slot>>,
     /// Becomes true when the running process is asked to stop.
@@ -165,6 +167,16 @@ impl Member {
         Some(self.slot().live.get(group)?.status.borrow().clone())
     }
 
+    /// The configuration of the member of a group.
+    pub fn config(&self, group: usize) -> BrokerConfig {
+        self.files.borrow()[group].clone()
+    }
+
+    /// Whether the process was asked to stop.
+    pub fn is_stopping(&self) -> bool {
+        *self.stop.borrow()
+    }
+
     /// Whether the members of all groups have started.
     pub fn has_started(&self) -> bool {
         self.slot().live.len() == self.log_dirs.len()
@@ -192,7 +204,10 @@ pub struct Cluster {
     pub trace: Trace,
     /// Takes the report when a process ends and no fault explains it.
     pub findings: Findings,
-    parameters: Arc<Parameters>,
+    /// The bits that flipped under running members.
+    pub flips: Flips,
+    /// The run's parameters.
+    pub parameters: Arc<Parameters>,
     name_server_up: AtomicBool,
     /// All machines are without power, so no process is started again by itself.
     dark: AtomicBool,
@@ -230,6 +245,7 @@ impl Cluster {
             network,
             trace,
             findings,
+            flips: Flips::default(),
             parameters,
             name_server_up,
             dark: AtomicBool::new(false),
@@ -359,9 +375,20 @@ impl Cluster {
             return;
         }
         self.trace.tell(format_args!("{} starts again", member.machine.name));
+        self.before_start(number);
         member.machine.process_starts();
         member.set_running(Running::Up);
         Handle::current().restart(member.node);
+    }
+
+    /// Changes which members a machine's files name. The next process reads them.
+    pub fn rewrite_file(&self, number: usize, listing: &Listing) {
+        self.trace.tell(format_args!("n{number}'s file has {listing:?}"));
+        self.members[number].files.send_replace(settings::configs(
+            &self.parameters,
+            number,
+            listing,
+        ));
     }
 
     /// Pauses the process. Its connections stay open.
@@ -409,6 +436,11 @@ impl Cluster {
         member.machine.process_ended();
     }
 
+    /// Whether the name server runs.
+    pub fn has_name_server(&self) -> bool {
+        self.name_server_up.load(Ordering::Relaxed)
+    }
+
     /// Kills the name server.
     pub fn kill_name_server(&self) {
         if self.name_server_up.swap(false, Ordering::Relaxed) {
@@ -421,12 +453,13 @@ impl Cluster {
     pub fn start_name_server_again(&self) {
         if !self.name_server_up.swap(true, Ordering::Relaxed) {
             self.trace.tell(format_args!("the name server starts again, empty"));
+            self.network.was_unreachable(self.name_server);
             Handle::current().restart(self.name_server);
         }
     }
 
-    /// Starts a machine with a copy of another machine's disk, which its members must refuse. Then starts it
-    /// again with its own disk.
+    /// Starts a machine with a copy of another machine's disk, which its members must refuse. In a copy of its own
+    /// disk, each group has the log of the next group.
     pub async fn start_with_disk_of(&self, number: usize, other: usize) {
         let (member, owner) = (&self.members[number], &self.members[other]);
         if member.machine.has_foreign_disk() {
@@ -435,12 +468,13 @@ impl Cluster {
         }
         let store_dir = |number: usize| PathBuf::from(format!("/n{number}"));
         let (from, to) = (store_dir(other), store_dir(number));
-        let logs = owner.log_dirs.iter().zip(&member.log_dirs);
+        let logs =
+            owner.log_dirs.iter().cycle().skip(usize::from(other == number)).zip(&member.log_dirs);
         let logs = logs.map(|(from, to)| (from.as_path(), to.as_path()));
         let renamed: Vec<(&Path, &Path)> = logs.chain([(&*from, &*to)]).collect();
         let copy = owner.machine.disk.copy_of(&renamed);
         let before = copy.contents();
-        if !before.keys().any(|path| Path::new(path).ends_with("identity")) {
+        if !before.contains_key(member.log_dirs[0].join("identity").as_os_str()) {
             // The other machine has lost its disk, so the new disk belongs to no member yet.
             return;
         }
@@ -481,6 +515,7 @@ impl Cluster {
             self.kill(number);
             self.members[number].machine.disk.end_by_maps(false);
         }
+        self.flip_back_hopeless();
         self.kill_name_server();
     }
 
@@ -533,25 +568,6 @@ fn revive(cluster: &Arc<Cluster>, number: usize) {
     });
 }
 
-fn start_name_server(parameters: &Parameters) -> NodeId {
-    let machine =
-        Machine::new("namesrv", 0, parameters.seed, parameters.disk.clone(), 0, false, None);
-    let init = move || {
-        let machine = machine.clone();
-        async move {
-            let text = "kvConfigPath=/namesrv/kvConfig.json\nlistenPort=9876\n\
-                        routeGraceMillis=3000\nrouteSettleMillis=500\n";
-            let config = NamesrvConfig::from_text(text).expect("the settings above are right");
-            machine.process_ended();
-            let started = NameServer::start_on(machine.disk.clone(), config, None).await;
-            let _server = started.expect("a name server needs nothing but its port");
-            pending::<()>().await;
-        }
-    };
-    let ip = "10.0.1.1".parse().expect("an address");
-    Handle::current().create_node().name("namesrv").ip(ip).init(init).build().id()
-}
-
 /// The client address of a machine's member of a group.
 pub fn client_address(group: usize, number: usize) -> String {
     format!("{}:{}", member_ip(number), port(CLIENT_PORT, group))
@@ -578,90 +594,4 @@ fn port(first: u16, group: usize) -> u16 {
 
 fn member_ip(number: usize) -> String {
     format!("10.0.0.{}", number + 1)
-}
-
-fn start_member(parameters: &Arc<Parameters>, number: usize) -> Member {
-    let name = format!("n{number}");
-    let interval = parameters.checkpoint_interval_bytes;
-    let flaw = parameters.flaw.filter(|flaw| *flaw != Flaw::OneMemberNotSynced || number == 1);
-    let groups = parameters.groups;
-    let (seed, pace, unsynced) = (parameters.seed, parameters.disk.clone(), parameters.flush_async);
-    let machine = Machine::new(&name, groups, seed, pace, interval, unsynced, flaw);
-    let (slot, stop) = (Arc::new(Mutex::new(Slot::default())), watch::Sender::new(false));
-    let settings = (0..groups).map(|group| broker_settings(parameters, group, number));
-    let configs: Vec<BrokerConfig> = settings
-        .map(|text| {
-            with_memory(BrokerConfig::from_text(&text).expect("the settings are right"), parameters)
-        })
-        .collect();
-    let log_dirs = configs.iter().map(|config| config.store_path_dledger_commit_log.clone());
-    let log_dirs = log_dirs.collect();
-    let root_dirs = configs.iter().map(|config| config.store_path_root_dir.clone()).collect();
-    let memory = configs[0].memory_shares();
-    machine.fill(parameters.used_percent());
-    let init = {
-        let (machine, slot, stop) = (machine.clone(), Arc::clone(&slot), stop.clone());
-        move || serve(machine.clone(), configs.clone(), Arc::clone(&slot), stop.subscribe())
-    };
-    let ip = member_ip(number).parse().expect("an address");
-    let node = Handle::current().create_node().name(&name).ip(ip).init(init).build().id();
-    let running = Mutex::new(Running::Up);
-    Member {
-        machine,
-        node,
-        log_dirs,
-        root_dirs,
-        memory,
-        running,
-        slot,
-        stop,
-        doomed: AtomicBool::new(false),
-        excused: Mutex::default(),
-        ended: Mutex::default(),
-    }
-}
-
-/// Runs a machine's process: it starts the brokers one after the other and stops them together, as
-/// `raftmq::broker::run` does.
-async fn serve(
-    machine: Machine,
-    configs: Vec<BrokerConfig>,
-    slot: Arc<Mutex<Slot>>,
-    mut stop: watch::Receiver<bool>,
-) {
-    let slot = || slot.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut brokers = Vec::new();
-    let live = |broker: &Broker| Live {
-        status: broker.status(),
-        view: broker.view().clone(),
-        members: broker.members(),
-    };
-    for config in &configs {
-        let listen = Listen::Address(config.own_peer().address());
-        match Broker::start_on(&machine.boot(), config.clone(), listen).await {
-            Ok(broker) => {
-                slot().live.push(live(&broker));
-                brokers.push(broker);
-            }
-            Err(error) => {
-                join_all(brokers.into_iter().map(Broker::shutdown)).await;
-                slot().failed = Some(Ending::from(&error));
-                return pending::<()>().await;
-            }
-        }
-    }
-    let stopped = async {
-        // An error means that the run has ended.
-        let _ = stop.wait_for(|asked| *asked).await;
-    };
-    let again = |number: usize, broker: &Broker, distrust: Distrust| {
-        let before = std::mem::replace(&mut slot().live[number], live(broker));
-        let own_snapshot = broker.status().borrow().first_index.0 - 1;
-        let snapshot = (!distrust.rebuilt).then_some(own_snapshot);
-        machine.made_again(number, before.view.applied().0, snapshot);
-    };
-    keep(&machine.boot(), &configs, &mut brokers, stopped, again).await;
-    join_all(brokers.into_iter().map(Broker::shutdown)).await;
-    slot().stopped = true;
-    pending::<()>().await;
 }

@@ -7,6 +7,8 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use raftmq::hooks::threshold::Threshold;
+
 use crate::dice::Dice;
 use crate::faults::Kind;
 use crate::machine::{Flaw, Pace};
@@ -16,6 +18,11 @@ const LEAN_USED_PERCENT: u8 = 87;
 /// The seeds of `tests/found.rs`, apart from the first. They found something without what was added since, and play the
 /// same as then.
 const KEPT: RangeInclusive<u64> = 10_000..=999_999;
+
+/// The period of registrations, and the time after which a silent broker is dropped. The shipped times are longer than
+/// a run, so runs with changing topics have them in the same proportion, but shorter.
+pub const RESTLESS_REGISTRATION_MS: (u64, u64) = (1_000, 4_000);
+const USUAL_REGISTRATION_MS: (u64, u64) = (10_000, 120_000);
 
 /// The parameters of a run; see the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,6 +96,18 @@ pub struct Parameters {
     pub listeners: usize,
     /// Whether a client sends each message several times, to a topic that stores it once.
     pub copies: bool,
+    /// Whether a client deletes its topics and its group, and creates them again.
+    pub tenants: bool,
+    /// Whether a topic changes several times a second.
+    pub restless: bool,
+    /// The thresholds that are lower than in the shipped program.
+    pub thresholds: Vec<(Threshold, usize)>,
+    /// How often brokers register when nothing changes.
+    pub register_period_ms: u64,
+    /// After this time the name server drops a silent broker.
+    pub broker_expiry_ms: u64,
+    /// Whether bits flip under running members, beside the other faults.
+    pub flips: bool,
     /// The longest pause of a producer between two sends.
     pub send_pause_ms: u64,
     /// The shortest and the longest delay in the network.
@@ -101,6 +120,8 @@ pub struct Parameters {
     pub fault_pause_ms: u64,
     /// How long faults strike.
     pub safety_seconds: u64,
+    /// What an operator does after the run has passed its checks.
+    pub epilogue: Option<Kind>,
     /// A deliberate mistake.
     pub flaw: Option<Flaw>,
 }
@@ -125,6 +146,10 @@ impl Parameters {
             Kind::WrongHour,
             Kind::FullFollowers,
             Kind::Members,
+            Kind::BitFlip,
+            Kind::WrongFiles,
+            Kind::Recovery,
+            Kind::LateFounder,
         ];
         let others = Kind::ALL.iter().copied().filter(|kind| !apart.contains(kind));
         let mut faults = dice.some(&others.collect::<Vec<_>>());
@@ -177,6 +202,10 @@ impl Parameters {
             (!flush_async || !of_all) && (!keeps_all || !takes_copy)
         };
         let lean = Dice::of(seed, "full disks").one_in(5) && !keeps_all;
+        let is_kept = KEPT.contains(&seed);
+        let restless = !is_kept && Dice::of(seed, "restless").one_in(3);
+        let (register_period_ms, broker_expiry_ms) =
+            if restless { RESTLESS_REGISTRATION_MS } else { USUAL_REGISTRATION_MS };
         let mut parameters = Parameters {
             seed,
             groups,
@@ -208,12 +237,22 @@ impl Parameters {
             transactions: Dice::of(seed, "transactions").one_in(2),
             copies: Dice::of(seed, "sent again").one_in(3),
             timers: Dice::of(seed, "timers").one_in(2),
-            light_queues: !KEPT.contains(&seed) && Dice::of(seed, "light queues").one_in(3),
+            light_queues: !is_kept && Dice::of(seed, "light queues").one_in(3),
             couriers: Dice::of(seed, "couriers").pick(&[0, 1, 2]),
-            listeners: match KEPT.contains(&seed) {
+            listeners: match is_kept {
                 true => 0,
                 false => Dice::of(seed, "listeners").pick(&[0, 0, 1, 2]),
             },
+            tenants: !is_kept && Dice::of(seed, "tenants").one_in(2),
+            restless,
+            thresholds: if is_kept {
+                Vec::new()
+            } else {
+                lowered_thresholds(seed, segment_bytes as usize)
+            },
+            register_period_ms,
+            broker_expiry_ms,
+            flips: false,
             send_pause_ms: dice.pick(&[5, 20, 50]),
             network_ms: dice.pick(&[(1, 2), (1, 5), (1, 20)]),
             disk: Pace {
@@ -225,6 +264,7 @@ impl Parameters {
             faults: faults.into_iter().filter(survived).collect(),
             fault_pause_ms: dice.pick(&[500, 2_000, 5_000]),
             safety_seconds: shorter(dice.between(20, 60)),
+            epilogue: None,
             flaw: None,
         };
         let begins_later =
@@ -232,13 +272,30 @@ impl Parameters {
         if begins_later && (lean || Dice::of(seed, "snapshots").one_in(2)) {
             parameters.faults.push(Kind::UnreadableSnapshot);
         }
-        let may_change = groups == 1 && !flush_async && !keeps_all && !KEPT.contains(&seed);
+        let may_change = groups == 1 && !flush_async && !is_kept;
         if may_change && Dice::of(seed, "members").one_in(3) {
             parameters.members = 5;
             parameters.faults.retain(|kind| !kind.needs_fixed_members());
             parameters.faults.push(Kind::Members);
         }
+        parameters.flips = !is_kept && parameters.damages_logs();
+        // A survivor's wrong state could not be found out.
+        if groups == 1 && !ends_dark && !is_kept && !parameters.faults.contains(&Kind::FalseState) {
+            use Kind::{LateFounder, Recovery, WrongFiles};
+            let kinds = [WrongFiles, WrongFiles, WrongFiles, Recovery, Recovery, LateFounder];
+            parameters.epilogue = Some(Dice::of(seed, "kind of epilogue").pick(&kinds));
+        }
         parameters
+    }
+
+    /// Whether faults damage entries or snapshots on disks.
+    pub fn damages_logs(&self) -> bool {
+        self.faults.iter().any(|kind| kind.damages_log())
+    }
+
+    /// The kinds of faults that may strike, in turns, beside the others, or in the end.
+    pub fn kinds(&self) -> impl Iterator<Item = Kind> {
+        self.faults.iter().copied().chain(self.flips.then_some(Kind::BitFlip)).chain(self.epilogue)
     }
 
     /// Whether members are added and removed.
@@ -305,6 +362,13 @@ impl Parameters {
             light_queues: false,
             couriers: 0,
             listeners: 0,
+            tenants: false,
+            restless: false,
+            thresholds: Vec::new(),
+            register_period_ms: USUAL_REGISTRATION_MS.0,
+            broker_expiry_ms: USUAL_REGISTRATION_MS.1,
+            flips: false,
+            epilogue: None,
             apply_lag_ms: 0,
             ..Parameters::of(seed)
         }
@@ -316,16 +380,32 @@ impl Parameters {
     }
 }
 
+/// Each threshold is lowered in half of the seeds, to a value that a run crosses or stays beyond.
+fn lowered_thresholds(seed: u64, segment_bytes: usize) -> Vec<(Threshold, usize)> {
+    let choices: [(Threshold, &[usize]); 5] = [
+        (Threshold::ListedTopics, &[1, 1, 12, 16]),
+        (Threshold::PlainTopics, &[1, 14, 18]),
+        (Threshold::RecentTopics, &[0, 1, 3]),
+        (Threshold::ListedClients, &[0, 1, 2]),
+        // The tail has to hold the largest entry, which fills a segment.
+        (Threshold::TailBytes, &[segment_bytes, segment_bytes, 2 * segment_bytes]),
+    ];
+    let dice = &mut Dice::of(seed, "thresholds");
+    let drawn = choices.into_iter().map(|(one, values)| (dice.one_in(2), one, dice.pick(values)));
+    drawn.filter_map(|(is_lowered, one, value)| is_lowered.then_some((one, value))).collect()
+}
+
 impl fmt::Display for Parameters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let faults: Vec<&str> = self.faults.iter().map(|kind| kind.name()).collect();
+        let faults: Vec<&str> = self.kinds().map(Kind::name).collect();
         write!(
             f,
             "seed {}: {} groups, {} members, choices {}, flush {}, {} producers, {} consumers, {} queues; \
              election {} ms, heartbeat {} ms; segment {} KiB, extent {} KiB, entry {} KiB, checkpoint {} KiB, \
              memory {} MiB, body up to {} B, apply lag up to {} ms, retention {}; \
              delays {:?} s, delayed one in {}, sent back {}, {} lockers, {} in order, {} polled, resets {}, \
-             transactions {}, copies {}, timers {}, light queues {}, {} couriers, {} listeners; \
+             transactions {}, copies {}, timers {}, light queues {}, {} couriers, {} listeners, \
+             tenants {}, topics {}; thresholds {:?}; \
              send pause up to {} ms, network {}-{} ms, disk {}-{} us; \
              {} s of faults up to {} ms apart: {}",
             self.seed,
@@ -367,6 +447,9 @@ impl fmt::Display for Parameters {
             if self.light_queues { "some" } else { "none" },
             self.couriers,
             self.listeners,
+            if self.tenants { "some" } else { "none" },
+            if self.restless { "restless" } else { "calm" },
+            self.thresholds,
             self.send_pause_ms,
             self.network_ms.0,
             self.network_ms.1,
@@ -394,7 +477,8 @@ mod tests {
     #[test]
     fn every_fault_is_drawn_by_some_seed() {
         for kind in Kind::ALL {
-            assert!((0..50).any(|seed| Parameters::of(seed).faults.contains(kind)), "{kind:?}");
+            let has_it = |seed| Parameters::of(seed).kinds().any(|drawn| drawn == *kind);
+            assert!((0..50).any(has_it), "{kind:?}");
         }
     }
 }

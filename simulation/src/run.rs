@@ -4,6 +4,7 @@
 //! it did not do.
 
 mod dark;
+mod epilogue;
 mod inspect;
 mod liveness;
 
@@ -21,6 +22,7 @@ use crate::faults::{self, Counts};
 use crate::history::{History, Outcome};
 use crate::invariants::kept_topics::KeptTopics;
 use crate::invariants::light_queues::LightQueues;
+use crate::invariants::new_life::Lives;
 use crate::invariants::no_gap::NoGap;
 use crate::invariants::one_courier::Parcels;
 use crate::invariants::one_holder::OneHolder;
@@ -28,7 +30,7 @@ use crate::invariants::one_outcome::Ledger;
 use crate::invariants::quorum_durable::QuorumDurable;
 use crate::invariants::stored_once::Told;
 use crate::invariants::timely::Reminders;
-use crate::invariants::{Finding, Findings};
+use crate::invariants::{Finding, Findings, has_route};
 use crate::machine::Flaw;
 use crate::parameters::Parameters;
 use crate::record::Record;
@@ -37,8 +39,8 @@ use crate::sweep::CHOICE;
 use crate::trace::{Telling, Trace};
 use crate::workload::{
     Carry, Chat, Consume, Consumers, GivenUp, KeepBooks, Kind as ConsumerKind, Lock, Operate, Pay,
-    Produce, Remind, Repeat, Sense, SetBack, carry, chat, keep_books, listen, lock_queues, operate,
-    pay, post, produce, read, remind, repeat, sense, set_back,
+    Produce, Remind, Repeat, Sense, SetBack, Tenant, carry, chat, keep_books, keep_changing,
+    listen, lock_queues, operate, pay, post, produce, read, remind, repeat, sense, set_back,
 };
 use inspect::Inspector;
 pub use liveness::Took;
@@ -132,6 +134,8 @@ struct World {
     history: History,
     /// The changes of topics, by group.
     topics: Vec<KeptTopics>,
+    /// The messages of the topic that is deleted and created again, by group.
+    lives: Vec<Lives>,
     no_gap: NoGap,
     ledger: Ledger,
     told: Told,
@@ -160,6 +164,7 @@ async fn whole(
     drop(raftmq::hooks::observe::take_held());
     raftmq::hooks::mischief::stop();
     raftmq::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
+    raftmq::hooks::threshold::lower(&parameters.thresholds);
     raftmq::hooks::mistake::make(parameters.flaw.and_then(Flaw::mistake));
     let trace = Trace::begin(telling, record.clone());
     let mut world = World::begin(parameters, trace);
@@ -167,6 +172,7 @@ async fn whole(
     liveness::first_topic(&world).await;
     world.start_clients();
     liveness::first_acknowledgement(&world).await;
+    world.watch_routes();
     match plan {
         Plan::Swarm => world.safety_phase().await,
         Plan::Scenario(scenario) => (scenario.play)(world.stage()).await,
@@ -181,9 +187,11 @@ async fn whole(
     // From here on the checks read the disks too, and their calls must not trigger a planned loss of power.
     world.cluster.members.iter().for_each(|member| member.machine.disk.keep_power());
     if world.findings.is_empty() {
+        inspector.read_everywhere(&world).await;
+    }
+    if world.findings.is_empty() {
         inspector.until_mended(&world).await;
     }
-    let simulated = world.trace.elapsed();
     inspector.look(&world);
     world.cluster.end();
     world.producers.iter().for_each(|node| Handle::current().kill(*node));
@@ -191,6 +199,10 @@ async fn whole(
     // The tasks of killed nodes have to end before the disks are examined.
     sleep(Duration::from_millis(1)).await;
     inspector.examine(&world, left.as_ref());
+    if let Some(kind) = world.parameters.epilogue.filter(|_| world.findings.is_empty()) {
+        epilogue::play(kind, &world, &inspector).await;
+    }
+    let simulated = world.trace.elapsed();
     Report { took, record, ..world.report(simulated, &inspector) }
 }
 
@@ -243,6 +255,7 @@ impl World {
             findings: findings.clone(),
         });
         World {
+            lives: (0..parameters.groups).map(|_| Lives::default()).collect(),
             parameters,
             trace,
             findings,
@@ -307,7 +320,14 @@ impl World {
                 trace: self.trace.clone(),
                 topics: self.topics[group].clone(),
             };
-            drop(operator.spawn(operate(with)));
+            drop(operator.spawn(operate(with.clone())));
+            if self.parameters.restless {
+                drop(operator.spawn(keep_changing(with)));
+            }
+            if self.parameters.tenants {
+                let (cluster, lives) = (Arc::clone(&self.cluster), self.lives[group].clone());
+                drop(operator.spawn(Tenant::run(group, cluster, self.history.clone(), lives)));
+            }
             if self.parameters.copies {
                 let with = Repeat {
                     parameters: Arc::clone(&self.parameters),
@@ -388,6 +408,13 @@ impl World {
             for listener in 0..self.parameters.listeners {
                 drop(operator.spawn(listen(with.clone(), listener)));
             }
+        }
+    }
+
+    fn watch_routes(&self) {
+        let operator = Handle::current().get_node(self.cluster.operator).expect("it was made");
+        for group in 0..self.parameters.groups {
+            drop(operator.spawn(has_route::watch(Arc::clone(&self.cluster), group)));
         }
     }
 

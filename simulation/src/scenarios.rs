@@ -6,13 +6,14 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use raftmq::hooks::threshold::Threshold;
 use raftmq::replication::{ReplicaStatus, Role};
 use tokio::time::{Instant, sleep};
 
 use crate::dice::Dice;
 use crate::faults::{self, Kind, Rot};
 use crate::machine::Backup;
-use crate::parameters::Parameters;
+use crate::parameters::{Parameters, RESTLESS_REGISTRATION_MS};
 use crate::run::Stage;
 
 /// A scenario has one group.
@@ -118,6 +119,40 @@ pub const ALL: &[Scenario] = &[
                    for data, and who mends it?",
         parameters: Parameters::calm,
         play: |stage| Box::pin(bit_rot(stage)),
+    },
+    Scenario {
+        name: "created-again",
+        question: "A topic and a group are deleted and created again, and another topic changes all the time: \
+                   what is served, and does the route stay?",
+        parameters: |seed| Parameters {
+            tenants: true,
+            restless: true,
+            thresholds: vec![(Threshold::ListedTopics, 1)],
+            register_period_ms: RESTLESS_REGISTRATION_MS.0,
+            broker_expiry_ms: RESTLESS_REGISTRATION_MS.1,
+            ..Parameters::unhurried(seed)
+        },
+        play: |stage| Box::pin(async move { stage.pass(30).await }),
+    },
+    Scenario {
+        name: "wrong-files",
+        question: "Empty machines start with files that name wrong peers, and are added: does a second group \
+                   take sends, and is anything lost?",
+        parameters: |seed| Parameters {
+            epilogue: Some(Kind::WrongFiles),
+            ..Parameters::unhurried(seed)
+        },
+        play: |stage| Box::pin(async move { stage.pass(1).await }),
+    },
+    Scenario {
+        name: "lost-majority",
+        question: "Two of three machines are lost, the third is recovered by force, and the two come back: what \
+                   is left, and who takes sends?",
+        parameters: |seed| Parameters {
+            epilogue: Some(Kind::Recovery),
+            ..Parameters::unhurried(seed)
+        },
+        play: |stage| Box::pin(async move { stage.pass(1).await }),
     },
 ];
 

@@ -1,6 +1,8 @@
-//! The configuration of each simulated member.
+//! The configurations of the simulated name server and members.
 
-use raftmq::config::BrokerConfig;
+use std::collections::BTreeSet;
+
+use raftmq::config::{BrokerConfig, Configuration};
 
 use super::{CLIENT_PORT, CLUSTER, GROUPS, NAME_SERVER, member_ip, peer, port};
 use crate::parameters::Parameters;
@@ -11,18 +13,60 @@ const LOCK_RETURN_MS: u64 = 33_000;
 const DEDUP_WINDOW_MS: i64 = 2_592_000_000;
 
 /// A smaller memory budget than a configuration allows, so that a run fills it.
-pub(super) fn with_memory(mut config: BrokerConfig, parameters: &Parameters) -> BrokerConfig {
+fn with_memory(mut config: BrokerConfig, parameters: &Parameters) -> BrokerConfig {
     config.memory_budget_bytes = parameters.memory_budget_bytes;
     config.send_queue_bytes_max = parameters.memory_budget_bytes / 4;
     config
 }
 
-/// The configuration of a machine's member of a group.
-pub(super) fn broker_settings(parameters: &Parameters, group: usize, number: usize) -> String {
+/// The configuration of the name server.
+pub(super) fn name_server_settings(parameters: &Parameters) -> String {
+    format!(
+        "kvConfigPath=/namesrv/kvConfig.json\nlistenPort=9876\nrouteGraceMillis=3000\nrouteSettleMillis=500\n\
+         brokerExpiredTimeoutMillis={}\nscanNotActiveBrokerInterval={}\n",
+        parameters.broker_expiry_ms,
+        parameters.register_period_ms / 2,
+    )
+}
+
+/// What a machine's files say of the group's members.
+#[derive(Debug)]
+pub struct Listing {
+    /// The machines in `dLegerPeers`.
+    pub peers: BTreeSet<usize>,
+    /// `raftJoinsGroup`.
+    pub joins: bool,
+}
+
+impl Listing {
+    /// The files with which a machine begins: those of a founder, or of a machine that waits to be added.
+    pub(super) fn first(parameters: &Parameters, number: usize) -> Listing {
+        let peers = (0..parameters.founders()).chain([number]).collect();
+        Listing { peers, joins: number >= parameters.founders() }
+    }
+}
+
+/// The configurations of a machine's members, by group.
+pub(super) fn configs(
+    parameters: &Parameters,
+    number: usize,
+    listing: &Listing,
+) -> Vec<BrokerConfig> {
+    let texts =
+        (0..parameters.groups).map(|group| broker_settings(parameters, group, number, listing));
+    let configs = texts.map(|text| BrokerConfig::from_text(&text).expect("the settings are right"));
+    configs.map(|config| with_memory(config, parameters)).collect()
+}
+
+fn broker_settings(
+    parameters: &Parameters,
+    group: usize,
+    number: usize,
+    listing: &Listing,
+) -> String {
     let (name, client_port) = (GROUPS[group], port(CLIENT_PORT, group));
-    let joins = number >= parameters.founders();
-    let listed = (0..parameters.founders()).chain(joins.then_some(number));
-    let peers: Vec<String> = listed.map(|number| peer(group, number)).collect();
+    let Listing { peers, joins } = listing;
+    let peers: Vec<String> = peers.iter().map(|number| peer(group, *number)).collect();
     // With several groups each machine prefers to lead another group, which spreads the load.
     let preferred = match parameters.groups {
         1 => String::new(),
@@ -43,7 +87,7 @@ pub(super) fn broker_settings(parameters: &Parameters, group: usize, number: usi
         "{retention}{flush}{preferred}{light_queues}cleanResourceInterval=500\n\
          brokerClusterName={CLUSTER}\nbrokerName={name}\ndLegerGroup={name}\n\
          dLegerSelfId=n{number}\ndLegerPeers={}\nbrokerIP1={}\nlistenPort={client_port}\n\
-         namesrvAddr={NAME_SERVER}\nregisterNameServerPeriod=10000\n\
+         namesrvAddr={NAME_SERVER}\nregisterNameServerPeriod={}\n\
          storePathRootDir=/n{number}/{name}\nmappedFileSizeCommitLog={}\nextentBytes={}\n\
          transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=1000000\n\
          dedupWindowMs={DEDUP_WINDOW_MS}\n\
@@ -53,6 +97,7 @@ pub(super) fn broker_settings(parameters: &Parameters, group: usize, number: usi
          queueLockReturnMs={LOCK_RETURN_MS}\n",
         peers.join(";"),
         member_ip(number),
+        parameters.register_period_ms,
         parameters.segment_bytes,
         parameters.extent_bytes,
         parameters.election_timeout_ms,

@@ -24,6 +24,8 @@ impl Nemesis {
             Kind::PowerWhileStalled => self.power_while_stalled(dice, long_ms).await,
             Kind::ForeignDisk => {
                 let (victim, other) = self.two(dice);
+                let mixes_groups = self.cluster.groups() > 1 && long_ms.is_multiple_of(2);
+                let other = if mixes_groups { victim } else { other };
                 self.cluster.start_with_disk_of(victim, other).await;
                 self.cluster.start_again(victim);
             }

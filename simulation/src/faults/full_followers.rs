@@ -32,12 +32,14 @@ struct Lead {
 impl Cluster {
     /// The followers of a group's leader: the first `count` after it.
     pub fn followers(&self, leader: usize, count: usize) -> Vec<usize> {
-        (1..=count).map(|next| (leader + next) % self.members.len()).collect()
+        let (machines, group) = (self.members.len(), self.memberships.newest());
+        let others = (1..machines).map(|next| (leader + next) % machines);
+        others.filter(|number| group.is_member(*number as u64 + 1)).take(count).collect()
     }
 
     /// So many followers without room leave no majority that can store a message.
     pub fn too_many_full(&self) -> usize {
-        self.members.len() - self.members.len() / 2
+        self.memberships.newest().voters.len().div_ceil(2)
     }
 
     /// Leaves a member's disk room for so many bytes more, or for any number.

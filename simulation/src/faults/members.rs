@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use madsim::runtime::Handle;
+use raft_log::Membership;
 use raftmq::protocol::code::request;
 use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
 use tokio::time::{Instant, sleep};
@@ -18,17 +19,22 @@ const ASK_AGAIN: Duration = Duration::from_millis(500);
 /// Enough for several new members to get the whole log of a run.
 const CHANGE_LIMIT: Duration = Duration::from_secs(300);
 
+/// The request that makes these machines the members of a group.
+pub fn members_request(present: &Membership, wanted: &BTreeSet<usize>) -> RemotingCommand {
+    let present = present.members().into_iter().map(|id| id as usize - 1);
+    let leave = present.filter(|number| !wanted.contains(number));
+    let remove = Vec::from_iter(leave.map(|number| format!("n{number}")));
+    let add = Vec::from_iter(wanted.iter().map(|number| cluster::peer(GROUP, *number)));
+    RemotingCommand::request(request::CHANGE_MEMBERS)
+        .with_ext("add", add.join(";").as_str())
+        .with_ext("remove", remove.join(";").as_str())
+}
+
 impl Cluster {
     /// Asks a machine to make these machines the group's members. The request may be refused or have no effect.
     pub fn ask_for_members(&self, asked: usize, wanted: &BTreeSet<usize>) {
         self.trace.tell(format_args!("n{asked} is asked for the members {wanted:?}"));
-        let present = self.memberships.newest().members().into_iter().map(|id| id as usize - 1);
-        let leave = present.filter(|number| !wanted.contains(number));
-        let remove = Vec::from_iter(leave.map(|number| format!("n{number}")));
-        let add = Vec::from_iter(wanted.iter().map(|number| cluster::peer(GROUP, *number)));
-        let command = RemotingCommand::request(request::CHANGE_MEMBERS)
-            .with_ext("add", add.join(";").as_str())
-            .with_ext("remove", remove.join(";").as_str());
+        let command = members_request(&self.memberships.newest(), wanted);
         let operator = Handle::current().get_node(self.operator).expect("it was made");
         drop(operator.spawn(async move {
             let client = RemotingClient::new(ClientOptions::default(), None);
@@ -63,8 +69,10 @@ impl Cluster {
 impl Nemesis {
     pub(super) fn change_members(&self, dice: &mut Dice) {
         let machines = self.cluster.members.len();
-        // A smaller group does not survive the loss of a disk.
-        let least = if self.parameters.faults.contains(&Kind::LostDisk) { 3 } else { 1 };
+        // A smaller group does not survive the loss of a disk, or of a part of it.
+        let loses =
+            self.parameters.faults.contains(&Kind::LostDisk) || self.parameters.damages_logs();
+        let least = if loses { 3 } else { 1 };
         let count = dice.pick(&[1, 2, 3, 3, 3, 4, machines]).max(least);
         let mut wanted = BTreeSet::new();
         if dice.one_in(5) {

@@ -5,6 +5,7 @@
 
 mod derived;
 mod disks;
+mod flips;
 mod full_followers;
 mod lost_disk;
 mod members;
@@ -19,6 +20,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
+pub use flips::Flips;
+pub use members::members_request;
 pub use nemesis::{heal, torment};
 pub use rot::{Rot, lose_pages, rot};
 
@@ -85,9 +88,9 @@ pub enum Kind {
     SyncError,
     /// A write fails after a part of it was written.
     WriteError,
-    /// A machine starts with another machine's disk.
+    /// A machine starts with another machine's disk, or with the directories of its groups mixed up.
     ForeignDisk,
-    /// Bits flip on a machine's disk.
+    /// Bits flip on a machine's disk while its process is down.
     BitRot,
     /// Pages of a machine's disk become unreadable.
     Unreadable,
@@ -111,6 +114,14 @@ pub enum Kind {
     Rebalance,
     /// Members are added, removed and replaced.
     Members,
+    /// A bit flips in any segment under a running member.
+    BitFlip,
+    /// In the epilogue, machines with empty disks have files that name wrong peers.
+    WrongFiles,
+    /// In the epilogue, a majority is lost and a survivor is recovered by force.
+    Recovery,
+    /// In the epilogue, a new group is restarted before all of its members have come.
+    LateFounder,
 }
 
 impl Kind {
@@ -159,6 +170,10 @@ impl Kind {
         Kind::WrongHour,
         Kind::FullFollowers,
         Kind::Members,
+        Kind::BitFlip,
+        Kind::WrongFiles,
+        Kind::Recovery,
+        Kind::LateFounder,
     ];
 
     /// Whether a machine loses what it had not synced.
@@ -167,20 +182,15 @@ impl Kind {
         matches!(self, PowerOne | PowerAll | PowerAtCall | PowerWhileStalled | HalfOpen)
     }
 
-    /// Whether this fault counts on every machine being a member with the whole log.
+    /// Whether this fault damages entries or snapshots on a disk.
+    pub fn damages_log(self) -> bool {
+        use Kind::{BitFlip, BitRot, Unreadable, UnreadableSnapshot, UnreadableTail};
+        matches!(self, BitFlip | BitRot | Unreadable | UnreadableSnapshot | UnreadableTail)
+    }
+
+    /// Whether this fault counts on every machine being a member.
     pub fn needs_fixed_members(self) -> bool {
-        matches!(
-            self,
-            Kind::OlderCopy
-                | Kind::NoSpace
-                | Kind::FullFollowers
-                | Kind::BitRot
-                | Kind::Unreadable
-                | Kind::UnreadableTail
-                | Kind::UnreadableSnapshot
-                | Kind::FalseState
-                | Kind::WrongHour
-        )
+        matches!(self, Kind::OlderCopy | Kind::FalseState | Kind::WrongHour)
     }
 
     /// The name on the command line.
@@ -229,6 +239,10 @@ impl Kind {
             Kind::NameServer => "name-server",
             Kind::Rebalance => "rebalance",
             Kind::Members => "members",
+            Kind::BitFlip => "bit-flip",
+            Kind::WrongFiles => "wrong-files",
+            Kind::Recovery => "recovery",
+            Kind::LateFounder => "late-founder",
         }
     }
 }

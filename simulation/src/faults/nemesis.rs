@@ -32,6 +32,10 @@ pub async fn torment(
         // Other faults are to strike in the middle of changes.
         tokio::spawn(nemesis.clone().keep_changing_members(Dice::of(dice.roll(), "members")));
     }
+    if nemesis.parameters.flips {
+        // The dice are copied, so that the other faults of a seed are the same with flips and without.
+        tokio::spawn(nemesis.clone().keep_flipping(Dice::of(dice.clone().roll(), "flips")));
+    }
     loop {
         let pause = dice.between(50, nemesis.parameters.fault_pause_ms);
         nemesis.wait_ms(pause).await;
@@ -89,7 +93,7 @@ impl Nemesis {
 
     /// Whether no other fault strikes at the same time.
     pub(super) fn is_alone(&self) -> bool {
-        self.parameters.tormentors() == 1
+        self.parameters.tormentors() == 1 && !self.parameters.changes_members()
     }
 
     pub(super) fn node(&self, number: usize) -> NodeId {
@@ -133,6 +137,7 @@ impl Nemesis {
             Kind::LostDisk
                 | Kind::OlderCopy
                 | Kind::BitRot
+                | Kind::BitFlip
                 | Kind::Unreadable
                 | Kind::UnreadableTail
                 | Kind::UnreadableDerived
@@ -192,6 +197,10 @@ impl Nemesis {
             Kind::LostDisk => self.lose_disk(dice, long_ms).await,
             Kind::OlderCopy => self.older_copy(dice, long_ms).await,
             Kind::BitRot => self.rot(dice, long_ms).await,
+            Kind::BitFlip => self.flip(dice),
+            Kind::WrongFiles | Kind::Recovery | Kind::LateFounder => {
+                unreachable!("only an epilogue has {kind:?}")
+            }
             Kind::Unreadable => self.lose_pages(dice, long_ms).await,
             Kind::UnreadableTail => self.lose_tail(dice, long_ms).await,
             Kind::UnreadableDerived | Kind::UnreadableSnapshot => {

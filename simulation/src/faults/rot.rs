@@ -112,7 +112,7 @@ pub fn lose_pages(
 }
 
 /// The start positions of segments whose index files are durable.
-fn sealed_segments(disk: &SimDisk, dir: &Path) -> Vec<u64> {
+pub(super) fn sealed_segments(disk: &SimDisk, dir: &Path) -> Vec<u64> {
     let names = disk.list(dir).unwrap_or_default();
     let starts = names.iter().filter_map(|name| name.strip_suffix(".index")?.parse().ok());
     let durable = |start: &u64| {

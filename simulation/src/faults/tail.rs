@@ -26,7 +26,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 impl Cluster {
     /// Whether the segment at `start` may be hit on this machine.
-    fn owns(&self, number: usize, start: u64) -> bool {
+    pub(super) fn owns(&self, number: usize, start: u64) -> bool {
         start / self.segment_bytes() % self.members.len() as u64 == number as u64
     }
 

@@ -27,6 +27,8 @@ const MISSING: &str = "a delayed message comes";
 pub struct Delayed<'a> {
     /// The records, ordered by position.
     pub stored: &'a [Stored],
+    /// Topics that operators delete and shrink. Messages that wait for them need not come, or come to another queue.
+    pub deleted: &'a [&'a str],
     /// The delays of the levels.
     pub levels_ms: [i64; 3],
     /// The position below which retention removed the log.
@@ -46,17 +48,21 @@ impl Delayed<'_> {
         let mut waiting: BTreeMap<Coming<'_>, Vec<&Stored>> = BTreeMap::new();
         let mut came: BTreeMap<Coming<'_>, Vec<&Stored>> = BTreeMap::new();
         let mut at = BTreeMap::new();
+        let queue =
+            |topic: &str, queue_id| if self.deleted.contains(&topic) { 0 } else { queue_id };
         for record in self.stored {
             let Some(level) = record.delay_level else { continue };
             let number = (self.number_of)(&record.body);
             match (&record.waits_for, number) {
                 (Some((topic, queue_id)), Some(number)) => {
-                    let key = (level, topic.as_str(), *queue_id, record.reconsume_times, number);
+                    let queue_id = queue(topic, *queue_id);
+                    let key = (level, topic.as_str(), queue_id, record.reconsume_times, number);
                     waiting.entry(key).or_default().push(record);
                     at.insert(record.position, number);
                 }
                 (None, Some(number)) if record.topic != SCHEDULE_TOPIC => {
-                    let (topic, queue_id) = (record.topic.as_str(), record.queue_id);
+                    let (topic, queue_id) =
+                        (record.topic.as_str(), queue(&record.topic, record.queue_id));
                     let key = (level, topic, queue_id, record.reconsume_times, number);
                     came.entry(key).or_default().push(record);
                 }
@@ -79,6 +85,7 @@ impl Delayed<'_> {
             let came = came.get(key).map_or(0, Vec::len);
             let excused = |record: &&&Stored| {
                 record.position < self.given_up
+                    || self.deleted.contains(&key.1)
                     || record.offset >= self.schedule.next(record.queue_id)
             };
             if came + waiting.iter().filter(excused).count() < waiting.len() {
@@ -140,8 +147,14 @@ mod tests {
         let (findings, number_of) = (Findings::default(), |body: &[u8]| Some(u64::from(body[0])));
         let levels_ms = [1_000, 2_000, 3_000];
         let schedule = Schedule::from(vec![0, next]);
-        let delayed =
-            Delayed { stored, levels_ms, given_up, schedule: &schedule, number_of: &number_of };
+        let delayed = Delayed {
+            stored,
+            deleted: &[],
+            levels_ms,
+            given_up,
+            schedule: &schedule,
+            number_of: &number_of,
+        };
         let send = |message, position| Send {
             message,
             called: Default::default(),

@@ -130,6 +130,11 @@ impl EqualLogs {
         }
     }
 
+    /// The entries that were seen as committed, from the first one on.
+    pub fn entries(&self) -> &[LogEntry] {
+        &self.entries
+    }
+
     /// The index of the last entry that was seen as committed.
     pub fn committed(&self) -> u64 {
         self.entries.len() as u64

@@ -1,9 +1,11 @@
 //! At a name server a registration never replaces one of a later term. So the leader in a route is the one that
 //! was elected last, as far as this name server knows.
 //!
-//! The check begins again when a name server restarts, because it comes back without data.
+//! The check begins again when a name server restarts, because it comes back without data. A name server
+//! also forgets the term of a group that was silent for too long.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use raftmq::hooks::observe::Mastery;
 
@@ -12,23 +14,29 @@ use super::Findings;
 const INVARIANT: &str = "a deposed leader's registration never replaces a newer one";
 
 /// The newest registration since each start of a name server.
-#[derive(Default)]
 pub struct NewestRegistration {
-    newest: BTreeMap<(u64, String), Mastery>,
+    /// Each with the time at which it was seen.
+    newest: BTreeMap<(u64, String), (Mastery, Duration)>,
+    expiry: Duration,
 }
 
 impl NewestRegistration {
-    /// Takes a registration that the name server accepted.
-    pub fn seen(&mut self, mastery: Mastery, findings: &Findings) {
+    /// The check of a name server that forgets a group after this time of silence.
+    pub fn new(expiry: Duration) -> NewestRegistration {
+        NewestRegistration { newest: BTreeMap::new(), expiry }
+    }
+
+    /// Takes a registration that the name server accepted at this time.
+    pub fn seen(&mut self, mastery: Mastery, now: Duration, findings: &Findings) {
         let key = (mastery.life, mastery.broker_name.clone());
-        if let Some(newest) = self.newest.get(&key) {
+        if let Some((newest, _)) = self.newest.get(&key).filter(|(_, at)| now - *at < self.expiry) {
             let other_of_same_term =
                 mastery.term == newest.term && mastery.address != newest.address;
             if mastery.term < newest.term || other_of_same_term {
                 findings.report(INVARIANT, format!("{mastery:?} after {newest:?}"));
             }
         }
-        self.newest.insert(key, mastery);
+        self.newest.insert(key, (mastery, now));
     }
 }
 
@@ -43,14 +51,16 @@ mod tests {
 
     #[test]
     fn an_older_term_and_a_second_leader_of_a_term_are_found() {
-        let (findings, mut check) = (Findings::default(), NewestRegistration::default());
-        check.seen(mastery(1, 2, "a"), &findings);
-        check.seen(mastery(1, 2, "a"), &findings);
-        check.seen(mastery(1, 3, "b"), &findings);
-        check.seen(mastery(2, 1, "a"), &findings);
+        let (findings, expiry) = (Findings::default(), Duration::from_secs(4));
+        let mut check = NewestRegistration::new(expiry);
+        check.seen(mastery(1, 2, "a"), Duration::ZERO, &findings);
+        check.seen(mastery(1, 2, "a"), Duration::ZERO, &findings);
+        check.seen(mastery(1, 3, "b"), Duration::ZERO, &findings);
+        check.seen(mastery(2, 1, "a"), Duration::ZERO, &findings);
         assert!(findings.is_empty());
-        check.seen(mastery(1, 2, "a"), &findings);
-        check.seen(mastery(2, 1, "b"), &findings);
+        check.seen(mastery(1, 2, "a"), Duration::ZERO, &findings);
+        check.seen(mastery(2, 1, "b"), Duration::ZERO, &findings);
+        check.seen(mastery(1, 1, "b"), expiry, &findings);
         assert_eq!(findings.all().len(), 2);
     }
 }

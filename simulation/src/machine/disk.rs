@@ -55,6 +55,11 @@ impl Pacemaker {
         change(&mut self.inner().0);
     }
 
+    /// Whether the machine gives its processes no more open files.
+    pub fn is_short(&self) -> bool {
+        self.inner().0.short
+    }
+
     async fn wait(&self, lane: Lane) {
         let delay = {
             let (pace, dice) = &mut *self.inner();

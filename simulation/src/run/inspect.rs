@@ -2,7 +2,7 @@
 //!
 //! Invariant: observing changes nothing. It only reads, and takes no virtual time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -29,11 +29,13 @@ use crate::invariants::newest_registration::NewestRegistration;
 use crate::invariants::not_mistaken;
 use crate::invariants::one_leader::OneLeader;
 use crate::invariants::one_outcome::in_topic;
+use crate::invariants::readable::{self, Unread};
 use crate::invariants::right_time;
+use crate::invariants::sent_bytes;
 use crate::invariants::taken_back::TakenBack;
 use crate::invariants::timely::Came;
 use crate::oracle::{self, Placed};
-use crate::workload::{CONSUMER_GROUP, PAYMENTS, RECEIPTS, REMINDERS, TOPIC, message};
+use crate::workload::{CONSUMER_GROUP, CREW, PAYMENTS, RECEIPTS, REMINDERS, TASKS, TOPIC, message};
 
 const READABLE: &str = "a stopped member's log can be opened";
 const KEPT: &str = "what is committed survives the loss of all power";
@@ -57,6 +59,8 @@ pub(super) struct Group {
 pub(super) struct Seen {
     pub(super) groups: Vec<Group>,
     newest_registration: NewestRegistration,
+    /// In the epilogue, the machines with another log than the group's. Only entries and states are compared then.
+    pub(super) strangers: Option<BTreeSet<usize>>,
 }
 
 /// The observer of a run; see the module.
@@ -68,8 +72,10 @@ impl Inspector {
     /// Observes the members from now on.
     pub(super) fn start(world: &World) -> Inspector {
         let groups = (0..world.parameters.groups).map(|_| Group::default()).collect();
-        let newest_registration = NewestRegistration::default();
-        let seen = Arc::new(Mutex::new(Seen { groups, newest_registration }));
+        // A registration is seen a moment after it was accepted.
+        let expiry = Duration::from_millis(world.parameters.broker_expiry_ms) - 2 * LOOK;
+        let newest_registration = NewestRegistration::new(expiry);
+        let seen = Arc::new(Mutex::new(Seen { groups, newest_registration, strangers: None }));
         let (cluster, findings) = (Arc::clone(&world.cluster), world.findings.clone());
         let shared = Arc::clone(&seen);
         tokio::spawn(async move {
@@ -92,11 +98,41 @@ impl Inspector {
         (terms, seen.groups.iter().map(|group| group.equal_state.indexes()).sum())
     }
 
+    /// Reads all queues on every member. A member that has to repair its log first gets a limited time for that.
+    pub(super) async fn read_everywhere(&self, world: &World) {
+        let end = world.trace.elapsed() + MENDED_WITHIN;
+        for (group, member) in (0..world.parameters.groups)
+            .flat_map(|group| world.cluster.members.iter().map(move |member| (group, member)))
+        {
+            while let Err(unread) = self.read_on(member, group, world) {
+                match unread {
+                    Unread::NotYet(_) if world.trace.elapsed() < end => sleep(MENDING_LOOK).await,
+                    Unread::NotYet(what) | Unread::Wrong(what) => {
+                        let what = format!("{}: {what}", member.machine.name);
+                        return world.findings.report(readable::READABLE, what);
+                    }
+                }
+            }
+        }
+    }
+
+    fn read_on(&self, member: &Member, group: usize, world: &World) -> Result<(), Unread> {
+        let is_away = || Unread::NotYet("it does not run".to_owned());
+        let live = member.live(group).ok_or_else(is_away)?;
+        if member.machine.has_false_state(group, live.view.applied().0) {
+            return Ok(());
+        }
+        let mut seen = self.seen();
+        seen.look(&world.cluster, &world.findings);
+        let read = readable::read(&live.view, seen.groups[group].equal_logs.entries());
+        // A process that met an unreadable page has ended before it gave anything.
+        if member.is_there() { read } else { Err(is_away()) }
+    }
+
     /// Waits until the members have found and repaired the damage on their disks, for a limited time.
     pub(super) async fn until_mended(&self, world: &World) {
-        let disks_lose =
-            [Kind::BitRot, Kind::Unreadable, Kind::UnreadableDerived, Kind::UnreadableSnapshot];
-        if !world.parameters.faults.iter().any(|kind| disks_lose.contains(kind)) {
+        let disks_lose = |kind: Kind| kind.damages_log() || kind == Kind::UnreadableDerived;
+        if !world.parameters.kinds().any(disks_lose) {
             return;
         }
         let end = world.trace.elapsed() + MENDED_WITHIN;
@@ -165,8 +201,10 @@ impl Inspector {
                 number: number_of(&record.body),
                 store_timestamp_ms: record.store_timestamp_ms,
             }));
+            sent_bytes::judge(group.equal_logs.entries(), bytes_max, &world.findings);
             let delayed = delayed_once::Delayed {
                 stored: &stored,
+                deleted: &[TASKS, &retry_topic(CREW)],
                 levels_ms,
                 given_up: below,
                 schedule: state.schedule(),
@@ -200,6 +238,13 @@ impl Inspector {
 }
 
 impl Inspector {
+    /// Compares the logs of the stopped members with the committed entries.
+    pub(super) fn compare_disks(&self, world: &World) {
+        for (number, group) in self.seen().groups.iter_mut().enumerate() {
+            group.on_disks(number, world, READABLE);
+        }
+    }
+
     /// Like `examine`, after all machines lost power. What clients were told may be lost then.
     fn examine_left(&self, world: &World, left: Option<&Left>) {
         for (number, group) in self.seen().groups.iter_mut().enumerate() {
@@ -287,16 +332,17 @@ fn is_mending(world: &World) -> bool {
     let furthest: Vec<_> = (0..world.parameters.groups)
         .map(|group| cluster.members.iter().filter_map(|member| applied(member, group)).max())
         .collect();
-    cluster.members.iter().enumerate().any(|(number, member)| {
-        let lacks = |group| {
-            let live = member.live(group);
-            live.is_some_and(|live| derived_files::is_being_mended(&live.view))
-                || applied(member, group) < furthest[group]
-                || cluster.lacks_head(number, group)
-        };
-        // Evaluated first, because the reads in `lacks` may end a process, which `is_there` then shows.
-        (0..world.parameters.groups).any(lacks) || !member.is_there()
-    })
+    cluster.has_repairable_flips()
+        || cluster.members.iter().enumerate().any(|(number, member)| {
+            let lacks = |group| {
+                let live = member.live(group);
+                live.is_some_and(|live| derived_files::is_being_mended(&live.view))
+                    || applied(member, group) < furthest[group]
+                    || cluster.lacks_head(number, group)
+            };
+            // Evaluated first, because the reads in `lacks` may end a process, which `is_there` then shows.
+            (0..world.parameters.groups).any(lacks) || !member.is_there()
+        })
 }
 
 /// Checks what became of the messages that consumers sent back.
@@ -330,18 +376,24 @@ fn placed_in(group: usize, stored: &[Stored], world: &World) -> Vec<Placed> {
 impl Seen {
     pub(super) fn look(&mut self, cluster: &Cluster, findings: &Findings) {
         cluster.note_memories();
-        for ((node, group), entry) in raftmq::hooks::observe::take_applied() {
+        let strangers = self.strangers.iter().flatten();
+        let strangers = Vec::from_iter(strangers.map(|number| cluster.members[*number].node));
+        let applied = raftmq::hooks::observe::take_applied().into_iter();
+        for ((node, group), entry) in applied.filter(|((node, _), _)| !strangers.contains(node)) {
             let logs = &mut self.group(&group).equal_logs;
             logs.seen(name_of(cluster, node), entry, findings);
         }
         for ((node, group), index, digest) in raftmq::hooks::observe::take_digests() {
-            if !has_false_state(cluster, node, &group, index.0) {
+            if !strangers.contains(&node) && !has_false_state(cluster, node, &group, index.0) {
                 let states = &mut self.group(&group).equal_state;
                 states.seen(name_of(cluster, node), index.0, digest, findings);
             }
         }
+        if self.strangers.is_some() {
+            return;
+        }
         for mastery in raftmq::hooks::observe::take_masteries() {
-            self.newest_registration.seen(mastery, findings);
+            self.newest_registration.seen(mastery, cluster.trace.elapsed(), findings);
         }
         for (number, group) in self.groups.iter_mut().enumerate() {
             group.look(number, cluster, findings);

@@ -19,9 +19,11 @@ use raftmq::protocol::names::{SCHEDULE_TOPIC, pop_retry_topic, retry_topic};
 use super::World;
 use crate::cluster::{self, Live, Member, Running};
 use crate::history::{Outcome, Queue, Send};
+use crate::invariants::new_life::SERVED;
 use crate::parameters::Parameters;
 use crate::workload::{
-    CONSUMER_GROUP, COURIERS, IN_ORDER_GROUP, LISTENERS, PARCELS, POLLED_GROUP, TOPIC, make_topic,
+    CHATS, CONSUMER_GROUP, COURIERS, IN_ORDER_GROUP, LISTENERS, PARCELS, POLLED_GROUP, TASKS,
+    TOPIC, make_topic,
 };
 
 const LEADER: &str = "a majority elects a leader";
@@ -131,13 +133,14 @@ pub(super) async fn settles(world: &World, took: &mut Took) -> Option<()> {
     let Parameters {
         delayed_one_in, attempts_max, transactions, timers, couriers, listeners, ..
     } = *world.parameters;
-    let pops = couriers + listeners > 0;
+    let pops = couriers + listeners > 0 || world.parameters.tenants;
     // The other messages must come whatever the clocks say. Only messages that wait for a time need clocks that
     // agree.
     if delayed_one_in > 0 || attempts_max.is_some() || transactions || timers || pops {
         agree_on_time(world);
     }
     drains(world, COMES, true).await?;
+    tenants_get_all(world).await?;
     comes_to_an_end(world).await?;
     world.trace.tell(format_args!("everything acknowledged was delivered"));
     // Without consumers no more offsets are committed, so the logs stop growing.
@@ -194,6 +197,19 @@ async fn drains(world: &World, invariant: &'static str, with_delayed: bool) -> O
         (missing > 0).then(|| format!("{missing} messages are missing; {}", describe(world)))
     });
     drained.await
+}
+
+/// Waits until each tenant has consumed what its topic's last life acknowledged.
+async fn tenants_get_all(world: &World) -> Option<Duration> {
+    let owed = |group: usize| {
+        let leader = world.cluster.leader(group).map(|number| &world.cluster.members[number]);
+        let topic = leader.and_then(|leader| leader.live(group)?.view.topic(TASKS));
+        let Some(topic) = topic else { return Some(format!("no leader has {TASKS}")) };
+        let created = topic.created_position.0.cast_signed();
+        world.lives[group].owed(created.max(world.cluster.given_up(group)))
+    };
+    let groups = if world.parameters.tenants { world.parameters.groups } else { 0 };
+    within(world, DRAIN_LIMIT, SERVED, || (0..groups).find_map(owed)).await
 }
 
 /// Waits until consumers have also consumed the copies from attempts whose outcome is unknown.
@@ -258,8 +274,9 @@ fn rest_of_couriers(world: &World, view: &GroupView) -> Option<String> {
     if in_flight > 0 {
         return Some(format!("{in_flight} popped messages are in flight"));
     }
+    let prefix = lite_topic::queue(CHATS, "");
     let unheard = view.with_state(|state| {
-        let mut queues = state.light_queues().with_prefix(lite_topic::QUEUE_PREFIX);
+        let mut queues = state.light_queues().with_prefix(&prefix);
         let unheard = queues.find(|queue| {
             let reached = state.offsets().get(LISTENERS, queue, QUEUE_ID).unwrap_or(0);
             reached < state.light_queues().next_offset(queue)

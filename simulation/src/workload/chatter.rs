@@ -23,11 +23,12 @@ use crate::dice::Dice;
 use crate::history::History;
 use crate::invariants::Findings;
 use crate::invariants::one_courier::Parcels;
+use crate::invariants::sent_bytes::DELIVERED;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 /// The parent topic.
-const CHATS: &str = "chats";
+pub const CHATS: &str = "chats";
 /// The group of the consumers.
 pub const LISTENERS: &str = "listeners";
 /// The lite topics.
@@ -208,7 +209,7 @@ fn read(with: &Chat, body: &[u8]) -> Vec<Heard> {
         let place = place.filter(|(queue, _)| lite_topic::is_below(queue, CHATS));
         let (Some(number), Some((queue, offset))) = (number, place) else {
             let what = format!("a listener was given {record:?}");
-            with.findings.report("corruption is never served", what);
+            with.findings.report(DELIVERED, what);
             return None;
         };
         Some(Heard { number, queue: queue.to_owned(), offset })

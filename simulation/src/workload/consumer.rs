@@ -16,6 +16,7 @@ use crate::dice::Dice;
 use crate::history::{Delivery, History, Queue};
 use crate::invariants::Findings;
 use crate::invariants::no_gap::NoGap;
+use crate::invariants::sent_bytes::DELIVERED;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
@@ -151,7 +152,7 @@ pub(super) fn place_of(
     };
     let Some(number) = message::number_of(&received.body, with.parameters.body_bytes_max) else {
         let place = format!("{queue}:{}", received.queue_offset);
-        with.findings.report("corruption is never served", format!("at {place}: no such message"));
+        with.findings.report(DELIVERED, format!("at {place}: no such message"));
         return None;
     };
     Some((queue, number))

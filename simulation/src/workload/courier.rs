@@ -17,6 +17,7 @@ use crate::dice::Dice;
 use crate::history::History;
 use crate::invariants::Findings;
 use crate::invariants::one_courier::Parcels;
+use crate::invariants::sent_bytes::DELIVERED;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
@@ -92,7 +93,7 @@ pub async fn carry(with: Carry, courier: usize) {
             let bytes_max = with.parameters.body_bytes_max;
             let Some(number) = message::number_of(&parcel.message.body, bytes_max) else {
                 let what = format!("{name} was given {parcel:?}");
-                with.findings.report("corruption is never served", what);
+                with.findings.report(DELIVERED, what);
                 continue;
             };
             let times = (parcel.popped_at_ms(), parcel.invisible_until_ms());

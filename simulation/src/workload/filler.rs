@@ -8,7 +8,7 @@ use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
 use crate::cluster::client_address;
 
 /// Its topic. Nobody consumes it.
-const TOPIC: &str = "archive";
+pub const ARCHIVE: &str = "archive";
 const BODY_BYTES: usize = 4_000;
 
 /// Sends a message to a group's member. `None` if there is no answer within the limit.
@@ -16,7 +16,7 @@ pub async fn store_one(group: usize, member: usize, limit: Duration) -> Option<i
     let client = RemotingClient::new(ClientOptions::default(), None);
     let mut command = RemotingCommand::request(request::SEND_MESSAGE);
     for (name, value) in
-        [("producerGroup", "archivists"), ("topic", TOPIC), ("defaultTopic", "TBW102")]
+        [("producerGroup", "archivists"), ("topic", ARCHIVE), ("defaultTopic", "TBW102")]
     {
         command.ext_fields.insert(name, value);
     }

@@ -3,14 +3,17 @@
 //! Invariant: a body that can be read back is exactly the one that was made for its number.
 
 use raftmq::protocol::code::request;
+use raftmq::protocol::message_id::OffsetMessageId;
 use raftmq::protocol::properties::PropertiesBuilder;
 use raftmq::remoting::RemotingCommand;
-use raftmq::remoting::header::SendHeader;
+use raftmq::remoting::header::{EncodeHeader as _, PullHeader, SendHeader};
 
 use crate::dice::Dice;
 
 /// The size of the number at the beginning.
 const NUMBER_BYTES: usize = 8;
+/// The sysFlag of a pull that brings its own subscription.
+const FLAG_SUBSCRIPTION: i32 = 4;
 
 /// The body of a message, between eight bytes and about `bytes_max` long.
 pub fn body(number: u64, bytes_max: u64) -> Vec<u8> {
@@ -48,6 +51,40 @@ pub fn request(
         broker_name: None,
     };
     header.request(request::SEND_MESSAGE_V2).with_body(body)
+}
+
+/// The position of a message, from the answer that acknowledges it.
+pub fn position_in(answer: &RemotingCommand) -> i64 {
+    let id = answer.ext_fields.get("msgId").expect("the answer to a send has it");
+    OffsetMessageId::decode(id).expect("it is an id").offset
+}
+
+/// The request for the messages of a queue from an offset on.
+pub fn pull(group: &str, topic: &str, queue_id: i32, offset: i64) -> RemotingCommand {
+    let header = PullHeader {
+        consumer_group: group,
+        topic,
+        queue_id,
+        queue_offset: offset,
+        max_msg_nums: 32,
+        sys_flag: FLAG_SUBSCRIPTION,
+        commit_offset: 0,
+        suspend_timeout_ms: 0,
+        sub_version: 0,
+        subscription: Some("*"),
+        expression_type: "TAG",
+        max_msg_bytes: None,
+        broker_name: None,
+    };
+    header.request(request::PULL_MESSAGE)
+}
+
+/// The request that sends the message at a position back. With a negative level it becomes a dead letter.
+pub fn send_back(group: &str, position: i64, delay_level: i32) -> RemotingCommand {
+    RemotingCommand::request(request::CONSUMER_SEND_MSG_BACK)
+        .with_ext("group", group)
+        .with_ext("offset", position)
+        .with_ext("delayLevel", delay_level)
 }
 
 /// The number of the message with this body, or `None` if no message has it.

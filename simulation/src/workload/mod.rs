@@ -14,23 +14,29 @@ mod polled;
 mod producer;
 mod reminder;
 mod repeater;
+mod rereader;
 mod resetter;
 mod sensor;
+mod tenant;
+mod witness;
 
 pub use bookkeeper::{KeepBooks, keep_books};
-pub use chatter::{Chat, LISTENERS, chat, listen};
+pub use chatter::{CHATS, Chat, LISTENERS, chat, listen};
 pub use consumer::{Consume, GivenUp, Kind};
 pub use consumers::Consumers;
 pub use courier::{COURIERS, Carry, PARCELS, carry, post};
-pub use filler::store_one;
+pub use filler::{ARCHIVE, store_one};
 pub use locker::{Lock, lock_queues};
-pub use operator::{Operate, make_topic, operate, transfer_leader};
+pub use operator::{Operate, keep_changing, make_topic, operate, transfer_leader};
 pub use payer::{PAYMENTS, Pay, pay};
 pub use producer::{Produce, produce};
 pub use reminder::{REMINDERS, Remind, remind};
 pub use repeater::{RECEIPTS, Repeat, repeat};
+pub use rereader::reread;
 pub use resetter::{SetBack, set_back};
 pub use sensor::{LIGHT_QUEUES, Sense, given, read, sense};
+pub use tenant::{CREW, TASKS, Tenant};
+pub use witness::{TESTIMONY, witness};
 
 use std::time::Duration;
 

@@ -20,6 +20,8 @@ use crate::trace::Trace;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Topics that are created and deleted. No producer sends to them.
 const TOPICS: &[&str] = &["returns", "refunds", "reviews"];
+/// A topic that changes all the time, and is never deleted.
+const RESTLESS_TOPIC: &str = "offers";
 const QUEUES_MAX: u64 = 16;
 const READ_AND_WRITE: i64 = 6;
 
@@ -35,6 +37,7 @@ pub async fn transfer_leader(group: usize, asked: usize, target: Option<usize>) 
 }
 
 /// What the operator needs.
+#[derive(Clone)]
 pub struct Operate {
     /// The broker group whose topics it changes.
     pub group: usize,
@@ -81,7 +84,23 @@ pub async fn make_topic(group: usize, members: usize, queues: i32) {
     }
 }
 
-fn ask(topic: &str, queues: Option<i32>) -> RemotingCommand {
+/// Changes a topic for ever, more often than brokers register.
+pub async fn keep_changing(with: Operate) {
+    let client = RemotingClient::new(ClientOptions::default(), None);
+    let mut dice = Dice::of(with.parameters.seed, &part("restless", with.group));
+    for queues in (1..=QUEUES_MAX as i32).cycle() {
+        sleep(Duration::from_millis(dice.between(0, with.parameters.register_period_ms / 2))).await;
+        let member = client_address(with.group, dice.below(with.parameters.members));
+        with.topics.asked(RESTLESS_TOPIC, Some(queues));
+        let answer = client.invoke(&member, ask(RESTLESS_TOPIC, Some(queues)), PATIENCE).await;
+        if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
+            with.topics.acknowledged(RESTLESS_TOPIC, Some(queues));
+        }
+    }
+}
+
+/// The request that gives a topic so many queues, or deletes it.
+pub(super) fn ask(topic: &str, queues: Option<i32>) -> RemotingCommand {
     let code = match queues {
         Some(_) => request::UPDATE_AND_CREATE_TOPIC,
         None => request::DELETE_TOPIC_IN_BROKER,

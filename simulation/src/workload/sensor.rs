@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::{request, response};
+use raftmq::protocol::code::response;
 use raftmq::protocol::light_queue;
 use raftmq::protocol::properties::{INNER_MULTI_DISPATCH, PropertiesBuilder, UNIQ_KEY};
 use raftmq::protocol::record::records;
-use raftmq::remoting::header::{EncodeHeader as _, PullHeader};
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq::remoting::{ClientOptions, RemotingClient};
 use tokio::time::sleep;
 
 use super::message;
@@ -26,8 +25,6 @@ pub const READINGS: &str = "readings";
 pub const LIGHT_QUEUES: [&str; 4] = ["%LMQ%all", "%LMQ%north", "%LMQ%south", "%LMQ%seldom"];
 /// The time limit of a request.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The sysFlag of a pull that brings its own subscription.
-const FLAG_SUBSCRIPTION: i32 = 4;
 
 /// What the clients work with.
 #[derive(Clone)]
@@ -82,7 +79,8 @@ pub async fn read(with: Sense) {
         let (group, queue) = (dice.below(with.parameters.groups), dice.below(LIGHT_QUEUES.len()));
         let address = client_address(group, dice.below(with.parameters.members));
         let next = &mut next[group][queue];
-        let command = pull(LIGHT_QUEUES[queue], *next);
+        let command =
+            message::pull("%LMQ%reader", LIGHT_QUEUES[queue], light_queue::QUEUE_ID, *next);
         if let Ok(answer) = remoting.invoke(&address, command, PATIENCE).await {
             let begin = answer.ext_fields.get("nextBeginOffset").and_then(|text| text.parse().ok());
             match answer.code {
@@ -98,25 +96,6 @@ pub async fn read(with: Sense) {
         }
         sleep(Duration::from_millis(dice.between(0, 200))).await;
     }
-}
-
-fn pull(queue: &str, offset: i64) -> RemotingCommand {
-    let header = PullHeader {
-        consumer_group: "%LMQ%reader",
-        topic: queue,
-        queue_id: light_queue::QUEUE_ID,
-        queue_offset: offset,
-        max_msg_nums: 32,
-        sys_flag: FLAG_SUBSCRIPTION,
-        commit_offset: 0,
-        suspend_timeout_ms: 0,
-        sub_version: 0,
-        subscription: Some("*"),
-        expression_type: "TAG",
-        max_msg_bytes: None,
-        broker_name: None,
-    };
-    header.request(request::PULL_MESSAGE)
 }
 
 /// The messages of an answer, with their offsets in a light queue.

@@ -105,7 +105,7 @@ async fn tell_news(
     change: u64,
 ) -> Result<Option<String>, Untold> {
     let count = core.view.topic_count();
-    let is_short = count <= LISTED_MAX;
+    let is_short = count <= threshold!(ListedTopics, LISTED_MAX);
     let serving = core.serving();
     let is_due = told.due_in(core).is_zero();
     if !is_short
@@ -131,13 +131,13 @@ async fn tell_news(
         }
         told.needs_lists = true;
     }
-    if count > PLAIN_MAX && told.list.is_none() {
+    if count > threshold!(PlainTopics, PLAIN_MAX) && told.list.is_none() {
         // Clients wait for the new leader, and its list takes a moment. So the leader registers without the list
         // first.
         register(core, address, Topics::Later).await?;
     }
     let leader = register(core, address, Topics::All).await?;
-    if count > PLAIN_MAX {
+    if count > threshold!(PlainTopics, PLAIN_MAX) {
         announce(core, address, &flagged(core)).await?;
     }
     told.list = Some((version, Instant::now()));
@@ -196,7 +196,8 @@ async fn register(
 ) -> Result<Option<String>, Untold> {
     let term = core.status.borrow().term;
     let mut command = identified(core, request::REGISTER_BROKER, broker_id(core));
-    let compressed = topics == Topics::All && core.view.topic_count() > PLAIN_MAX;
+    let compressed =
+        topics == Topics::All && core.view.topic_count() > threshold!(PlainTopics, PLAIN_MAX);
     let fields = &mut command.ext_fields;
     fields.insert("haServerAddr", &core.identity.told_address);
     fields.insert("compressed", compressed);
@@ -233,7 +234,7 @@ fn version_of_list(data_version: DataVersion) -> RegisterBrokerBody {
 // In a simulation `spawn_blocking` runs in place, and is marked as deprecated.
 #[cfg_attr(madsim, allow(deprecated))]
 async fn list(core: &Arc<Core>, compressed: bool) -> Result<Bytes, String> {
-    let is_short = core.view.topic_count() <= LISTED_MAX;
+    let is_short = core.view.topic_count() <= threshold!(ListedTopics, LISTED_MAX);
     let core = Arc::clone(core);
     let encode = move || {
         let topic_config_serialize_wrapper = core.topic_table();

@@ -1,0 +1,121 @@
+//! The processes of the name server and of the brokers.
+
+use std::future::pending;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use futures_util::future::join_all;
+use madsim::runtime::Handle;
+use madsim::task::NodeId;
+use raftmq::broker::{Broker, Distrust, keep};
+use raftmq::config::{BrokerConfig, Configuration, NamesrvConfig};
+use raftmq::namesrv::NameServer;
+use raftmq::replication::Listen;
+use tokio::sync::watch;
+
+use super::settings::{Listing, configs, name_server_settings};
+use super::{Ending, Live, Member, Running, Slot, member_ip};
+use crate::machine::{Flaw, Machine};
+use crate::parameters::Parameters;
+
+pub(super) fn start_name_server(parameters: &Parameters) -> NodeId {
+    let machine =
+        Machine::new("namesrv", 0, parameters.seed, parameters.disk.clone(), 0, false, None);
+    let text = name_server_settings(parameters);
+    let init = move || {
+        let (machine, text) = (machine.clone(), text.clone());
+        async move {
+            let config = NamesrvConfig::from_text(&text).expect("the settings are right");
+            machine.process_ended();
+            let started = NameServer::start_on(machine.disk.clone(), config, None).await;
+            let _server = started.expect("a name server needs nothing but its port");
+            pending::<()>().await;
+        }
+    };
+    let ip = "10.0.1.1".parse().expect("an address");
+    Handle::current().create_node().name("namesrv").ip(ip).init(init).build().id()
+}
+
+pub(super) fn start_member(parameters: &Arc<Parameters>, number: usize) -> Member {
+    let name = format!("n{number}");
+    let interval = parameters.checkpoint_interval_bytes;
+    let flaw = parameters.flaw.filter(|flaw| *flaw != Flaw::OneMemberNotSynced || number == 1);
+    let groups = parameters.groups;
+    let (seed, pace, unsynced) = (parameters.seed, parameters.disk.clone(), parameters.flush_async);
+    let machine = Machine::new(&name, groups, seed, pace, interval, unsynced, flaw);
+    let (slot, stop) = (Arc::new(Mutex::new(Slot::default())), watch::Sender::new(false));
+    let configs = configs(parameters, number, &Listing::first(parameters, number));
+    let log_dirs = configs.iter().map(|config| config.store_path_dledger_commit_log.clone());
+    let log_dirs = log_dirs.collect();
+    let root_dirs = configs.iter().map(|config| config.store_path_root_dir.clone()).collect();
+    let memory = configs[0].memory_shares();
+    machine.fill(parameters.used_percent());
+    let files = watch::Sender::new(configs);
+    let init = {
+        let files = files.subscribe();
+        let (machine, slot, stop) = (machine.clone(), Arc::clone(&slot), stop.clone());
+        move || serve(machine.clone(), files.borrow().clone(), Arc::clone(&slot), stop.subscribe())
+    };
+    let ip = member_ip(number).parse().expect("an address");
+    let node = Handle::current().create_node().name(&name).ip(ip).init(init).build().id();
+    let running = Mutex::new(Running::Up);
+    Member {
+        machine,
+        node,
+        log_dirs,
+        root_dirs,
+        memory,
+        files,
+        running,
+        slot,
+        stop,
+        doomed: AtomicBool::new(false),
+        excused: Mutex::default(),
+        ended: Mutex::default(),
+    }
+}
+
+/// Runs a machine's process: it starts the brokers one after the other and stops them together, as
+/// `raftmq::broker::run` does.
+async fn serve(
+    machine: Machine,
+    configs: Vec<BrokerConfig>,
+    slot: Arc<Mutex<Slot>>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let slot = || slot.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut brokers = Vec::new();
+    let live = |broker: &Broker| Live {
+        status: broker.status(),
+        view: broker.view().clone(),
+        members: broker.members(),
+    };
+    for config in &configs {
+        let listen = Listen::Address(config.own_peer().address());
+        match Broker::start_on(&machine.boot(), config.clone(), listen).await {
+            Ok(broker) => {
+                slot().live.push(live(&broker));
+                brokers.push(broker);
+            }
+            Err(error) => {
+                join_all(brokers.into_iter().map(Broker::shutdown)).await;
+                slot().failed = Some(Ending::from(&error));
+                return pending::<()>().await;
+            }
+        }
+    }
+    let stopped = async {
+        // An error means that the run has ended.
+        let _ = stop.wait_for(|asked| *asked).await;
+    };
+    let again = |number: usize, broker: &Broker, distrust: Distrust| {
+        let before = std::mem::replace(&mut slot().live[number], live(broker));
+        let own_snapshot = broker.status().borrow().first_index.0 - 1;
+        let snapshot = (!distrust.rebuilt).then_some(own_snapshot);
+        machine.made_again(number, before.view.applied().0, snapshot);
+    };
+    keep(&machine.boot(), &configs, &mut brokers, stopped, again).await;
+    join_all(brokers.into_iter().map(Broker::shutdown)).await;
+    slot().stopped = true;
+    pending::<()>().await;
+}

@@ -1,0 +1,123 @@
+//! A group with a leader has a route: the name server names that leader and the group's queues.
+//!
+//! A client asks all through the run. An answer counts if the leader and the way to the name server have been
+//! undisturbed for long enough.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raftmq::protocol::code::{request, response};
+use raftmq::protocol::fastjson::JsonBody as _;
+use raftmq::protocol::names::SCHEDULE_TOPIC;
+use raftmq::protocol::route::TopicRouteData;
+use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use tokio::time::{Instant, sleep};
+
+use super::Findings;
+use crate::cluster::{self, Cluster, NAME_SERVER, Running};
+use crate::workload::TOPIC;
+
+const INVARIANT: &str = "a group with a leader has a route";
+/// A leader tries to register at least every three seconds, and one that was deposed notices that sooner.
+const LEADER_SETTLES: Duration = Duration::from_secs(5);
+/// The simulated network sends a stuck message again after up to ten seconds. Then a registration may have to be
+/// repeated.
+const NETWORK_SETTLES: Duration = Duration::from_secs(15);
+/// Shorter than every fault.
+const LOOK: Duration = Duration::from_millis(40);
+const ASK_EVERY: Duration = Duration::from_millis(500);
+
+/// The leader of a group and its term, if nothing keeps it from registering.
+fn able_leader(cluster: &Cluster, group: usize) -> Option<(usize, u64)> {
+    let number = cluster.leader(group)?;
+    let member = &cluster.members[number];
+    let is_able =
+        member.running() == Running::Up && !member.is_stopping() && !member.machine.pace.is_short();
+    is_able.then_some((number, member.status(group)?.term.0))
+}
+
+/// Watches the route of a group for ever.
+pub async fn watch(cluster: Arc<Cluster>, group: usize) {
+    let client = RemotingClient::new(ClientOptions::default(), None);
+    let is_reachable = || {
+        cluster.has_name_server()
+            && cluster.network.reachable_for(cluster.name_server) >= NETWORK_SETTLES
+    };
+    let (mut known, mut next) = (None, Instant::now());
+    loop {
+        sleep(LOOK).await;
+        let leader = able_leader(&cluster, group);
+        if leader != known {
+            (known, next) = (leader, Instant::now() + LEADER_SETTLES);
+        }
+        let Some((number, _)) = leader.filter(|_| Instant::now() >= next && is_reachable()) else {
+            continue;
+        };
+        next = Instant::now() + ASK_EVERY;
+        if let Some(Err(what)) = ask(&client, TOPIC, group, number).await
+            && is_reachable()
+            && able_leader(&cluster, group) == leader
+        {
+            cluster.findings.report(INVARIANT, what);
+        }
+    }
+}
+
+/// Waits until the name server names a machine that has just begun to lead.
+pub async fn comes(findings: Findings, group: usize, number: usize) {
+    let (client, began) = (RemotingClient::new(ClientOptions::default(), None), Instant::now());
+    loop {
+        match ask(&client, SCHEDULE_TOPIC, group, number).await {
+            Some(Ok(())) => return,
+            wrong if began.elapsed() >= LEADER_SETTLES => {
+                return findings.report(INVARIANT, format!("{wrong:?}"));
+            }
+            _ => sleep(LOOK).await,
+        }
+    }
+}
+
+/// Asks whether the route of a topic leads to a machine. `None` without an answer.
+async fn ask(
+    client: &RemotingClient,
+    topic: &str,
+    group: usize,
+    number: usize,
+) -> Option<Result<(), String>> {
+    let command =
+        RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+    let answer = client.invoke(NAME_SERVER, command, ASK_EVERY).await.ok()?;
+    let route = (answer.code == response::SUCCESS).then(|| TopicRouteData::decode(&answer.body));
+    let route = route.and_then(Result::ok).unwrap_or_default();
+    let (name, address) = (cluster::group_name(group), cluster::client_address(group, number));
+    Some(match leads_to(&route, name, &address) {
+        true => Ok(()),
+        false => Err(format!("n{number} leads {name}; the answer is {}, {route:?}", answer.code)),
+    })
+}
+
+/// Whether a route has queues of a group, and this address as its leader's.
+fn leads_to(route: &TopicRouteData, name: &str, address: &str) -> bool {
+    let mut brokers = route.broker_datas.iter();
+    brokers.any(|broker| broker.broker_name == name && broker.master() == Some(address))
+        && route.queue_datas.iter().any(|queues| queues.broker_name == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use raftmq::protocol::route::{BrokerData, MASTER_ID, QueueData};
+
+    use super::*;
+
+    #[test]
+    fn a_route_without_queues_or_with_another_leader_is_found() {
+        let broker_addrs = [(MASTER_ID, "here".to_owned())].into();
+        let broker =
+            BrokerData { broker_name: "a".to_owned(), broker_addrs, ..BrokerData::default() };
+        let mut route = TopicRouteData { broker_datas: vec![broker], ..TopicRouteData::default() };
+        assert!(!leads_to(&route, "a", "here"));
+        route.queue_datas.push(QueueData { broker_name: "a".to_owned(), ..QueueData::default() });
+        assert!(leads_to(&route, "a", "here"));
+        assert!(!leads_to(&route, "a", "there") && !leads_to(&route, "b", "here"));
+    }
+}

@@ -1,0 +1,111 @@
+//! A topic that is deleted and created again serves none of its earlier messages, and its consumer group gets each new
+//! one, however often that group is deleted and created again.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::Findings;
+
+const EARLIER: &str = "a deleted topic's messages are not served";
+/// The name of the check that all new messages come.
+pub const SERVED: &str = "what is created again serves each new message";
+
+#[derive(Default)]
+struct Message {
+    /// Its position, if it was acknowledged.
+    position: Option<i64>,
+    /// The consumer has tried to acknowledge it.
+    is_consumed: bool,
+    /// Members that have applied this entry know that its topic was deleted.
+    ended_at: Option<u64>,
+}
+
+#[derive(Default)]
+struct Known {
+    /// By number.
+    messages: Vec<Message>,
+    has_sent_all: bool,
+}
+
+/// The messages of all lives of one topic in one broker group. Clones share them.
+#[derive(Clone, Default)]
+pub struct Lives {
+    known: Arc<Mutex<Known>>,
+}
+
+impl Lives {
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A message is about to be sent. Returns its number.
+    pub fn sends(&self) -> u64 {
+        let mut known = self.known();
+        known.messages.push(Message::default());
+        known.messages.len() as u64 - 1
+    }
+
+    /// A send was acknowledged.
+    pub fn is_stored(&self, number: u64, position: i64) {
+        self.known().messages[number as usize].position = Some(position);
+    }
+
+    /// The consumer is about to acknowledge a message.
+    pub fn is_consumed(&self, number: u64) {
+        self.known().messages[number as usize].is_consumed = true;
+    }
+
+    /// A deletion was acknowledged. Its entry is at most the one with this index.
+    pub fn has_ended(&self, index: u64) {
+        let mut known = self.known();
+        for message in known.messages.iter_mut().filter(|message| message.position.is_some()) {
+            message.ended_at.get_or_insert(index);
+        }
+    }
+
+    /// No more messages are sent.
+    pub fn has_sent_all(&self) {
+        self.known().has_sent_all = true;
+    }
+
+    /// A member gave a message after it had applied so many entries.
+    pub fn is_given(&self, number: u64, applied: u64, findings: &Findings) {
+        let known = self.known();
+        let ended_at = known.messages.get(number as usize).and_then(|message| message.ended_at);
+        if let Some(index) = ended_at.filter(|index| *index <= applied) {
+            findings.report(EARLIER, format!("message {number} came, deleted by entry {index}"));
+        }
+    }
+
+    /// What the consumer still has to get of the messages from a position on.
+    pub fn owed(&self, from: i64) -> Option<String> {
+        let known = self.known();
+        let is_owed = |message: &Message| !message.is_consumed && message.position >= Some(from);
+        let owed = known.messages.iter().enumerate().filter(|(_, message)| is_owed(message));
+        let owed: Vec<usize> = owed.map(|(number, _)| number).collect();
+        (!owed.is_empty() || !known.has_sent_all).then(|| format!("messages {owed:?} do not come"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_message_that_comes_and_a_new_one_that_does_not_are_found() {
+        let (lives, findings) = (Lives::default(), Findings::default());
+        let (earlier, unanswered) = (lives.sends(), lives.sends());
+        lives.is_stored(earlier, 100);
+        lives.has_ended(7);
+        let new = lives.sends();
+        lives.is_stored(new, 300);
+        lives.has_sent_all();
+        lives.is_given(earlier, 6, &findings);
+        lives.is_given(unanswered, 9, &findings);
+        assert!(findings.is_empty(), "a member may lag, and a send may arrive late");
+        lives.is_given(earlier, 7, &findings);
+        assert_eq!(findings.all().len(), 1);
+        assert_eq!(lives.owed(200).as_deref(), Some("messages [2] do not come"));
+        lives.is_consumed(new);
+        assert_eq!(lives.owed(200), None);
+    }
+}

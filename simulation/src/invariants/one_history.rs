@@ -1,0 +1,114 @@
+//! No second group acknowledges a send, and a recovered group has every message that its survivor had.
+//!
+//! Whichever machine acknowledged a message, the group's log has it at the position that its producer was told.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use raftmq::protocol::record::records;
+use raftmq::state::payload;
+use raftmq::store::log::LogEntry;
+
+use super::Findings;
+use crate::workload::{TESTIMONY, message};
+
+const ONE_GROUP: &str = "no second group acknowledges a send";
+/// The name of the check that a member with another group's log does not take part.
+pub const SPLICED: &str = "no two histories are spliced";
+
+/// An acknowledged message.
+#[derive(Debug, Clone, Copy)]
+pub struct Told {
+    /// Its number.
+    pub number: u64,
+    /// The machine that answered.
+    pub machine: usize,
+    /// Its position.
+    pub position: i64,
+}
+
+#[derive(Default)]
+struct Known {
+    sent: u64,
+    told: Vec<Told>,
+    /// Machines that cannot know of the group.
+    distrusted: BTreeSet<usize>,
+}
+
+/// What a witness was told. Clones share it.
+#[derive(Clone, Default)]
+pub struct Witnessed {
+    known: Arc<Mutex<Known>>,
+}
+
+impl Witnessed {
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number for a message to a machine, and whether that machine's answer counts.
+    pub fn sends(&self, machine: usize) -> (u64, bool) {
+        let mut known = self.known();
+        known.sent += 1;
+        (known.sent, !known.distrusted.contains(&machine))
+    }
+
+    /// A send was acknowledged.
+    pub fn is_told(&self, told: Told) {
+        self.known().told.push(told);
+    }
+
+    /// The number of acknowledged sends.
+    pub fn count(&self) -> usize {
+        self.known().told.len()
+    }
+
+    /// From now on the answers of these machines do not count.
+    pub fn distrust(&self, machines: &BTreeSet<usize>) {
+        self.known().distrusted.clone_from(machines);
+    }
+
+    /// Forgets the messages from a position on, because all machines that held them are lost.
+    pub fn give_up_from(&self, position: i64) {
+        self.known().told.retain(|told| told.position < position);
+    }
+
+    /// Compares what was told with the committed entries of the group.
+    pub fn judge(&self, entries: &[LogEntry], body_bytes_max: u64, findings: &Findings) {
+        let mut stored = BTreeMap::new();
+        for parsed in entries.iter().filter_map(|entry| payload::parse(&entry.payload).ok()) {
+            let all = records(&parsed.records).map_while(Result::ok);
+            for record in all.filter(|record| record.topic == TESTIMONY) {
+                stored.insert(
+                    record.physical_offset,
+                    message::number_of(record.body, body_bytes_max),
+                );
+            }
+        }
+        let known = self.known();
+        let lost =
+            known.told.iter().find(|told| stored.get(&told.position) != Some(&Some(told.number)));
+        if let Some(Told { number, machine, position }) = lost {
+            let what =
+                format!("n{machine} has put message {number} at {position}, but the group has not");
+            findings.report(ONE_GROUP, what);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_that_is_not_in_the_log_is_found_unless_it_was_given_up() {
+        let (witnessed, findings) = (Witnessed::default(), Findings::default());
+        witnessed.is_told(Told { number: 1, machine: 0, position: 100 });
+        witnessed.give_up_from(101);
+        witnessed.judge(&[], 64, &findings);
+        assert_eq!(findings.all().len(), 1);
+        witnessed.give_up_from(100);
+        witnessed.judge(&[], 64, &findings);
+        assert_eq!(findings.all().len(), 1);
+    }
+}

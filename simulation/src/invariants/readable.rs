@@ -1,0 +1,163 @@
+//! On every member each queue and light queue gives exactly the committed records of its present life, each at its
+//! offset and byte for byte.
+//!
+//! What a queue has to give follows from the log alone. Other checks show that every acknowledged message is in the
+//! log, at the offset that its producer was told.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use raftmq::broker::group::{FetchLimits, FetchStatus, GroupView};
+use raftmq::protocol::record::records;
+use raftmq::protocol::{light_queue, lite_topic};
+use raftmq::state::{Kind, payload};
+use raftmq::store::StoreError;
+use raftmq::store::log::LogEntry;
+
+/// The name of the check.
+pub const READABLE: &str = "every acknowledged message can be read at its offset on every member";
+const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
+
+/// Why a member does not give what it has to.
+#[derive(Debug)]
+pub enum Unread {
+    /// It repairs its log.
+    NotYet(String),
+    /// It gives something else, or fails.
+    Wrong(String),
+}
+
+/// A record of the log.
+#[derive(Debug, PartialEq, Eq)]
+struct Record {
+    offset: i64,
+    position: u64,
+    bytes: Bytes,
+}
+
+/// By topic and queue id. The queues of a deleted topic stay, without records.
+type Queues = BTreeMap<String, BTreeMap<i32, Vec<Record>>>;
+
+/// Whether a command ends the life of a topic or light queue.
+fn ends(command: &Kind, name: &str) -> bool {
+    match command {
+        Kind::DeleteTopic(delete) => {
+            name == delete.topic || lite_topic::is_below(name, &delete.topic)
+        }
+        Kind::ForgetLightQueues(forget) => forget.queues.iter().any(|queue| queue == name),
+        _ => false,
+    }
+}
+
+/// The queues that follow from these entries.
+fn queues_of(entries: &[LogEntry]) -> Queues {
+    let mut queues = Queues::new();
+    for entry in entries {
+        let Ok(parsed) = payload::parse(&entry.payload) else { continue };
+        for kind in parsed.batch.commands.iter().filter_map(|command| command.kind.as_ref()) {
+            let ended = queues.iter_mut().filter(|(name, _)| ends(kind, name));
+            ended.flat_map(|(_, topic)| topic.values_mut()).for_each(Vec::clear);
+        }
+        let entering = payload::entering_light_queues(&entry.payload).unwrap_or_default();
+        for (number, record) in (0..).zip(records(&parsed.records).map_while(Result::ok)) {
+            let mut enter = |topic: &str, queue_id, offset| {
+                let position = record.physical_offset.cast_unsigned();
+                let bytes = parsed.records.slice_ref(record.bytes);
+                let queue =
+                    queues.entry(topic.to_owned()).or_default().entry(queue_id).or_default();
+                queue.push(Record { offset, position, bytes });
+            };
+            enter(record.topic, record.queue_id, record.queue_offset);
+            if entering.contains(&number) {
+                let places = light_queue::places(record.properties);
+                places.for_each(|(queue, offset)| enter(queue, light_queue::QUEUE_ID, offset));
+            }
+        }
+    }
+    queues
+}
+
+/// Reads all queues of a member. `committed` are the entries of its group from the first one on.
+///
+/// # Errors
+/// When the member does not give what it has to.
+pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), Unread> {
+    let applied = committed.len().min(view.applied().0 as usize);
+    let kept_from = view.min_position().0;
+    for (topic, queues) in &queues_of(&committed[..applied]) {
+        for (queue_id, queue) in queues {
+            let kept = &queue[queue.partition_point(|record| record.position < kept_from)..];
+            read_queue(view, topic, *queue_id, kept)?;
+        }
+    }
+    Ok(())
+}
+
+fn read_queue(
+    view: &GroupView,
+    topic: &str,
+    queue_id: i32,
+    mut left: &[Record],
+) -> Result<(), Unread> {
+    let mut next = 0;
+    loop {
+        let at = |what: String| format!("{topic} {queue_id} from offset {next} on: {what}");
+        let fetched =
+            view.fetch(topic, queue_id, next, AT_ONCE, None).map_err(|error| match error {
+                StoreError::Damaged { .. } => Unread::NotYet(at(error.to_string())),
+                _ => Unread::Wrong(at(error.to_string())),
+            })?;
+        match (fetched.status, left.first()) {
+            (FetchStatus::Found, _) => {
+                left =
+                    behind(left, next, &fetched.records).map_err(|what| Unread::Wrong(at(what)))?;
+            }
+            (FetchStatus::OffsetTooSmall, _) => {}
+            (_, None) => return Ok(()),
+            (status, Some(Record { offset, .. })) => {
+                return Err(Unread::Wrong(at(format!("{status:?}, but {offset} is stored"))));
+            }
+        }
+        next = fetched.next_begin_offset;
+    }
+}
+
+/// The records that are left when a member has given these bytes for an offset.
+fn behind<'a>(
+    mut left: &'a [Record],
+    offset: i64,
+    mut given: &[u8],
+) -> Result<&'a [Record], String> {
+    for offset in offset.. {
+        if given.is_empty() {
+            break;
+        }
+        let Some((record, later)) = left.split_first().filter(|(first, _)| first.offset == offset)
+        else {
+            let next = left.first().map(|record| record.offset);
+            return Err(format!("it gives a message at {offset}, but the next one is at {next:?}"));
+        };
+        given = given.strip_prefix(&record.bytes[..]).ok_or_else(|| {
+            format!("the message at {offset} is not the record at {}", record.position)
+        })?;
+        left = later;
+    }
+    Ok(left)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_bytes_other_offsets_and_further_messages_are_found() {
+        let record =
+            |offset, bytes| Record { offset, position: 0, bytes: Bytes::from_static(bytes) };
+        let queue = [record(5, b"one"), record(6, b"two")];
+        assert_eq!(behind(&queue, 5, b"one"), Ok(&queue[1..]));
+        assert_eq!(behind(&queue, 5, b"onetwo"), Ok(&queue[2..]));
+        assert!(behind(&queue, 5, b"onetwO").is_err());
+        assert!(behind(&queue, 4, b"one").is_err());
+        assert!(behind(&queue, 5, b"onetwothree").is_err());
+    }
+}

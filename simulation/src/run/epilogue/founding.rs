@@ -1,0 +1,44 @@
+//! A new group is founded by a majority, which is restarted before the other members arrive.
+//!
+//! Invariant: the group reaches the highest feature level all the same.
+
+use std::time::Duration;
+
+use raftmq::state::LEVEL;
+use tokio::time::{Instant, sleep};
+
+use super::{Epilogue, GROUP, STEP_LIMIT};
+use crate::cluster::Listing;
+use crate::run::liveness::LOOK;
+
+const HIGHEST_LEVEL: &str = "a new group reaches the highest feature level";
+
+impl Epilogue<'_> {
+    pub(super) async fn found_without_some(&mut self) -> Option<()> {
+        let all = self.all();
+        self.wipe(&all);
+        self.give_up_behind(0);
+        let listing = Listing { peers: all.clone(), joins: false };
+        all.iter().for_each(|number| self.cluster.rewrite_file(*number, &listing));
+        let first = self.some(all.len() / 2 + 1);
+        self.start(&first);
+        self.acknowledges(&first).await?;
+        for _ in 0..self.dice.between(0, 2) {
+            sleep(Duration::from_millis(self.dice.between(0, 1_000))).await;
+            self.kill(&first);
+            self.start(&first);
+            self.acknowledges(&first).await?;
+        }
+        self.start(&all);
+        let began = Instant::now();
+        let level = || Some(self.cluster.members[self.leader(&all)?].live(GROUP)?.view.level());
+        while level() != Some(LEVEL) {
+            if began.elapsed() >= STEP_LIMIT {
+                self.world.findings.report(HIGHEST_LEVEL, format!("it stays at {:?}", level()));
+                return None;
+            }
+            sleep(LOOK).await;
+        }
+        Some(())
+    }
+}

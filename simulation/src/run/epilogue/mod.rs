@@ -1,0 +1,234 @@
+//! What follows a run that has passed all checks: its group starts again from its disks, and an operator makes a
+//! mistake or forces a recovery. No other fault strikes meanwhile.
+//!
+//! A witness sends to every machine all the time. The group's log is what its members apply; machines with another log
+//! are strangers until they have an empty disk again.
+//!
+//! Invariant: an epilogue ends with all machines as members of one group, whose log has everything that the witness was
+//! told.
+
+mod founding;
+mod recovery;
+mod wrong_files;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use madsim::runtime::{Handle, NodeHandle};
+use raftmq::remoting::{ClientOptions, RemotingClient};
+use tokio::time::{Instant, sleep};
+
+use super::World;
+use super::inspect::Inspector;
+use super::liveness::{self, Took};
+use crate::cluster::{self, Cluster};
+use crate::dice::Dice;
+use crate::faults::{self, Kind};
+use crate::invariants::one_history::Witnessed;
+use crate::workload::witness;
+
+/// A run with an epilogue has one group.
+const GROUP: usize = 0;
+const GOES_ON: &str = "the group goes on after what an operator did";
+/// The longest wait for a step that takes no more than elections and registrations.
+const STEP_LIMIT: Duration = Duration::from_secs(30);
+/// Enough for new members to get the whole log of a run.
+const CHANGE_LIMIT: Duration = Duration::from_secs(300);
+const ASK_AGAIN: Duration = Duration::from_millis(500);
+/// By then the witness has all answers of processes that have ended, and a new leader has registered.
+const QUIET: Duration = Duration::from_millis(1_200);
+
+/// Some machines, by number.
+type Machines = BTreeSet<usize>;
+
+struct Epilogue<'a> {
+    world: &'a World,
+    cluster: &'a Arc<Cluster>,
+    inspector: &'a Inspector,
+    /// The node of the witness and the operator. No fault cuts it off.
+    client: NodeHandle,
+    witnessed: Witnessed,
+    dice: Dice,
+}
+
+/// Plays the epilogue of this kind. All processes have ended before, and have ended again afterwards.
+pub(super) async fn play(kind: Kind, world: &World, inspector: &Inspector) {
+    let ip = "10.0.5.1".parse().expect("an address");
+    let mut epilogue = Epilogue {
+        world,
+        cluster: &world.cluster,
+        inspector,
+        client: Handle::current().create_node().name("witness").ip(ip).build(),
+        witnessed: Witnessed::default(),
+        dice: Dice::of(world.parameters.seed, "epilogue"),
+    };
+    world.counts.struck(kind);
+    world.trace.tell(format_args!("epilogue: {}", kind.name()));
+    // Each step has reported what was missing.
+    let _ = epilogue.whole(kind).await;
+    Handle::current().kill(epilogue.client.id());
+    world.cluster.end();
+    sleep(Duration::from_millis(1)).await;
+    if world.findings.is_empty() {
+        inspector.compare_disks(world);
+    }
+}
+
+impl Epilogue<'_> {
+    async fn whole(&mut self, kind: Kind) -> Option<()> {
+        let all = self.all();
+        self.inspector.seen().strangers = Some(Machines::new());
+        self.cluster.start_name_server_again();
+        for number in &all {
+            let (cluster, witnessed) = (Arc::clone(self.cluster), self.witnessed.clone());
+            drop(self.client.spawn(witness(cluster, GROUP, *number, witnessed)));
+        }
+        if kind == Kind::LateFounder {
+            self.found_without_some().await?;
+        } else {
+            self.start(&all);
+            self.acknowledges(&all).await?;
+            sleep(QUIET).await;
+            match kind {
+                Kind::Recovery => self.recover().await?,
+                _ => self.use_wrong_files().await?,
+            }
+        }
+        if !self.change_members(&all, &all, CHANGE_LIMIT).await {
+            return self.fail("not all machines become members");
+        }
+        self.acknowledges(&all).await?;
+        Handle::current().kill(self.client.id());
+        liveness::converges_all(self.world, &mut Took::default()).await?;
+        self.judge()?;
+        self.inspector.read_everywhere(self.world).await;
+        Some(())
+    }
+
+    fn all(&self) -> Machines {
+        (0..self.cluster.members.len()).collect()
+    }
+
+    /// So many machines, chosen at random.
+    fn some(&mut self, count: usize) -> Machines {
+        let mut some = Machines::new();
+        while some.len() < count {
+            some.insert(self.dice.below(self.cluster.members.len()));
+        }
+        some
+    }
+
+    fn start(&self, machines: &Machines) {
+        machines.iter().for_each(|number| self.cluster.start_again(*number));
+    }
+
+    fn kill(&self, machines: &Machines) {
+        machines.iter().for_each(|number| self.cluster.kill(*number));
+    }
+
+    /// Kills the processes and empties the disks.
+    fn wipe(&self, machines: &Machines) {
+        self.kill(machines);
+        self.set_strangers(&Machines::new());
+        self.world.trace.tell(format_args!("the machines {machines:?} get empty disks"));
+        machines.iter().for_each(|number| self.cluster.members[*number].machine.lose_disk());
+    }
+
+    /// From now on the entries that these machines apply are not the group's.
+    fn set_strangers(&self, machines: &Machines) {
+        let mut seen = self.inspector.seen();
+        seen.look(self.cluster, &self.world.findings);
+        seen.strangers = Some(machines.clone());
+    }
+
+    /// Cuts some machines off from the others, and perhaps from the name server.
+    fn cut_off(&self, machines: &Machines, from_name_server: bool) {
+        let nodes = |machines: &Machines| {
+            Vec::from_iter(machines.iter().map(|number| self.cluster.members[*number].node))
+        };
+        let mut others = nodes(&(&self.all() - machines));
+        others.extend(from_name_server.then_some(self.cluster.name_server));
+        let too = if from_name_server { " and the name server" } else { "" };
+        self.world.trace.tell(format_args!("{machines:?} are cut off from the others{too}"));
+        self.cluster.network.split(&nodes(machines), &others);
+    }
+
+    fn heal(&self) {
+        self.world.trace.tell(format_args!("network and name server are well again"));
+        self.cluster.network.heal();
+        self.cluster.start_name_server_again();
+    }
+
+    fn fail<T>(&self, what: &str) -> Option<T> {
+        if self.world.findings.is_empty() {
+            let members = liveness::describe(self.world);
+            self.world.findings.report(GOES_ON, format!("{what}: {members}"));
+        }
+        None
+    }
+
+    /// The one of these machines that serves as leader.
+    fn leader(&self, among: &Machines) -> Option<usize> {
+        let serves = |number: &usize| {
+            self.cluster.members[*number].status(GROUP).is_some_and(|status| status.serving)
+        };
+        among.iter().copied().find(serves)
+    }
+
+    /// Waits until one of these machines leads and the witness is told of a new message.
+    async fn acknowledges(&self, among: &Machines) -> Option<usize> {
+        let (began, before) = (Instant::now(), self.witnessed.count());
+        while began.elapsed() < STEP_LIMIT && self.world.findings.is_empty() {
+            if let Some(leader) = self.leader(among).filter(|_| self.witnessed.count() > before) {
+                return Some(leader);
+            }
+            sleep(liveness::LOOK).await;
+        }
+        self.fail("no send is acknowledged")
+    }
+
+    /// Asks the leader among some machines for these members, for a limited time. Returns whether they are the voters.
+    async fn change_members(&self, among: &Machines, wanted: &Machines, limit: Duration) -> bool {
+        self.world.trace.tell(format_args!("the operator wants the members {wanted:?}"));
+        let goal: BTreeSet<u64> = wanted.iter().map(|number| *number as u64 + 1).collect();
+        let began = Instant::now();
+        while began.elapsed() < limit && self.world.findings.is_empty() {
+            if let Some(leader) = self.leader(among)
+                && let Some(live) = self.cluster.members[leader].live(GROUP)
+            {
+                let present = Arc::clone(&live.members.borrow());
+                if present.voters == goal && !present.is_changing() {
+                    return true;
+                }
+                let command = faults::members_request(&present, wanted);
+                drop(self.client.spawn(async move {
+                    let client = RemotingClient::new(ClientOptions::default(), None);
+                    // The request may be refused.
+                    let _ = client
+                        .invoke(&cluster::client_address(GROUP, leader), command, ASK_AGAIN)
+                        .await;
+                }));
+            }
+            sleep(ASK_AGAIN).await;
+        }
+        false
+    }
+
+    /// Checks that the group's log has everything that the witness was told.
+    fn judge(&self) -> Option<()> {
+        let (mut seen, findings) = (self.inspector.seen(), &self.world.findings);
+        seen.look(self.cluster, findings);
+        let entries = seen.groups[GROUP].equal_logs.entries();
+        self.witnessed.judge(entries, self.world.parameters.body_bytes_max, findings);
+        findings.is_empty().then_some(())
+    }
+
+    /// The group's log ends with this entry now. What the witness was told of later ones is lost.
+    fn give_up_behind(&self, index: u64) {
+        let mut seen = self.inspector.seen();
+        let group = &mut seen.groups[GROUP];
+        group.equal_state.give_up_behind(index);
+        self.witnessed.give_up_from(group.equal_logs.give_up_behind(index));
+    }
+}

@@ -1,0 +1,83 @@
+//! A majority of the machines is lost. The operator makes the furthest log that is left the group's. Then the lost
+//! machines come back with their old data.
+//!
+//! Invariant: the old members can always reach the survivor or the name server. If they reach neither, nothing tells
+//! them of the recovery.
+
+use std::time::Duration;
+
+use raftmq::recover::Survivor;
+use tokio::time::sleep;
+
+use super::{Epilogue, GROUP, Machines, QUIET};
+use crate::invariants::has_route;
+
+/// For so long the old members run beside the recovered group.
+const BESIDE: Duration = Duration::from_secs(6);
+
+impl Epilogue<'_> {
+    pub(super) async fn recover(&mut self) -> Option<()> {
+        let all = self.all();
+        let survivors = self.dice.between(1, (all.len() as u64 - 1) / 2) as usize;
+        let left = self.some(survivors);
+        if self.dice.one_in(2) {
+            // The survivors lack entries then, and one that led has some that the group has replaced.
+            self.cut_off(&left, false);
+            sleep(Duration::from_millis(self.dice.between(50, 4_000))).await;
+        }
+        self.world.trace.tell(format_args!("all machines but {left:?} are lost"));
+        self.kill(&(&all - &left));
+        sleep(Duration::from_millis(self.dice.between(0, 2_000))).await;
+        self.kill(&left);
+        self.heal();
+        sleep(QUIET).await;
+        let survivor = self.force(&left).await?;
+        let (new, old) = (Machines::from([survivor]), &all - &Machines::from([survivor]));
+        self.set_strangers(&old);
+        self.start(&new);
+        self.acknowledges(&new).await?;
+        let routed = has_route::comes(self.world.findings.clone(), GROUP, survivor);
+        self.client.spawn(routed).await.ok()?;
+        match self.dice.below(3) {
+            0 => self.cut_off(&old, false),
+            1 => self.cluster.kill_name_server(),
+            _ => {}
+        }
+        self.start(&old);
+        sleep(BESIDE).await;
+        self.heal();
+        self.judge()?;
+        self.wipe(&old);
+        self.start(&old);
+        Some(())
+    }
+
+    /// Recovers the one of these machines whose log reaches furthest, and returns it.
+    async fn force(&self, left: &Machines) -> Option<usize> {
+        let mut opened = Vec::new();
+        for number in left {
+            let member = &self.cluster.members[*number];
+            match Survivor::open(&member.machine.boot(), &member.config(GROUP)) {
+                Ok(survivor) => opened.push((*number, survivor)),
+                Err(error) => return self.fail(&format!("n{number}'s log does not open: {error}")),
+            }
+        }
+        let (number, survivor) = opened.into_iter().max_by_key(|(_, survivor)| survivor.end())?;
+        let (term, last) = survivor.end();
+        if let Err(error) = survivor.recover().await {
+            return self.fail(&format!("n{number} is not recovered: {error}"));
+        }
+        left.iter().for_each(|number| self.cluster.members[*number].machine.process_ended());
+        self.world
+            .trace
+            .tell(format_args!("n{number} is recovered with entry {last} of term {term}"));
+        self.set_strangers(&Machines::new());
+        // A log that ends in a term has no committed entry of a later one.
+        let held = self.inspector.seen().groups[GROUP]
+            .equal_logs
+            .entries()
+            .partition_point(|entry| entry.index <= last && entry.term <= term);
+        self.give_up_behind(held as u64);
+        Some(number)
+    }
+}

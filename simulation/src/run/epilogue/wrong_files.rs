@@ -1,0 +1,111 @@
+//! Machines with empty disks start with files that name a wrong set of peers, and lack `raftJoinsGroup`. Then the
+//! operator tries to make them members, and in the end corrects the files and empties the unused directories.
+//!
+//! Invariant: they can reach a member or a name server that knows the group. Only where they are to found another group
+//! of the same name do they reach neither.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET};
+use crate::cluster::Listing;
+use crate::invariants::one_history::SPLICED;
+
+/// Longer than machines wait before they found a group.
+const FOUNDING: Duration = Duration::from_secs(7);
+/// For so long the operator tries to add the machines as they are.
+const TRYING: Duration = Duration::from_secs(5);
+/// By then the network has sent stuck messages again, and a broker has registered.
+const REGISTERED: Duration = Duration::from_secs(15);
+
+impl Epilogue<'_> {
+    pub(super) async fn use_wrong_files(&mut self) -> Option<()> {
+        let all = self.all();
+        // Members may lose their disks if they are a minority. New machines may be any number.
+        let are_new = !self.dice.one_in(3);
+        let most = if are_new { all.len() - 1 } else { (all.len() - 1) / 2 };
+        let count = self.dice.between(1, most as u64).max(self.dice.between(1, most as u64));
+        let empty = self.some(count as usize);
+        let kept = &all - &empty;
+        if are_new && !self.change_members(&all, &kept, CHANGE_LIMIT).await {
+            return self.fail("members are not removed");
+        }
+        self.wipe(&empty);
+        self.acknowledges(&kept).await?;
+        sleep(QUIET).await;
+        let peers = match self.dice.below(3) {
+            // The files name only each other, a future group, or the group as it once was.
+            0 => empty.clone(),
+            1 => empty.iter().chain(kept.first()).copied().collect(),
+            _ => all.clone(),
+        };
+        let (names_member, are_majority) = (peers != empty, empty.len() > peers.len() / 2);
+        let wrong = Listing { peers, joins: false };
+        empty.iter().for_each(|number| self.cluster.rewrite_file(*number, &wrong));
+        if are_majority && self.dice.one_in(2) {
+            self.found_another(&empty, &kept).await?;
+        } else {
+            match self.dice.below(3) {
+                0 => self.cut_off(&empty, false),
+                1 if names_member => self.cluster.kill_name_server(),
+                _ => {}
+            }
+            self.start(&empty);
+            sleep(FOUNDING).await;
+            self.heal();
+            self.judge()?;
+            self.change_members(&kept, &all, TRYING).await;
+            // A directory keeps the first members with which it was created.
+            let has_nothing = |number: &usize| {
+                let status = self.cluster.members[*number].status(GROUP);
+                status.is_none_or(|status| status.last_index.0 == 0)
+            };
+            let unused = empty.iter().copied().filter(has_nothing).collect();
+            self.kill(&empty);
+            self.wipe(&unused);
+        }
+        let right = Listing { peers: all, joins: are_new };
+        empty.iter().for_each(|number| self.cluster.rewrite_file(*number, &right));
+        self.start(&empty);
+        self.judge()
+    }
+
+    /// Lets machines found a group of the same name, so that they have another group's directories. In the end their
+    /// disks are empty again.
+    async fn found_another(&mut self, others: &Machines, kept: &Machines) -> Option<()> {
+        self.cut_off(others, true);
+        self.set_strangers(others);
+        self.witnessed.distrust(others);
+        self.start(others);
+        sleep(FOUNDING).await;
+        if self.leader(others).is_none() {
+            return self.fail("machines that know of no group found none");
+        }
+        let restarts = self.dice.one_in(2);
+        if restarts {
+            self.kill(others);
+        }
+        self.heal();
+        self.start(others);
+        if !restarts {
+            sleep(REGISTERED).await;
+        }
+        self.witnessed.distrust(&Machines::new());
+        self.change_members(kept, &self.all(), TRYING).await;
+        sleep(QUIET).await;
+        let follows = |number: &usize| {
+            let status = self.cluster.members[*number].status(GROUP);
+            status
+                .and_then(|status| status.leader)
+                .is_some_and(|id| kept.contains(&(id as usize - 1)))
+        };
+        if others.iter().any(follows) {
+            let what = format!("the machines {others:?} take part with another group's log");
+            self.world.findings.report(SPLICED, what);
+        }
+        self.judge()?;
+        self.wipe(others);
+        Some(())
+    }
+}

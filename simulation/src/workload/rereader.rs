@@ -1,0 +1,53 @@
+//! A client that asks a member for a message which was just damaged on that member's disk.
+//!
+//! Invariant: the member may refuse or let the client wait. What it gives is the record as it was stored.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use raftmq::protocol::code::{request, response};
+use raftmq::protocol::record::RecordView;
+use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+
+use super::{TOPIC, message};
+use crate::cluster::{Cluster, client_address};
+use crate::dice::Dice;
+use crate::invariants::sent_bytes::DELIVERED;
+
+const GROUP: &str = "rereading";
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Pulls the message, looks it up by its position, or sends it back. `stored` is its right record.
+pub async fn reread(
+    cluster: Arc<Cluster>,
+    (group, member): (usize, usize),
+    stored: Bytes,
+    mut dice: Dice,
+) {
+    let record = RecordView::parse(&stored).expect("it was parsed before");
+    let position = record.physical_offset;
+    let command = match dice.below(4) {
+        0 => RemotingCommand::request(request::VIEW_MESSAGE_BY_ID)
+            .with_ext("topic", record.topic)
+            .with_ext("offset", position),
+        // The copy is judged in the log.
+        1 if record.topic == TOPIC => message::send_back(GROUP, position, -1),
+        _ => message::pull(GROUP, record.topic, record.queue_id, record.queue_offset),
+    };
+    let (code, client) = (command.code, RemotingClient::new(ClientOptions::default(), None));
+    let Ok(answer) = client.invoke(&client_address(group, member), command, PATIENCE).await else {
+        return;
+    };
+    cluster.trace.note(format_args!("request {code} for position {position}: {}", answer.code));
+    // After retention, a topic that was deleted may have another message at that offset.
+    let is_kept = position >= cluster.given_up(group);
+    let has_records = answer.code == response::SUCCESS && !answer.body.is_empty();
+    if has_records && is_kept && !answer.body.starts_with(&stored) {
+        let byte = stored.iter().zip(&answer.body).position(|(right, given)| right != given);
+        let what = format!(
+            "n{member} answers request {code} for position {position} with another byte {byte:?}"
+        );
+        cluster.findings.report(DELIVERED, what);
+    }
+}
