@@ -62,6 +62,7 @@ impl NewMessage {
 impl GroupSequencer {
     /// The life of its destination to which a message belongs that is about to be stored in `topic`.
     pub(super) fn life_of(&mut self, topic: &str, message: &NewMessage) -> Life {
+        mistake!(DeliversToNextLife => return Life::Present);
         let Some(waited_at) = message.waited_at() else { return Life::Present };
         let waits_on = [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
         let destination = waits_on.then(|| properties::destination(&message.properties)).flatten();

@@ -106,6 +106,24 @@ mistakes! {
     SkipsJointConsensus = "skips-joint-consensus",
     /// A member stores the membership that it had, instead of the one that it adopts.
     ForgetsMembers = "forgets-members",
+    /// Records leave their files unchecked.
+    ServesUnchecked = "serves-unchecked",
+    /// The messages of a topic that was created again are not found in the extent that holds its earlier ones.
+    HidesNewLife = "hides-new-life",
+    /// A message that waits for a topic that is deleted comes to the next topic of that name.
+    DeliversToNextLife = "delivers-to-next-life",
+    /// A group that is deleted and keeps its offsets forgets the messages that it has popped.
+    ForgetsFlights = "forgets-flights",
+    /// A leader with many topics registers only when none has changed for a whole period.
+    RegistersAfterPausesOnly = "registers-after-pauses-only",
+    /// Only the leader of the first term raises a new group's feature level.
+    RaisesInFirstTermOnly = "raises-in-first-term-only",
+    /// Members with empty directories found a group although something shows that it exists.
+    FoundsDespiteSigns = "founds-despite-signs",
+    /// Members take part with each other, whatever their histories are.
+    IgnoresHistories = "ignores-histories",
+    /// Members go on in a history that a forced recovery has replaced.
+    FencesNobody = "fences-nobody",
 }
 
 thread_local! {
@@ -116,6 +134,7 @@ thread_local! {
 /// Has this mistake made from now on, or none.
 pub fn make(mistake: Option<Mistake>) {
     MADE.set(mistake);
+    raft_log::fault::BELIEVES_FILES.set(made(Mistake::ServesUnchecked));
 }
 
 /// Whether this mistake is to be made.

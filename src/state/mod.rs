@@ -364,6 +364,7 @@ impl State {
             effects.groups_changed.push(Arc::clone(&name));
         }
         self.remove_locks_of_group(&name);
+        mistake!(ForgetsFlights => self.end_popped_where(|queue| queue.group == name));
         if delete.clean_offset || self.level < level::WHOLE_DELETIONS {
             self.end_popped_where(|queue| queue.group == name);
         } else {

@@ -313,6 +313,12 @@ impl SimDisk {
     }
 }
 
+#[cfg(madsim)]
+thread_local! {
+    /// A mistake that simulations have the log make: parts of entries leave their files unchecked.
+    pub static BELIEVES_FILES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
 /// Holds a lock until dropped or the power goes.
 pub struct SimLock {
     disk: SimDisk,

@@ -256,6 +256,10 @@ impl<D: Disk> EntryInFile<D> {
             let copied_from = out.len();
             out.extend_from_slice(&bytes[part.clone()]);
             let pieces = [&bytes[..part.start], &out[copied_from..], &bytes[part.end..]];
+            #[cfg(madsim)]
+            if crate::fault::BELIEVES_FILES.get() {
+                return Ok(());
+            }
             blocks.are(pieces).then_some(()).ok_or(EntryDamage::PayloadChecksum)
         })
     }

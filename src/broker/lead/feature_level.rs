@@ -75,6 +75,7 @@ pub async fn raise_in_time(core: Arc<Core>) {
 /// does this, until one has succeeded.
 pub async fn begin(core: Arc<Core>, term: Term) {
     let leads = |status: &ReplicaStatus| status.serving && status.term == term;
+    mistake!(RaisesInFirstTermOnly => if term.0 > 1 { return });
     let can_rise = |status: &ReplicaStatus| all_connected(status) && known_by_all(status) > 0;
     let mut status = core.status.clone();
     while core.leads_in(term) {

@@ -51,6 +51,7 @@ impl Told {
     /// The time until the name server needs the next registration.
     pub fn due_in(&self, core: &Core) -> Duration {
         let period = Duration::from_millis(core.config.register_name_server_period_ms);
+        mistake!(RegistersAfterPausesOnly => return period);
         self.registered.map_or(Duration::ZERO, |at| period.saturating_sub(at.elapsed()))
     }
 }

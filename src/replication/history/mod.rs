@@ -187,6 +187,8 @@ impl Lineage {
 
     /// All name servers list an unrelated history. Only an operator can say which of the two is right.
     pub fn yield_to(&self, rival: History) {
+        mistake!(IgnoresHistories => return);
+        mistake!(FencesNobody => return);
         let mut inner = self.inner.lock();
         if inner.fenced_by().is_none() {
             tracing::error!(
@@ -287,6 +289,7 @@ impl Lineage {
         }
         let mut inner = self.inner.lock();
         let stamp = Stamp::decode(&message.context);
+        mistake!(IgnoresHistories => if inner.own.has_entries { return true });
         let fits = match (inner.own.history(HistoryState::Committed), stamp) {
             _ if inner.fenced_by().is_some() => false,
             (Some(own), Some(stamp)) => own.id == stamp.id,
@@ -368,6 +371,7 @@ impl Lineage {
                 is_stored
             }
             Verdict::Fence(successor) => {
+                mistake!(FencesNobody => return false);
                 log_fence(&self.group, &successor);
                 // The member is fenced even if its disk has no room for the record.
                 inner.rival = Some(successor.clone());

@@ -43,6 +43,7 @@ pub(super) enum Verdict {
 
 /// Judges a peer's report. Programs that keep no history id send none.
 pub(super) fn meet(own: &Own, peer: u64, report: Option<&HistoryReport>) -> Verdict {
+    mistake!(IgnoresHistories => return Verdict::Accept);
     let committed = own.history(HistoryState::Committed);
     let origin = committed.map(|history| history.origin);
     let accept_if = |fits| if fits { Verdict::Accept } else { Verdict::Refuse };

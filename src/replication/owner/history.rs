@@ -74,6 +74,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Whether this member may found its group, if its directory is new. A peer that refuses it knows of a group that
     /// differs from the configured one.
     pub(super) fn founding(&self) -> Founding {
+        mistake!(FoundsDespiteSigns => return Founding::Allowed);
         match self.lineage.founding() {
             Founding::Allowed if self.peers.table().values().any(|peer| peer.refuses()) => {
                 Founding::Waits

@@ -100,6 +100,7 @@ impl Run<'_> {
     /// The offsets in the run that belong to the topic that was created at `created`.
     pub(super) fn offsets_since(&self, created: Position) -> Range<i64> {
         let is_whole = self.units.len() == 0 || self.units.get(0).position >= created;
+        mistake!(HidesNewLife => if !is_whole { return 0..0 });
         let former = if is_whole { 0 } else { self.units.first_at_or_above(created) };
         self.first_offset + former as i64..self.end_offset()
     }
