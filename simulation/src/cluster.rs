@@ -548,7 +548,13 @@ async fn watch_processes(cluster: Arc<Cluster>) {
             let Some(ending) = fatal.or(failed).or(met) else { continue };
             let Ending { code, reason } = &ending;
             cluster.trace.tell(format_args!("{name} ended with code {code}: {reason}"));
-            if !member.excused.lock().unwrap_or_else(PoisonError::into_inner).contains(code) {
+            // Retention may remove the last right copy of an entry while a start waits for its repair.
+            let is_hopeless = *code == Fatal::LogCorrupt.exit_code()
+                && !member.has_started()
+                && cluster.has_hopeless_flip(number);
+            if !is_hopeless
+                && !member.excused.lock().unwrap_or_else(PoisonError::into_inner).contains(code)
+            {
                 cluster.findings.report("no member ends by itself", format!("{name}: {reason}"));
             }
             *member.ended.lock().unwrap_or_else(PoisonError::into_inner) = Some(ending);

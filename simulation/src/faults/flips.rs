@@ -214,7 +214,12 @@ impl Cluster {
         self.unrepaired().iter().any(|flip| !self.holders(flip).is_empty())
     }
 
-    /// Flips all other bits back, before the checks read the disks.
+    /// Whether a flipped bit is left on a machine in an entry that no other member has any more.
+    pub fn has_hopeless_flip(&self, number: usize) -> bool {
+        self.unrepaired().iter().any(|flip| flip.member == number && self.holders(flip).is_empty())
+    }
+
+    /// Flips the bits back that no member can repair, before the checks read the disks.
     pub fn flip_back_hopeless(&self) {
         for flip in self.unrepaired().iter().filter(|flip| self.holders(flip).is_empty()) {
             self.flip_back(flip);
