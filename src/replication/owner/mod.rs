@@ -593,6 +593,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     /// The leader, if it is another member. A removed member knows it from handshakes.
     fn known_leader(&self) -> Option<u64> {
+        if self.lineage.is_fenced() {
+            return None;
+        }
         if !self.is_member() {
             return self.peers.table().values().find(|peer| peer.leads()).map(|peer| peer.id);
         }
