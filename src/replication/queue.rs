@@ -106,6 +106,11 @@ impl<P> ProposalQueue<P> {
         if inner.waiting.is_empty() || inner.waiting_bytes < at_least_bytes {
             return 0;
         }
+        debug_assert_eq!(inner.waiting.len(), inner.weights.len(), "each proposal has its weight");
+        debug_assert!(
+            inner.waiting.len() + inner.taken <= self.bounds.proposals_max,
+            "one bound covers the waiting and the taken proposals"
+        );
         let moved_bytes = std::mem::take(&mut inner.waiting_bytes);
         inner.taken += inner.waiting.len();
         inner.taken_bytes += moved_bytes;

@@ -200,6 +200,7 @@ fn past(reports: &Reports, own_term: u64) -> Past {
 /// Raises the term if this member once claimed more than the others know. The entries that no other member has need not
 /// be found again, but without a greater claim the member would be taken for an older copy.
 fn beyond(past: Past, own: Own) -> Past {
+    debug_assert!(past.term >= own.term, "the bound covers the member's own term");
     let claimed = own.claimed;
     let term = if claimed > past.into() { claimed.term + 1 } else { past.term };
     Past { term, ..past }

@@ -129,6 +129,7 @@ impl Claims {
         if self.own == self.told || waits {
             return false;
         }
+        debug_assert!(self.own > self.told, "a claim is never taken back");
         self.told = self.own;
         self.tell_at = now + interval;
         true

@@ -22,6 +22,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     pub(super) fn hand_committed(&mut self, entries: &[Entry]) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
         let (first, last) = (LogIndex(first.index), LogIndex(last.index));
+        debug_assert_eq!(last.0 - first.0 + 1, entries.len() as u64, "no entry is left out");
+        debug_assert!(first > self.applying.applier.applied(), "no entry is handed over twice");
+        debug_assert!(last.0 <= self.raft.raft.raft_log.committed, "the entries are committed");
         let has_room = self.leading.is_some()
             || self.applying.applier.backlog_bytes() <= self.options.unapplied_bytes_max;
         // While the applier still reads entries from the log, it reads the following ones too.

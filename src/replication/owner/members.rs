@@ -100,6 +100,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return Ok(());
         }
         let current = self.peers.roster().membership();
+        debug_assert!(current.version > self.members.current.version, "the version only grows");
         let raft = &mut self.raft.raft;
         // Votes that were asked for under one membership do not count under another.
         let stands = matches!(raft.state, StateRole::Candidate | StateRole::PreCandidate);
@@ -243,7 +244,10 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     fn propose_members(&mut self, next: &Membership) {
+        let current = &self.members.current;
+        debug_assert_eq!(next.version, current.version + 1, "a leader skips no membership");
+        debug_assert!(!self.raft.raft.has_pending_conf(), "one membership is in flight at a time");
         self.members.proposed = (self.raft.raft.term, next.version);
-        self.step_proposal(conf_change::entry(&self.members.current, next));
+        self.step_proposal(conf_change::entry(current, next));
     }
 }

@@ -125,6 +125,8 @@ impl Persist {
 
     /// Queues a ready's messages behind the earlier ones.
     pub fn push(&mut self, number: u64, need: Need, messages: Vec<eraftpb::Message>) {
+        let last = self.waiting.back();
+        debug_assert!(last.is_none_or(|last| last.number < number), "readies wait in their order");
         self.waiting.push_back(Waiting { number, need, messages });
     }
 

@@ -30,6 +30,12 @@ impl Promises {
 
     /// A hard state was handed to the log.
     pub fn give(&mut self, hard_state: HardState) {
+        let HardState { term, vote, .. } = self.given;
+        debug_assert!(hard_state.term >= term, "a term never decreases");
+        debug_assert!(
+            hard_state.term > term || vote == raft::INVALID_ID || hard_state.vote == vote,
+            "a member gives one vote in a term"
+        );
         self.given = hard_state;
     }
 

@@ -135,12 +135,19 @@ impl<S: Sequencer> Proposals<S> {
         let bytes = self.weights.drain(..count).sum();
         self.waiting_bytes -= bytes;
         self.queue.release(count, bytes);
+        debug_assert_eq!(self.waiting.len(), self.weights.len(), "each proposal has its weight");
+        debug_assert!(self.is_waiting() || self.waiting_bytes == 0, "all weight is released");
         Some(Sequenced { payload: payload.freeze(), count, pending: pending? })
     }
 
     /// Records an entry that was proposed.
     pub fn proposed(&mut self, index: LogIndex, term: Term, pending: S::Pending) {
         let (index, term, since) = (index.0, term.0, Instant::now());
+        let last = self.in_flight.back();
+        debug_assert!(
+            last.is_none_or(|last| (last.term, last.index) < (term, index)),
+            "entries are proposed in log order"
+        );
         self.in_flight.push_back(InFlight { index, term, since, pending });
     }
 

@@ -47,6 +47,8 @@ impl Reads {
         // A confirmed round also confirms the earlier ones.
         while self.asked.front().is_some_and(|(asked, _)| *asked <= round) {
             if let Some((_, replies)) = self.asked.pop_front() {
+                let last = self.confirmed.back();
+                debug_assert!(last.is_none_or(|(last, _)| *last <= index), "commits only advance");
                 self.confirmed.push_back((index, replies));
             }
         }

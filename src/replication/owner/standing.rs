@@ -295,6 +295,11 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 
     pub(super) async fn change_standing(&mut self, next: Standing) -> Result<(), MemberError> {
+        debug_assert!(next != Standing::New, "only an empty directory makes a member new");
+        debug_assert!(
+            next != Standing::Founding || self.memory.standing == Standing::New,
+            "only a new member founds a group"
+        );
         while let Err(error) = self.raft.mut_store().set_standing(next) {
             self.wait_for_room(error).await?;
         }
