@@ -21,7 +21,7 @@ pub struct LogOptions {
     pub group: String,
     /// Name of this member within the group.
     pub member: String,
-    /// Raft ids of the group's voters; used at the very first start only.
+    /// Raft ids of the group's voters; used only until the member takes part for the first time.
     pub voters: Vec<u64>,
     /// How far ahead of the tail room is allocated, so that a full disk is noticed before entries
     /// need it. A new log occupies this much, and more only when told so by

@@ -56,6 +56,13 @@ pub(super) fn create<D: Disk>(
     Ok(identity)
 }
 
+/// Whether the log has never had an entry.
+pub(super) fn is_unused<D: Disk>(disk: &D, dir: &Path) -> Result<bool, LogError> {
+    let inventory = Inventory::of(disk, dir)?;
+    let has_only_first = inventory.segments.iter().eq([&0]) && inventory.snapshots.is_empty();
+    Ok(has_only_first && is_all_zero(disk, &files::segment_path(dir, 0))?)
+}
+
 /// Whether the directory holds nothing of a log, except perhaps a first segment whose creation was cut short.
 pub(super) fn has_given_up<D: Disk>(
     disk: &D,
@@ -88,4 +95,32 @@ pub(super) fn is_all_zero<D: Disk>(disk: &D, path: &Path) -> Result<bool, LogErr
         at = data + step.len() as u64;
     }
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::Storage as _;
+    use raft::eraftpb::Entry;
+
+    use super::*;
+    use crate::Log;
+    use crate::fault::SimDisk;
+
+    #[test]
+    fn the_first_voters_can_be_corrected_until_the_log_has_an_entry() {
+        let disk = SimDisk::new();
+        let open = |voters: &[u64]| {
+            let mut options = LogOptions::new("c", "g", "n0", voters.to_vec());
+            options.segment_bytes = crate::SEGMENT_BYTES_MIN;
+            let log = Log::open(disk.clone(), Path::new("/log"), options).unwrap();
+            (log.initial_state().unwrap().conf_state.voters, log)
+        };
+        open(&[1]).1.set_standing(Standing::Lost).unwrap();
+        let (voters, mut log) = open(&[1, 2, 3]);
+        assert_eq!((voters, log.standing()), (vec![1, 2, 3], Standing::Lost));
+        log.append(&[Entry { index: 1, term: 1, ..Entry::default() }]).unwrap();
+        log.begin_sync().wait().unwrap();
+        drop(log);
+        assert_eq!(open(&[1, 2]).0, [1, 2, 3]);
+    }
 }

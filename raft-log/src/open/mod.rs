@@ -24,7 +24,7 @@ use crate::files::snapshot::SnapshotStore;
 use crate::files::standing::Standing;
 use crate::files::{self, noted};
 use crate::memory::Shared;
-use crate::open::create::{create, has_given_up};
+use crate::open::create::{create, has_given_up, is_unused};
 use crate::open::damage::{Damage, DamagedLog};
 use crate::open::headless::HeadlessLog;
 use crate::open::inventory::Inventory;
@@ -88,7 +88,7 @@ pub(crate) fn open_locked<D: Disk>(
     lock: Arc<D::Lock>,
 ) -> Result<Opened<D>, LogError> {
     newer::check(disk, dir)?;
-    let identity = match Identity::load(disk, dir)? {
+    let mut identity = match Identity::load(disk, dir)? {
         Some(identity) => {
             identity.check(options, dir)?;
             identity
@@ -97,6 +97,16 @@ pub(crate) fn open_locked<D: Disk>(
     };
     let (mut hard_state, mut standing) = promises::load(disk, dir, &options.boot)?;
     let membership = MembersFile::new(disk.clone(), dir).load()?;
+    let takes_no_part = matches!(standing, Standing::New | Standing::Lost) && membership.is_none();
+    if identity.voters != options.voters
+        && takes_no_part
+        && hard_state.durable().term == 0
+        && is_unused(disk, dir)?
+    {
+        // The operator has corrected the list of members, and nothing rests on the wrong one.
+        identity = Identity::of(options);
+        identity.store(disk, dir)?;
+    }
     let alone = membership.map_or(identity.voters.len(), |changed| changed.members().len()) < 2;
     let headless = |position| {
         let log = HeadlessLog::new(disk, dir, options, lock.clone(), position)?;

@@ -426,8 +426,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let missing: Vec<String> = silent.map(|id| MemberName(*id).to_string()).collect();
         let mut reports = self.memory.reports.values();
         let what = if reports.any(|report| report.has_other_first_voters(&self.members.current)) {
-            "dLegerPeers named other members for this directory than for theirs; correct it, and \
-             start the wrong member with an empty directory"
+            "its dLegerPeers names other members than a peer's; correct the wrong file, and start \
+             that member again"
         } else if self.memory.standing == Standing::New && self.founding() == Founding::Waits {
             "it founds no group while a peer refuses it; correct dLegerPeers and dLegerGroup, or \
              run raftmq init if the group is new"
