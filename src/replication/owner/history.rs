@@ -2,7 +2,7 @@
 //!
 //! Invariant: a new group's id is committed before its first entry with a payload is proposed, unless the disk is full.
 
-use raft::eraftpb::Entry;
+use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
 use raft_log::{Disk, HistoryState};
 
@@ -36,19 +36,22 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return self.become_lost().await;
         }
         if let Some(leading) = self.leading {
-            self.name_history(leading);
+            self.name_history(leading).await;
         }
         Ok(())
     }
 
     /// Draws an id if the history has none, and commits a proposed one.
-    fn name_history(&mut self, leading: Leading) {
+    async fn name_history(&mut self, leading: Leading) {
         let raft_log = &self.raft.raft.raft_log;
         let (term, last_index, committed) =
             (leading.term, raft_log.last_index(), raft_log.committed);
         match self.lineage.state() {
             // The first entry of the term has not left this member yet.
             None if self.raft.store().last_index().0 < leading.first_index => {
+                if leading.first_index == 1 {
+                    self.announce(term).await;
+                }
                 self.lineage.propose(leading.first_index == 1);
             }
             None => {
@@ -69,6 +72,20 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if leading.serving {
             self.lineage.note_entries();
         }
+    }
+
+    /// Sends heartbeats ahead of the first entry. The founders stand for election one shortly after the other, and the
+    /// next one would do so while this leader syncs the id.
+    async fn announce(&mut self, term: u64) {
+        if term > self.promises.durable_term() {
+            return;
+        }
+        self.raft.ping();
+        let is_heartbeat = |sent: &mut Message| sent.get_msg_type() == MessageType::MsgHeartbeat;
+        let heartbeats = self.raft.raft.msgs.extract_if(.., is_heartbeat).collect();
+        self.send(heartbeats);
+        // The sync blocks this thread, on which the connections may run.
+        tokio::task::yield_now().await;
     }
 
     /// Whether this member may found its group, if its directory is new. A peer that refuses it knows of a group that
