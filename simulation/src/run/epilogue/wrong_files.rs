@@ -56,7 +56,7 @@ impl Epilogue<'_> {
             self.heal();
             self.judge()?;
             self.change_members(&kept, &all, TRYING).await;
-            // A directory keeps the first members with which it was created.
+            // The operator begins again with the machines that have no entries.
             let has_nothing = |number: &usize| {
                 let status = self.cluster.members[*number].status(GROUP);
                 status.is_none_or(|status| status.last_index.0 == 0)
