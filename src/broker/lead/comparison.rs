@@ -33,6 +33,8 @@ const ANSWERED_WITHIN: Duration = Duration::from_millis(400);
 const ASKED_FOR: Duration = Duration::from_secs(1);
 /// The pause before the same question is asked again.
 const ASKED_AGAIN: Duration = Duration::from_millis(100);
+/// How often a member that was elected right after its start checks whether the name servers have answered.
+const REGISTRATION_POLL: Duration = Duration::from_millis(10);
 
 const INDEX: &str = "index";
 const PIECES: &str = "pieces";
@@ -117,6 +119,10 @@ async fn confirm(core: &Core, term: Term) -> bool {
     let since = Instant::now();
     let mut complained = false;
     while agreement.unconfirmed_term() == Some(term) {
+        if !core.registrar.allows_leading() {
+            sleep(REGISTRATION_POLL).await;
+            continue;
+        }
         // There is no mark only if a later snapshot replaced the state.
         let opening = core.view.newest_term().filter(|mark| mark.term == term);
         let index = opening.map_or(core.view.applied(), |mark| mark.index);

@@ -7,14 +7,13 @@ use std::sync::Arc;
 use raft_log::{History, Term};
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
+use super::registrar::NAME_SERVER_PATIENCE;
 use crate::broker::core::Core;
 use crate::protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY};
 use crate::remoting::RemotingCommand;
 use crate::replication::history::Founding;
 use crate::state::level;
 
-/// How long founding waits for name servers that do not answer.
-const NAME_SERVER_PATIENCE: Duration = Duration::from_secs(3);
 /// How long fewer than [`ENOUGH_FOUNDERS`] wait for members that their files do not name. Those connect every second.
 const STRANGER_PATIENCE: Duration = Duration::from_millis(1500);
 const ENOUGH_FOUNDERS: usize = 3;

@@ -8,13 +8,15 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::History;
 use tokio::sync::watch;
-use tokio::time::{Duration, timeout};
+use tokio::time::{Duration, Instant, timeout};
 
 use super::topic_news::TopicNews;
 use crate::config::BrokerConfig;
 
 /// How long [`Registrar::register_now`] waits for slow name servers.
 const PROMPT: Duration = Duration::from_secs(1);
+/// How long after its start a member waits for name servers that do not answer, before it founds or leads a group.
+pub(super) const NAME_SERVER_PATIENCE: Duration = Duration::from_secs(3);
 
 /// The last known state of one name server.
 #[derive(Debug, Clone, Default)]
@@ -32,6 +34,7 @@ pub(super) struct Known {
 /// Collects the changes for the name servers.
 pub struct Registrar {
     news: Mutex<TopicNews>,
+    started: Instant,
     /// The number of the last change that the name servers have to know.
     pub(super) wanted: watch::Sender<u64>,
     pub(super) name_servers: Vec<(String, watch::Sender<Known>)>,
@@ -45,6 +48,7 @@ impl Registrar {
         let first = news.everything_changed();
         Registrar {
             news: Mutex::new(news),
+            started: Instant::now(),
             wanted: watch::channel(first).0,
             name_servers: config.namesrv_addr.iter().map(known).collect(),
         }
@@ -109,6 +113,14 @@ impl Registrar {
         }
     }
 
+    /// Whether this member may lead, as far as the name servers are concerned. After a start they first get the chance
+    /// to refuse its history, or a group that was founded by mistake would take sends until their answer arrives.
+    pub fn allows_leading(&self) -> bool {
+        let all = || self.name_servers.iter().map(|(_, known)| known.borrow());
+        let were_asked = all().any(|known| known.answered) || all().all(|known| known.tried > 0);
+        (were_asked || self.started.elapsed() >= NAME_SERVER_PATIENCE) && self.rival().is_none()
+    }
+
     /// The history that is listed in place of this member's, if no name server lists this member.
     pub fn rival(&self) -> Option<History> {
         let all: Vec<Known> =
@@ -123,5 +135,43 @@ impl Registrar {
             let known = known.borrow();
             !known.answered || known.leader.is_some()
         })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::config::Configuration as _;
+
+    fn with_two_name_servers() -> Registrar {
+        Registrar::new(&BrokerConfig::from_text("namesrvAddr=a:9876;b:9876").unwrap())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_leads_once_a_name_server_lists_it_or_all_have_failed() {
+        let registrar = with_two_name_servers();
+        let tried = |at: usize, answered| {
+            registrar.name_servers[at].1.send_replace(Known {
+                tried: 1,
+                answered,
+                ..Known::default()
+            })
+        };
+        assert!(!registrar.allows_leading());
+        tried(0, false);
+        assert!(!registrar.allows_leading());
+        tried(0, true);
+        assert!(registrar.allows_leading());
+        tried(0, false);
+        tried(1, false);
+        assert!(registrar.allows_leading());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_name_servers_delay_a_leader_for_a_bounded_time() {
+        let registrar = with_two_name_servers();
+        tokio::time::advance(NAME_SERVER_PATIENCE).await;
+        assert!(registrar.allows_leading());
     }
 }
