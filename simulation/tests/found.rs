@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// (seed, what it found)
-const FOUND: [(u64, &str); 55] = [
+const FOUND: [(u64, &str); 57] = [
     (212, "the only voter of a group led before its term was durable"),
     (264, "a commit that came by a detour took a newer one back"),
     (698, "a durable file of members was read with the length of its successor"),
@@ -81,6 +81,11 @@ const FOUND: [(u64, &str); 55] = [
     (730_134, "a snapshot that was made from a wrong state was taken for a right one"),
     (800_193, "a queue's lock stayed with a consumer that had never begun to consume it"),
     (900_017, "retention removed a timer that the leader had not applied yet"),
+    (
+        1_000_009,
+        "a group founded by mistake took a send after a start, before the name server refused it",
+    ),
+    (1_000_149, "raft did not start with a tail in memory that was smaller than an append"),
 ];
 
 #[test]

@@ -219,7 +219,8 @@ impl ReplicaOptions {
             election_tick: self.ticks(self.election_timeout_ms),
             heartbeat_tick: self.ticks(self.heartbeat_interval_ms),
             applied,
-            max_size_per_msg: self.message_bytes_max,
+            // Raft refuses to start otherwise, and a small tail in memory lowers the bound on uncommitted bytes.
+            max_size_per_msg: self.message_bytes_max.min(self.uncommitted_bytes_max as u64),
             max_inflight_msgs: self.inflight_messages_max,
             check_quorum: true,
             pre_vote: true,
