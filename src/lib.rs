@@ -67,5 +67,6 @@ pub mod tls;
 #[cfg(madsim)]
 #[path = "tls/absent.rs"]
 pub mod tls;
+mod tls_settings;
 #[cfg(not(madsim))]
 pub mod watchdog;

@@ -17,7 +17,6 @@ mod alone;
 mod broker;
 mod broker_rules;
 mod budget;
-mod certificate;
 mod delay_levels;
 mod environment;
 mod error;
@@ -35,7 +34,6 @@ mod tolerated;
 
 pub use broker::{BrokerConfig, IMPORTANT_KEYS, MEMBER_KEYS, ROLE_FACTS};
 pub use budget::MemoryShares;
-pub use certificate::{CertificateFiles, KeyPassword, KeyPasswords};
 pub use delay_levels::DelayLevels;
 pub use environment::Environment;
 pub use error::{ConfigError, Problem};
@@ -49,7 +47,11 @@ pub use setting::{
     FlushDiskType, Hours, MemberIds, MetricsExporterType, PeerAddress, Setting, split_host_port,
 };
 pub use table::{Allowed, KeySpec};
-pub use tls::{ClientAuth, DialSettings, MemberTls, TlsMode, TlsProtocols, TlsRules, TlsSettings};
+
+pub use crate::tls_settings::{
+    CertificateFiles, ClientAuth, DialSettings, KeyPassword, KeyPasswords, MemberTls, TlsMode,
+    TlsProtocols, TlsRules, TlsSettings,
+};
 
 /// A configuration read from properties.
 pub trait Configuration: Sized {

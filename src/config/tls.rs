@@ -6,21 +6,11 @@ use std::path::{Path, PathBuf};
 
 use super::BrokerConfig;
 use super::broker_rules::contradiction;
-use super::certificate::{CertificateFiles, KeyPasswords};
 use super::error::Problem;
 use super::setting::Setting;
-use crate::protocol::credentials::Secret;
-
-/// What a port takes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TlsMode {
-    /// Only plain text.
-    Disabled,
-    /// Plain text and TLS.
-    Permissive,
-    /// Only TLS.
-    Enforcing,
-}
+use crate::tls_settings::{
+    CertificateFiles, ClientAuth, MemberTls, TlsMode, TlsProtocols, TlsRules,
+};
 
 impl Setting for TlsMode {
     fn parse(text: &str) -> Result<Self, String> {
@@ -39,17 +29,6 @@ impl Setting for TlsMode {
         };
         name.to_owned()
     }
-}
-
-/// Whether clients need a certificate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClientAuth {
-    /// They are not asked for one.
-    None,
-    /// A certificate that a client has must be valid.
-    Optional,
-    /// A client without one is refused.
-    Require,
 }
 
 impl Setting for ClientAuth {
@@ -71,15 +50,6 @@ impl Setting for ClientAuth {
     }
 }
 
-/// The versions of TLS that may be spoken.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TlsProtocols {
-    /// Version 1.2.
-    pub v1_2: bool,
-    /// Version 1.3.
-    pub v1_3: bool,
-}
-
 impl Setting for TlsProtocols {
     fn parse(text: &str) -> Result<Self, String> {
         let mut protocols = TlsProtocols { v1_2: false, v1_3: false };
@@ -97,87 +67,6 @@ impl Setting for TlsProtocols {
         let names: Vec<_> = names.into_iter().filter_map(|(is, name)| is.then_some(name)).collect();
         names.join(",")
     }
-}
-
-/// How a server speaks TLS, and how it connects to other servers.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TlsSettings {
-    /// What the ports for clients take.
-    pub mode: TlsMode,
-    /// The server's certificate; none if one is to be made.
-    pub certificate: Option<CertificateFiles>,
-    /// Whether clients need a certificate.
-    pub client_auth: ClientAuth,
-    /// The authorities that sign the certificates of clients.
-    pub client_authorities: PathBuf,
-    /// The versions of TLS.
-    pub protocols: TlsProtocols,
-    /// The names of the cipher suites; empty for all.
-    pub ciphers: Vec<String>,
-    /// How this process connects to others; none for plain text.
-    pub dialing: Option<DialSettings>,
-}
-
-/// Settings with rules that are no part of them, because programs write all fields of those structures.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct TlsRules<Settings = TlsSettings> {
-    /// The settings.
-    pub settings: Settings,
-    /// Whether the certificates of others must also have the host name or address at which they are reached. Without
-    /// authorities this is not checked either.
-    pub checks_names: bool,
-    /// The passwords of the keys.
-    pub key_passwords: KeyPasswords,
-}
-
-impl<Settings: Clone> From<&Settings> for TlsRules<Settings> {
-    fn from(settings: &Settings) -> Self {
-        let (settings, key_passwords) = (settings.clone(), KeyPasswords::default());
-        TlsRules { settings, checks_names: false, key_passwords }
-    }
-}
-
-impl<Settings> TlsRules<Settings> {
-    /// The same, with the password of one more key, see [`KeyPasswords::with`].
-    #[must_use]
-    pub fn with_key_password(mut self, key: &Path, setting: &'static str, secret: &Secret) -> Self {
-        self.key_passwords = self.key_passwords.with(key, setting, secret);
-        self
-    }
-}
-
-impl Default for TlsSettings {
-    fn default() -> Self {
-        TlsSettings {
-            mode: TlsMode::Permissive,
-            certificate: None,
-            client_auth: ClientAuth::None,
-            client_authorities: PathBuf::new(),
-            protocols: TlsProtocols { v1_2: true, v1_3: true },
-            ciphers: Vec::new(),
-            dialing: None,
-        }
-    }
-}
-
-/// How a process connects to servers with TLS.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct DialSettings {
-    /// The authorities that sign the certificates of servers. Without them every certificate is taken.
-    pub authorities: Option<PathBuf>,
-    /// The certificate that servers get which ask for one.
-    pub certificate: Option<CertificateFiles>,
-}
-
-/// How the members of a group connect to each other.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MemberTls {
-    /// Whether other members may still speak plain text.
-    pub mode: TlsMode,
-    /// This member's certificate.
-    pub certificate: CertificateFiles,
-    /// The authorities that sign the certificates of members.
-    pub authorities: PathBuf,
 }
 
 impl BrokerConfig {
@@ -368,7 +257,7 @@ pub(super) use settings_with_tls;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Configuration as _, NamesrvConfig};
+    use crate::config::{Configuration as _, DialSettings, NamesrvConfig, TlsSettings};
 
     fn settings(text: &str) -> TlsSettings {
         NamesrvConfig::from_text(text).unwrap().tls()

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use tokio::net::TcpStream;
 
-use crate::config::{MemberTls, TlsRules};
+use crate::tls_settings::{MemberTls, TlsRules};
 
 /// A connection.
 pub type Stream = TcpStream;

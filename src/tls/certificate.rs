@@ -12,7 +12,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs
 use tokio_rustls::rustls::{self, RootCertStore};
 
 use super::private_key;
-use crate::config::{CertificateFiles, KeyPasswords};
+use crate::tls_settings::{CertificateFiles, KeyPasswords};
 
 /// The name in a certificate that was made here.
 const OWN_NAME: &str = "raftmq";

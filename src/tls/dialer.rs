@@ -14,7 +14,7 @@ use super::authority::SignedBy;
 use super::certificate::{self, CertificateError, TlsError};
 use super::renewed::Renewed;
 use super::stream::{Stream, buffered};
-use crate::config::{CertificateFiles, DialSettings, KeyPasswords, TlsRules};
+use crate::tls_settings::{CertificateFiles, DialSettings, KeyPasswords, TlsRules};
 
 /// What the clients of this process use that were not told anything else.
 static OF_PROCESS: OnceLock<Dialer> = OnceLock::new();
@@ -136,8 +136,8 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::config::TlsSettings;
     use crate::tls::Port;
+    use crate::tls_settings::TlsSettings;
 
     #[tokio::test]
     async fn a_name_is_checked_if_that_is_asked_for() {

@@ -7,8 +7,8 @@ use clap::Args;
 
 use super::certificate::TlsError;
 use super::dialer::Dialer;
-use crate::config::{CertificateFiles, DialSettings, KeyPasswords};
 use crate::protocol::credentials::Secret;
+use crate::tls_settings::{CertificateFiles, DialSettings, KeyPasswords};
 
 /// How a tool connects to name servers and brokers. Each flag has an id of its own, because subcommands have arguments
 /// such as `key` too.

@@ -10,7 +10,7 @@ use super::certificate::TlsError;
 use super::dialer::Dialer;
 use super::port::{Port, Terms};
 use super::stream::Stream;
-use crate::config::{ClientAuth, DialSettings, MemberTls, TlsMode, TlsProtocols, TlsRules};
+use crate::tls_settings::{ClientAuth, DialSettings, MemberTls, TlsMode, TlsProtocols, TlsRules};
 
 /// How a member connects to the others.
 #[derive(Debug, Clone)]
@@ -92,10 +92,10 @@ mod tests {
     use tokio_rustls::rustls::pki_types::CertificateDer;
 
     use super::*;
-    use crate::config::CertificateFiles;
     use crate::protocol::credentials::Secret;
     use crate::tls::private_key;
     use crate::tls::sample_keys::{BY_DEFAULT, PASSWORD, SCRYPT};
+    use crate::tls_settings::CertificateFiles;
 
     /// New connections look for changed files once a second.
     const NOTICED_AFTER: Duration = Duration::from_millis(1_100);

@@ -20,7 +20,9 @@ use super::certificate::{self, CertificateError, TlsError};
 use super::renewed::Renewed;
 use super::stream::{Stream, buffered};
 use crate::complaint::Complaint;
-use crate::config::{CertificateFiles, ClientAuth, KeyPasswords, TlsMode, TlsProtocols, TlsRules};
+use crate::tls_settings::{
+    CertificateFiles, ClientAuth, KeyPasswords, TlsMode, TlsProtocols, TlsRules,
+};
 
 /// The first byte of a connection with TLS. No frame of RocketMQ, of HTTP/2 or of the members begins with it.
 const HANDSHAKE: u8 = 0x16;
@@ -246,8 +248,8 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::config::{DialSettings, TlsSettings};
     use crate::tls::{Dialer, socket};
+    use crate::tls_settings::{DialSettings, TlsSettings};
 
     const BYTES: usize = 300_000;
 
