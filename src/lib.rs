@@ -28,6 +28,8 @@ pub mod engine;
 // Front ends use TLS and HTTP/2, which a simulation does not have.
 #[cfg(not(madsim))]
 pub mod front;
+#[doc(hidden)]
+pub mod hash;
 mod host;
 #[cfg(not(madsim))]
 pub mod import;

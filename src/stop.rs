@@ -10,6 +10,9 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+/// The flag that makes a server stop when its standard input ends.
+pub const OWNED_FLAG: &str = "owned";
+
 /// Watches for reasons to stop, from its creation on.
 pub struct StopRequest {
     signals: Option<(Signal, Signal)>,

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::config::BrokerConfig;
-use crate::quickstart::OWNED_FLAG;
+use crate::stop::OWNED_FLAG;
 
 const RESTART_PAUSE: Duration = Duration::from_secs(10);
 

@@ -184,7 +184,7 @@ impl Broker {
             source,
         })?;
         #[cfg(not(madsim))]
-        crate::import::refuse_unfinished(&host.disk(), root).map_err(|source| {
+        crate::store::unfinished_import::refuse(&host.disk(), root).map_err(|source| {
             BrokerError::System { action: format!("keep a store in {}", root.display()), source }
         })?;
         // In RocketMQ's store `checkpoint` is a file. Here it is a directory, and opening a directory like this

@@ -13,6 +13,7 @@ use super::proposal::NewMessage;
 use super::sequencer::GroupSequencer;
 use super::shared::{Shared, TopicRef};
 use super::view::{GroupView, QueueBounds};
+use crate::hash::FastMap;
 use crate::protocol::group::SubscriptionGroupConfig;
 use crate::protocol::outline::Outline;
 use crate::protocol::topic::{TopicConfig, permission};
@@ -20,7 +21,6 @@ use crate::protocol::{light_queue, lite_topic};
 use crate::state::{Command, LIGHT_QUEUE_ID, State, level};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
-use crate::store::hash::FastMap;
 use crate::store::log::CommittedLog as _;
 
 /// The most bytes that the number of a record takes in a command.

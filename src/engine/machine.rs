@@ -20,6 +20,7 @@ use super::effects::{Arrival, EffectsSink};
 use super::marks::{Mark, is_marked};
 use super::proposal::GroupPending;
 use super::shared::Shared;
+use crate::hash::FastMap;
 use crate::metrics::traffic::{Gathered, TopicTraffic, Traffic};
 use crate::protocol::light_queue;
 use crate::protocol::names::TIMER_TOPIC;
@@ -29,7 +30,6 @@ use crate::state::payload::{self, Payload, PayloadError};
 use crate::state::{CommandBatch, LEVEL, LIGHT_QUEUE_ID, Misfit, QueueRun, State};
 use crate::store::StoreError;
 use crate::store::extent::{RecordFacts, RecordSink};
-use crate::store::hash::FastMap;
 use crate::store::log::LogEntry;
 
 /// The most topic names that are remembered.

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use raft_log::{LogIndex, Position};
 
 use super::light_queues::LightOverlay;
+use crate::hash::FastMap;
 use crate::state::{Command, CommittedOffset, Kind, State, Timers, level};
-use crate::store::hash::FastMap;
 
 /// Applied transactions are removed from `ended` only when it has at least this many.
 const ENDED_MIN: usize = 1024;

@@ -12,9 +12,9 @@ use raft_log::LogIndex;
 
 use super::delivery::Advance;
 use super::sequencer::GroupSequencer;
+use crate::hash::{FastHasher, FastMap};
 use crate::protocol::topic::TopicConfig;
 use crate::state::{AckedBatch, Command, Kind};
-use crate::store::hash::{FastHasher, FastMap};
 
 /// Batches that entries have changed are forgotten only when there are at least this many.
 const CHANGED_MIN: usize = 1024;

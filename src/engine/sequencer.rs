@@ -22,11 +22,11 @@ use super::proposal::{
 };
 use super::shared::Shared;
 use super::timers;
+use crate::hash::FastMap;
 use crate::protocol::mirror;
 use crate::protocol::topic::TopicConfig;
 use crate::replication::machine::{Refusal, Sequencer, Slot, Urgency};
 use crate::state::{Command, CommandBatch, Kind, payload};
-use crate::store::hash::FastMap;
 
 /// An upper bound for the encoded store timestamp of a batch and the mark of a first entry, and for the length prefix
 /// of one command.

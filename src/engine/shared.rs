@@ -14,11 +14,11 @@ use super::lease_clock::LeaseClock;
 use super::marks::Marks;
 use super::new_timers::NewTimers;
 use super::verdicts::Verdicts;
+use crate::hash::FastMap;
 use crate::metrics::traffic::Traffic;
 use crate::protocol::topic::TopicConfig;
 use crate::state::State;
 use crate::store::extent::Extents;
-use crate::store::hash::FastMap;
 use crate::store::void::VoidingLog;
 
 /// A topic as request processors see it; cheap to clone.

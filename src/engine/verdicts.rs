@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use smallvec::SmallVec;
 
+use crate::hash::FastMap;
 use crate::protocol::filter::PropertyFilter;
 use crate::store::extent::QueueKey;
-use crate::store::hash::FastMap;
 
 /// The messages of a block: neighbours in their queue.
 const BLOCK_MESSAGES: i64 = 4_096;

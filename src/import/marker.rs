@@ -3,7 +3,7 @@
 //! Invariant: the marker is durable before any other file of the store, and is removed after all of them are.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use raft_log::{Disk, DiskFile as _, RealDisk};
 
@@ -11,21 +11,13 @@ use super::convert::Bookmark;
 use super::error::ImportError;
 use super::source::files;
 use crate::config::BrokerConfig;
+use crate::store::unfinished_import::NAME;
 
-const NAME: &str = "unfinished-import";
 const TEMPORARY_NAME: &str = "unfinished-import.tmp";
 
 pub struct Marker {
     disk: RealDisk,
     root: PathBuf,
-}
-
-/// Keeps a broker from serving a part of the messages.
-pub fn refuse_unfinished(disk: &impl Disk, root: &Path) -> io::Result<()> {
-    match disk.exists(&root.join(NAME))? {
-        true => Err(io::Error::other("it holds an unfinished import; run `raftmq import` again")),
-        false => Ok(()),
-    }
 }
 
 impl Marker {

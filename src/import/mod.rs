@@ -28,7 +28,6 @@ use self::convert::{Bookmark, Converter};
 use self::entries::Step;
 use self::error::ImportError;
 use self::marker::Marker;
-pub(crate) use self::marker::refuse_unfinished;
 use self::report::Report;
 use self::source::{InRocksDb, Source};
 use self::target::Target;

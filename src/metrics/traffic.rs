@@ -13,7 +13,7 @@ use parking_lot::RwLock;
 use super::histogram::{self, Snapshot};
 use super::history::Flow;
 use crate::clock;
-use crate::store::hash::FastMap;
+use crate::hash::FastMap;
 
 /// Upper bounds of the size buckets, as RocketMQ has them: 1 KiB, 4 KiB, 512 KiB, 1 MiB, 2 MiB, 4 MiB.
 pub const SIZE_BOUNDS: [u64; 6] = [1 << 10, 1 << 12, 1 << 19, 1 << 20, 1 << 21, 1 << 22];

@@ -25,8 +25,7 @@ use crate::output;
 use group::{Group, Roles};
 use layout::Layout;
 
-/// The flag that makes a server stop when its standard input ends.
-pub const OWNED_FLAG: &str = "owned";
+pub use crate::stop::OWNED_FLAG;
 
 /// Arguments of `raftmq quickstart`.
 #[derive(Debug, Clone, Args)]

@@ -6,12 +6,15 @@
 pub mod checkpoint;
 pub mod extent;
 pub mod files;
-pub mod hash;
 pub mod log;
 #[cfg(test)]
 pub mod testing;
+#[cfg(not(madsim))]
+pub(crate) mod unfinished_import;
 pub mod void;
 pub mod worker;
+
+pub use crate::hash;
 
 /// Why derived data is not available.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -10,10 +10,10 @@ use super::super::shared::Shared;
 use super::key::MessageKey;
 use super::window::{Part, Place};
 use super::{WAITING_TOPICS, deduplicates};
+use crate::hash::FastMap;
 use crate::protocol::names;
 use crate::protocol::properties::{self, TRAN_MSG};
 use crate::store::extent::RecordFacts;
-use crate::store::hash::FastMap;
 
 /// The keys of one entry, and the topics whose messages have any.
 #[derive(Default)]

@@ -15,8 +15,8 @@ use super::deduplicates;
 use super::key::MessageKey;
 use super::shared::WaitingCopy;
 use super::window::{Part, Place};
+use crate::hash::FastMap;
 use crate::replication::machine::{Refusal, Slot};
-use crate::store::hash::FastMap;
 
 /// Messages for a topic that deduplicates.
 pub struct KeyedProposal {

@@ -6,8 +6,8 @@
 use raft_log::LogIndex;
 
 use super::Checkpoint;
+use crate::hash::{FastMap, hash_bytes};
 use crate::state::Change;
-use crate::store::hash::{FastMap, hash_bytes};
 
 /// The key of the seal. No piece of the state has this key. An older program rebuilds a checkpoint that contains it.
 const SEAL_KEY: &[u8] = b"\xffseal";

@@ -12,8 +12,8 @@ use raft_log::{LogIndex, Position, Term};
 use super::chain::{Chain, ChainedRun};
 use super::record::{RecordFacts, key_hash, topic_seed};
 use super::unit::{Run, Unit, Units};
+use crate::hash::FastMap;
 use crate::state::LIGHT_QUEUE_ID;
-use crate::store::hash::FastMap;
 
 /// The last entry whose header lies in an extent. It ties the extent's file to the log from which
 /// it was made.

@@ -5,6 +5,7 @@
 
 use raft_log::Position;
 
+use crate::hash::hash_bytes;
 use crate::protocol::light_queue;
 use crate::protocol::names::TIMER_TOPIC;
 use crate::protocol::properties::Indexed;
@@ -12,7 +13,6 @@ use crate::protocol::record::RecordView;
 use crate::protocol::sysflag;
 use crate::protocol::timer;
 use crate::store::StoreError;
-use crate::store::hash::hash_bytes;
 
 /// The indexed facts of one record.
 #[derive(Debug, Clone, Copy)]

@@ -10,9 +10,9 @@ use raft_log::Position;
 use super::record::{key_hash, topic_seed};
 use super::set::{Extent, Extents};
 use super::unit::{Run, Unit};
+use crate::hash::{FastMap, hash_bytes};
 use crate::state::LIGHT_QUEUE_ID;
 use crate::store::StoreError;
-use crate::store::hash::{FastMap, hash_bytes};
 
 /// Maximal number of queues in the cache.
 const CACHED_QUEUES: usize = 1 << 14;
