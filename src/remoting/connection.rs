@@ -634,10 +634,7 @@ impl Connection {
                         are_detached = true;
                         continue;
                     };
-                    let count = written.inspect_err(|error| {
-                        raft_log::touch_what_the_kernel_could_not_read(error, pieces.iter());
-                    })?;
-                    self.count_written(count)?;
+                    self.count_written(written?)?;
                 }
                 BytesMut::new()
             }

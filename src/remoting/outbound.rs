@@ -248,11 +248,6 @@ impl Pieces {
             *piece = Bytes::copy_from_slice(piece);
         }
     }
-
-    /// The pieces that are not written yet.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        self.pieces.iter().map(|piece| &piece[..])
-    }
 }
 
 impl Buf for Pieces {

@@ -7,10 +7,11 @@
 //! skipped, so that it never prevents a consumer from starting.
 
 use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use raft_log::{Disk, DiskFile, RealDisk};
 
 use super::ClientError;
 use crate::protocol::body::ResetOffsetBody;
@@ -39,7 +40,7 @@ impl LocalOffsets {
             return Err(ClientError::IllegalArgument(what));
         }
         let directory = directory.join(instance).join(group);
-        RealDisk::new().create_dir_all(&directory).map_err(|error| {
+        fs::create_dir_all(&directory).map_err(|error| {
             let what = format!("no folder {} for offsets: {error}", directory.display());
             ClientError::IllegalArgument(what)
         })?;
@@ -68,32 +69,24 @@ impl LocalOffsets {
         }
     }
 
+    #[allow(clippy::disallowed_methods, reason = "a client has no log, and so no `Disk`")]
     fn replace(&self, content: &[u8]) -> std::io::Result<()> {
-        let (disk, path) = (RealDisk::new(), self.directory.join(FILE));
+        let path = self.directory.join(FILE);
         let (new, old) = (path.with_extension("json.tmp"), path.with_extension("json.bak"));
-        let removed = disk.remove(&new);
-        if let Err(error) = removed
-            && error.kind() != std::io::ErrorKind::NotFound
-        {
-            return Err(error);
-        }
-        let file = disk.create(&new)?;
-        file.write_at(content, 0)?;
-        file.sync_now()?;
-        match disk.rename(&path, &old) {
+        let mut file = File::create(&new)?;
+        file.write_all(content)?;
+        file.sync_data()?;
+        match fs::rename(&path, &old) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        disk.rename(&new, &path)?;
-        disk.sync_dir(&self.directory)
+        fs::rename(&new, &path)?;
+        File::open(&self.directory)?.sync_all()
     }
 }
 
 fn read(path: &Path) -> Option<BTreeMap<MessageQueue, i64>> {
-    let file = RealDisk::new().open(path).ok()?;
-    let mut content = vec![0; usize::try_from(file.len().ok()?).ok()?];
-    file.read_at(&mut content, 0).ok()?;
-    ResetOffsetBody::decode(&content)
+    ResetOffsetBody::decode(&fs::read(path).ok()?)
         .inspect_err(|error| tracing::warn!(file = %path.display(), %error, "unreadable offsets file is skipped"))
         .ok()
         .map(|body| body.offset_table.0)
