@@ -15,14 +15,18 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
-use raftmq::broker::BrokerError;
-use raftmq::config::{self, BrokerConfig, ConfigError, Configuration, NamesrvConfig, ProxyConfig};
-use raftmq::front::{Proxy, ProxyError};
-use raftmq::logging::Logging;
-use raftmq::namesrv::{NameServer, NamesrvError};
-use raftmq::stop::StopRequest;
-use raftmq::tls::TlsArgs;
-use raftmq::{admin, bench, contained, open_files, output, quickstart, spare_thread, watchdog};
+use raftmq_base::{contained, open_files, output};
+use raftmq_server::broker::BrokerError;
+use raftmq_server::config::{
+    self, BrokerConfig, ConfigError, Configuration, NamesrvConfig, ProxyConfig,
+};
+use raftmq_server::daemon::logging::Logging;
+use raftmq_server::daemon::stop::StopRequest;
+use raftmq_server::daemon::{spare_thread, watchdog};
+use raftmq_server::front::{Proxy, ProxyError};
+use raftmq_server::namesrv::{NameServer, NamesrvError};
+use raftmq_tools::tls_flags::TlsArgs;
+use raftmq_tools::{admin, bench, quickstart};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -52,23 +56,23 @@ enum Command {
     /// Runs a proxy for clients that speak gRPC. Brokers serve them too.
     Proxy(ProxyArgs),
     /// Writes a store from that of a stopped RocketMQ broker.
-    Import(raftmq::import::ImportArgs),
+    Import(raftmq_tools::import::ImportArgs),
     /// Shows and checks what the store of a stopped broker holds; changes nothing.
-    Inspect(raftmq::inspect::InspectArgs),
+    Inspect(raftmq_tools::inspect::InspectArgs),
     /// Makes the furthest log of the stopped survivors the group, after its majority is lost for good.
-    Recover(raftmq::recover::RecoverArgs),
+    Recover(raftmq_tools::recover::RecoverArgs),
     /// Declares a group new, although its name is still in use.
-    Init(raftmq::recover::InitArgs),
+    Init(raftmq_tools::recover::InitArgs),
     /// Looks at a cluster and changes it.
     Admin(Tool<admin::AdminArgs>),
     /// Serves a page on which to look at a cluster and to change it.
-    Console(Tool<raftmq::console::ConsoleArgs>),
+    Console(Tool<raftmq_tools::console::ConsoleArgs>),
     /// Measures throughput, latency and failover.
     Bench(Tool<bench::BenchArgs>),
     /// Starts a name server and a group of three brokers, each a child process of this one.
     Quickstart(Tool<quickstart::QuickstartArgs>),
     /// Copies the messages and offsets of a running cluster into another one.
-    Mirror(Tool<raftmq::mirror::MirrorArgs>),
+    Mirror(Tool<raftmq_tools::mirror::MirrorArgs>),
     /// Kills the process that started it when that stands still; brokers run it by themselves.
     #[command(name = watchdog::SUBCOMMAND, hide = true)]
     Watchdog(WatchdogArgs),
@@ -180,18 +184,18 @@ fn main() -> ExitCode {
         Command::Namesrv(arguments) => namesrv(&arguments, &logging),
         Command::Broker(arguments) => broker(&arguments, &logging),
         Command::Proxy(arguments) => proxy(&arguments, &logging),
-        Command::Import(arguments) => raftmq::import::run(arguments),
-        Command::Inspect(arguments) => raftmq::inspect::run(&arguments),
-        Command::Recover(arguments) => raftmq::recover::run(&arguments),
-        Command::Init(arguments) => raftmq::recover::init(&arguments),
+        Command::Import(arguments) => raftmq_tools::import::run(arguments),
+        Command::Inspect(arguments) => raftmq_tools::inspect::run(&arguments),
+        Command::Recover(arguments) => raftmq_tools::recover::run(&arguments),
+        Command::Init(arguments) => raftmq_tools::recover::init(&arguments),
         Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
-        Command::Console(tool) => tool.run(raftmq::console::run),
+        Command::Console(tool) => tool.run(raftmq_tools::console::run),
         Command::Quickstart(tool) => tool.run(quickstart::run),
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))
         }
-        Command::Mirror(tool) => tool.run(raftmq::mirror::run),
+        Command::Mirror(tool) => tool.run(raftmq_tools::mirror::run),
         Command::Completion(arguments) => completion(&arguments),
     }
 }
@@ -357,7 +361,7 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     let owned = arguments.owner.owned;
     let brokers = async move {
         let stop = StopRequest::listen(owned);
-        raftmq::broker::run(settings, stop.received()).await
+        raftmq_server::broker::run(settings, stop.received()).await
     };
     run(brokers, BrokerError::exit_code)
 }

@@ -10,21 +10,21 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use raftmq::protocol::body::{
+use raftmq_net::remoting::frame::{self, FrameError, FrameLimits};
+use raftmq_net::remoting::header::*;
+use raftmq_net::remoting::limits::READ_BUFFER_BYTES_MAX;
+use raftmq_net::remoting::{RemotingCommand, SerializeType};
+use raftmq_protocol::body::{
     ConsumeStats, ConsumerConnection, KvTable, LockBatchRequest, RegisterBrokerBody,
     ResetOffsetBody, SubscriptionGroupWrapper, TopicConfigSerializeWrapper, TopicStatsTable,
 };
-use raftmq::protocol::fastjson::{self, JsonBody as _};
-use raftmq::protocol::group::SubscriptionGroupConfig;
-use raftmq::protocol::heartbeat::{HeartbeatData, SubscriptionData};
-use raftmq::protocol::record::{RecordParts, RecordView, canonical_host, records};
-use raftmq::protocol::route::{ClusterInfo, TopicList, TopicRouteData};
-use raftmq::protocol::topic::TopicConfig;
-use raftmq::protocol::{batch, message_id, names, properties, sysflag, tags};
-use raftmq::remoting::frame::{self, FrameError, FrameLimits};
-use raftmq::remoting::header::*;
-use raftmq::remoting::limits::READ_BUFFER_BYTES_MAX;
-use raftmq::remoting::{RemotingCommand, SerializeType};
+use raftmq_protocol::fastjson::{self, JsonBody as _};
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::heartbeat::{HeartbeatData, SubscriptionData};
+use raftmq_protocol::record::{RecordParts, RecordView, canonical_host, records};
+use raftmq_protocol::route::{ClusterInfo, TopicList, TopicRouteData};
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::{batch, message_id, names, properties, sysflag, tags};
 
 /// Small, so that the fuzzer reaches both sides of it.
 const LIMITS: FrameLimits = FrameLimits { frame_bytes_max: 64 << 10 };

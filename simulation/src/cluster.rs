@@ -21,10 +21,10 @@ use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use raft_log::fault::BusError;
 use raft_log::{Fatal, LogOptions, Membership};
-use raftmq::broker::BrokerError;
-use raftmq::broker::group::GroupView;
-use raftmq::config::{BrokerConfig, MemoryShares};
-use raftmq::replication::ReplicaStatus;
+use raftmq_replication::ReplicaStatus;
+use raftmq_server::broker::BrokerError;
+use raftmq_server::broker::group::GroupView;
+use raftmq_server::config::{BrokerConfig, MemoryShares};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use raftmq::hooks::threshold::Threshold;
+use raftmq_base::hooks::threshold::Threshold;
 
 use crate::dice::Dice;
 use crate::faults::Kind;

@@ -6,7 +6,7 @@
 use std::fmt::Display;
 use std::process::{self, ExitCode};
 
-use raftmq::output;
+use raftmq_base::output;
 
 /// The exit code of a process whose output nobody takes.
 const UNREAD: i32 = 1;

@@ -158,14 +158,14 @@ async fn whole(
     record: Record,
 ) -> Report {
     // An earlier run on this thread may have left some observations.
-    drop(raftmq::hooks::observe::take_applied());
-    drop(raftmq::hooks::observe::take_digests());
-    drop(raftmq::hooks::observe::take_masteries());
-    drop(raftmq::hooks::observe::take_held());
-    raftmq::hooks::mischief::stop();
-    raftmq::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
-    raftmq::hooks::threshold::lower(&parameters.thresholds);
-    raftmq::hooks::mistake::make(parameters.flaw.and_then(Flaw::mistake));
+    drop(raftmq_engine::observe::take_applied());
+    drop(raftmq_engine::observe::take_digests());
+    drop(raftmq_server::namesrv::observe::take_masteries());
+    drop(raftmq_replication::observe::take_held());
+    raftmq_replication::mischief::stop();
+    raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
+    raftmq_base::hooks::threshold::lower(&parameters.thresholds);
+    raftmq_base::hooks::mistake::make(parameters.flaw.and_then(Flaw::mistake));
     let trace = Trace::begin(telling, record.clone());
     let mut world = World::begin(parameters, trace);
     let inspector = Inspector::start(&world);
@@ -531,7 +531,7 @@ impl World {
             sends.iter().filter(|send| matches(&send.outcome)).count()
         };
         let (terms, indexes) = inspector.looked_at();
-        let chosen = raftmq::hooks::buggify::chosen().into_iter();
+        let chosen = raftmq_base::hooks::buggify::chosen().into_iter();
         let choices: Vec<String> =
             chosen.map(|(point, count)| format!("{CHOICE}{}={count}", point.name())).collect();
         let choices = choices.join(" ");

@@ -6,8 +6,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use raftmq::hooks::threshold::Threshold;
-use raftmq::replication::{ReplicaStatus, Role};
+use raftmq_base::hooks::threshold::Threshold;
+use raftmq_replication::{ReplicaStatus, Role};
 use tokio::time::{Instant, sleep};
 
 use crate::dice::Dice;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use raftmq::output;
+use raftmq_base::output;
 
 use crate::faults::Kind;
 use crate::print;

@@ -1,11 +1,12 @@
 //! Administrative calls about users, their rights, and the record of changes.
 
+use raftmq_protocol::body::{AclInfo, AclList, AuditLog, UserInfo, UserList};
+use raftmq_protocol::code::request;
+use raftmq_protocol::fastjson::{self, JsonBody};
+
 use super::admin::Admin;
 use super::error::ClientError;
 use super::remote::{Answer, Ask};
-use crate::protocol::body::{AclInfo, AclList, AuditLog, UserInfo, UserList};
-use crate::protocol::code::request;
-use crate::protocol::fastjson::{self, JsonBody};
 
 impl Admin {
     /// Creates a user on a broker. A user that exists with the same password is a success.

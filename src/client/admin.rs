@@ -4,18 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raftmq_protocol::body::{ConsumeStats, ConsumerConnection, GroupList, KvTable};
+use raftmq_protocol::body::{RaftStatus, TopicStatsTable};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::names::AUTO_CREATE_TOPIC;
+use raftmq_protocol::properties;
+use raftmq_protocol::record::records;
+use raftmq_protocol::route::{ClusterInfo, TopicList, TopicRouteData};
+use raftmq_protocol::topic::TopicConfig;
 use tokio::time::Instant;
-
-use crate::protocol::body::{ConsumeStats, ConsumerConnection, GroupList, KvTable};
-use crate::protocol::body::{RaftStatus, TopicStatsTable};
-use crate::protocol::code::{request, response};
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::message_id::OffsetMessageId;
-use crate::protocol::names::AUTO_CREATE_TOPIC;
-use crate::protocol::properties;
-use crate::protocol::record::records;
-use crate::protocol::route::{ClusterInfo, TopicList, TopicRouteData};
-use crate::protocol::topic::TopicConfig;
 
 use super::error::ClientError;
 use super::instance::Client;
@@ -105,7 +104,8 @@ impl Admin {
 
     /// As [`Admin::ask`], for requests that may take longer than usual. With a common limit, the server first has to
     /// answer a quick request, so that a slow server is not mistaken for a silent one.
-    pub(crate) async fn ask_within(
+    #[doc(hidden)]
+    pub async fn ask_within(
         &self,
         address: &str,
         ask: &Ask,
@@ -141,12 +141,13 @@ impl Admin {
     }
 
     /// The names and addresses of the brokers that a name server keeps out, because they have another history.
-    pub(crate) async fn fenced_known_to(
+    #[doc(hidden)]
+    pub async fn fenced_known_to(
         &self,
         name_server: &str,
     ) -> Result<Vec<(String, String)>, ClientError> {
         let answer = self.broker(name_server, &Ask::new(request::GET_BROKER_CLUSTER_INFO)).await?;
-        let listed = answer.text(crate::protocol::history::FENCED_BROKERS);
+        let listed = answer.text(raftmq_protocol::history::FENCED_BROKERS);
         Ok(listed.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
     }
 
@@ -434,7 +435,7 @@ pub(super) fn stored_messages(
     body: &Bytes,
     broker_name: &str,
 ) -> Result<Vec<StoredMessage>, ClientError> {
-    let stored = |record: crate::protocol::record::RecordView<'_>| StoredMessage {
+    let stored = |record: raftmq_protocol::record::RecordView<'_>| StoredMessage {
         topic: record.topic.to_owned(),
         record_bytes: record.bytes.len(),
         body_crc: record.body_crc,

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use raftmq_protocol::body::{BrokerReplicasInfo, ElectMasterBody};
+use raftmq_protocol::code::request;
+use raftmq_protocol::fastjson::JsonBody as _;
+
 use super::admin::{Admin, properties_of};
 use super::error::ClientError;
 use super::remote::Ask;
-use crate::protocol::body::{BrokerReplicasInfo, ElectMasterBody};
-use crate::protocol::code::request;
-use crate::protocol::fastjson::JsonBody as _;
 
 /// A group transfers leadership within its election timeout or not at all.
 const ELECTION_LIMIT: Duration = Duration::from_secs(5);

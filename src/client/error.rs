@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::protocol::fastjson::BodyError;
-use crate::protocol::record::RecordError;
+use raftmq_protocol::fastjson::BodyError;
+use raftmq_protocol::record::RecordError;
 
 /// Why a client call failed.
 #[derive(Debug, thiserror::Error)]

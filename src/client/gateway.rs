@@ -12,6 +12,16 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use raftmq_net::remoting::Shortcut;
+use raftmq_net::tls::Dialer;
+use raftmq_protocol::body::FrontEndClients;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::credentials::Credentials;
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::route::MASTER_ID;
+use raftmq_protocol::topic::TopicConfig;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
@@ -25,16 +35,6 @@ use super::route::TopicRoute;
 use super::security::ClientSecurity;
 use super::selector::RoundRobin;
 use super::transaction::Question;
-use crate::protocol::body::FrontEndClients;
-use crate::protocol::code::{request, response};
-use crate::protocol::credentials::Credentials;
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::group::SubscriptionGroupConfig;
-use crate::protocol::queue::MessageQueue;
-use crate::protocol::route::MASTER_ID;
-use crate::protocol::topic::TopicConfig;
-use crate::remoting::Shortcut;
-use crate::tls::Dialer;
 
 /// The longest time for one attempt, so that another one fits into the usual deadline of 3 s.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,7 +50,7 @@ const SETTINGS_MAX: usize = 10_000;
 
 /// What a front end needs of the cluster. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Gateway {
+pub struct Gateway {
     client: Client,
     selector: Arc<RoundRobin>,
     topics: Arc<Recent<TopicConfig>>,
@@ -65,7 +65,7 @@ impl Gateway {
     ///
     /// # Errors
     /// When no name server is given.
-    pub(crate) async fn start(
+    pub async fn start(
         name_servers: &[String],
         instance: &str,
         credentials: Option<Credentials>,
@@ -82,12 +82,12 @@ impl Gateway {
     }
 
     /// From now on takes the shortcut to the broker of this process.
-    pub(crate) fn take_shortcut(&self, shortcut: Shortcut) {
+    pub fn take_shortcut(&self, shortcut: Shortcut) {
         self.client.shared.remote.take_shortcut(shortcut);
     }
 
     /// The route of a topic that exists.
-    pub(crate) async fn route(&self, topic: &str) -> Result<Arc<TopicRoute>, ClientError> {
+    pub async fn route(&self, topic: &str) -> Result<Arc<TopicRoute>, ClientError> {
         let began = Instant::now();
         loop {
             match self.client.shared.routes.for_reading(topic).await {
@@ -100,7 +100,7 @@ impl Gateway {
     }
 
     /// A topic's settings, at most a few seconds old.
-    pub(crate) async fn topic(&self, topic: &str) -> Result<Arc<TopicConfig>, ClientError> {
+    pub async fn topic(&self, topic: &str) -> Result<Arc<TopicConfig>, ClientError> {
         self.topics
             .get_or(topic, async {
                 let ask = Ask::new(request::GET_TOPIC_CONFIG).with("topic", topic);
@@ -111,7 +111,7 @@ impl Gateway {
 
     /// A group's settings, at most a few seconds old, from a broker that has `topic`. A group that does not exist yet
     /// has the defaults.
-    pub(crate) async fn group(
+    pub async fn group(
         &self,
         topic: &str,
         group: &str,
@@ -130,7 +130,7 @@ impl Gateway {
 
     /// Sends a message that `ask` puts into a request: to `queue`, or to the next one in turn. Returns the queue with
     /// the broker's answer, which is a success or says how safely the message was stored.
-    pub(crate) async fn send(
+    pub async fn send(
         &self,
         topic: &str,
         queue: Option<&MessageQueue>,
@@ -160,7 +160,7 @@ impl Gateway {
     }
 
     /// Sends a request to the leader of a broker name.
-    pub(crate) async fn ask_leader(
+    pub async fn ask_leader(
         &self,
         topic: &str,
         broker_name: &str,
@@ -173,7 +173,7 @@ impl Gateway {
     }
 
     /// Asks the leader of a broker name for messages: see [`Client::poll_leader`].
-    pub(crate) async fn poll(
+    pub async fn poll(
         &self,
         topic: &str,
         broker_name: &str,
@@ -184,17 +184,14 @@ impl Gateway {
     }
 
     /// Joins a producer group, so that its brokers may ask here for the outcome of transactions.
-    pub(crate) fn join_producers(
-        &self,
-        group: &str,
-    ) -> Result<mpsc::Receiver<Question>, ClientError> {
+    pub fn join_producers(&self, group: &str) -> Result<mpsc::Receiver<Question>, ClientError> {
         let questions = self.client.add_checker(group)?;
         self.client.add_producer(group);
         Ok(questions)
     }
 
     /// Leaves a producer group. Brokers are told in the background.
-    pub(crate) fn leave_producers(&self, group: &str) {
+    pub fn leave_producers(&self, group: &str) {
         self.client.remove_checker(group);
         self.client.remove_producer(group);
         let (client, group) = (self.client.clone(), group.to_owned());
@@ -202,7 +199,7 @@ impl Gateway {
     }
 
     /// Sends a request that every broker can answer to the one at `address`, or to any one.
-    pub(crate) async fn ask_somebody(
+    pub async fn ask_somebody(
         &self,
         address: Option<&str>,
         ask: &Ask,
@@ -223,7 +220,7 @@ impl Gateway {
     }
 
     /// Tells the leaders of all routes in use which clients this front end has. False if one of them did not answer.
-    pub(crate) async fn tell_clients(&self, clients: &FrontEndClients) -> bool {
+    pub async fn tell_clients(&self, clients: &FrontEndClients) -> bool {
         let ask = Ask::new(request::TELL_FRONT_END_CLIENTS).with_body(clients.encode());
         let shared = &self.client.shared;
         let leaders = shared.routes.addresses(true);
@@ -234,7 +231,7 @@ impl Gateway {
 
     /// Sends a request to every member that has a topic. Only the leaders have to answer, because another member may be
     /// down.
-    pub(crate) async fn tell_members(
+    pub async fn tell_members(
         &self,
         topic: &str,
         deadline: Instant,
@@ -260,12 +257,12 @@ impl Gateway {
     }
 
     /// The subscriptions to lite topics that clients of this front end lose to others.
-    pub(crate) fn lite_losses(&self) -> mpsc::Receiver<LiteLoss> {
+    pub fn lite_losses(&self) -> mpsc::Receiver<LiteLoss> {
         self.client.lite_losses()
     }
 
     /// Changes when a route in use does.
-    pub(crate) fn route_changes(&self) -> watch::Receiver<u64> {
+    pub fn route_changes(&self) -> watch::Receiver<u64> {
         self.client.shared.routes.changes()
     }
 

@@ -11,22 +11,21 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use raftmq_base::clock;
+#[cfg(not(madsim))]
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::limits::ANSWER_BYTES_MAX;
+use raftmq_net::remoting::{ClientOptions as RemotingOptions, Connection, RemotingClient};
+use raftmq_net::remoting::{Request, RequestHandler, Responder, Security};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::heartbeat::{ConsumerData, HeartbeatData, ProducerData};
+use raftmq_protocol::message_id::UniqueIdGenerator;
+use raftmq_protocol::properties::PGROUP;
+use raftmq_protocol::record::RecordView;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::sleep;
-
-use crate::clock;
-use crate::protocol::code::{request, response};
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::heartbeat::{ConsumerData, HeartbeatData, ProducerData};
-use crate::protocol::message_id::UniqueIdGenerator;
-use crate::protocol::properties::PGROUP;
-use crate::protocol::record::RecordView;
-#[cfg(not(madsim))]
-use crate::remoting::RemotingCommand;
-use crate::remoting::limits::ANSWER_BYTES_MAX;
-use crate::remoting::{ClientOptions as RemotingOptions, Connection, RemotingClient};
-use crate::remoting::{Request, RequestHandler, Responder, Security};
 
 use super::error::ClientError;
 use super::options::ClientOptions;
@@ -82,7 +81,7 @@ struct Signals {
 
 /// A consumer has lost its subscription to a lite topic to another one.
 #[cfg(not(madsim))]
-pub(crate) struct LiteLoss {
+pub struct LiteLoss {
     /// The consumer.
     pub client_id: String,
     /// The lite topic.
@@ -212,7 +211,7 @@ impl Client {
         let remoting = RemotingClient::secured(remoting_options, security, Some(handler));
         let remote = Arc::new(Remote::new(remoting, options.request_timeout));
         let ip = local_ip(&options.name_servers[0]).await;
-        let (process, salt) = (crate::process::number(), salt());
+        let (process, salt) = (raftmq_base::process::number(), salt());
         let shared = Arc::new(Shared {
             client_id: client_id(&format!("{ip}@{process}#{salt:08x}"), &options),
             routes: Routes::new(remote.clone(), options.name_servers.clone()),

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use raftmq_protocol::code::response;
 use tokio::time::{Instant, sleep};
 
 use super::error::ClientError;
@@ -12,7 +13,6 @@ use super::instance::Client;
 use super::producer::{Next, Producer, classify};
 use super::remote::{Answer, Ask};
 use super::route::Routes;
-use crate::protocol::code::response;
 
 /// The range of the pause between attempts.
 const PAUSE_MIN: Duration = Duration::from_millis(5);

@@ -1,13 +1,13 @@
 //! Administrative calls about the members of a broker group.
 
 use raft_log::Membership;
+use raftmq_protocol::body::RaftStatus;
+use raftmq_protocol::code::request;
+use raftmq_protocol::fastjson::JsonBody as _;
 
 use super::admin::Admin;
 use super::error::ClientError;
 use super::remote::{Answer, Ask};
-use crate::protocol::body::RaftStatus;
-use crate::protocol::code::request;
-use crate::protocol::fastjson::JsonBody as _;
 
 impl Admin {
     /// A member's view of its Raft group, with the group's members.

@@ -4,14 +4,13 @@
 //! string.
 
 use bytes::Bytes;
-
-use crate::protocol::compression::read_all;
-use crate::protocol::message_id::OffsetMessageId;
-use crate::protocol::names;
-use crate::protocol::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
-use crate::protocol::queue::MessageQueue;
-use crate::protocol::record::RecordView;
-use crate::protocol::sysflag;
+use raftmq_protocol::compression::read_all;
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::names;
+use raftmq_protocol::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::record::RecordView;
+use raftmq_protocol::sysflag;
 
 use super::error::ClientError;
 
@@ -255,7 +254,8 @@ impl ReceivedMessage {
     }
 
     /// Removes the properties with these names.
-    pub(crate) fn remove_properties(&mut self, names: &[&str]) {
+    #[doc(hidden)]
+    pub fn remove_properties(&mut self, names: &[&str]) {
         self.properties = properties::without(&self.properties, names).freeze();
     }
 
@@ -298,7 +298,8 @@ impl ReceivedMessage {
     }
 
     /// The system flags for the compression of the body; zero if the body was decompressed.
-    pub(crate) fn compression(&self) -> i32 {
+    #[doc(hidden)]
+    pub fn compression(&self) -> i32 {
         if self.is_inflated {
             return 0;
         }

@@ -4,21 +4,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::admin::{Admin, properties_of};
-use super::error::ClientError;
-use super::message::ReceivedMessage;
-use super::remote::Ask;
-use crate::protocol::body::{
+use raftmq_protocol::body::{
     ConsumeStatsList, ConsumedDirectly, ConsumerRunningInfo, EpochEntryCache, GroupConfigList,
     HaRuntimeInfo, ProducerTable, QueryConsumeQueueBody, SubscriptionGroupWrapper, TopicConfigList,
     TopicConfigSerializeWrapper,
 };
-use crate::protocol::code::{request, response};
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::group::SubscriptionGroupConfig;
-use crate::protocol::queue::MessageQueue;
-use crate::protocol::route::TopicList;
-use crate::protocol::topic::TopicConfig;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::route::TopicList;
+use raftmq_protocol::topic::TopicConfig;
+
+use super::admin::{Admin, properties_of};
+use super::error::ClientError;
+use super::message::ReceivedMessage;
+use super::remote::Ask;
 
 /// The broker has to ask the consumer first, and waits this long at most.
 const CLIENT_LIMIT: Duration = Duration::from_secs(15);

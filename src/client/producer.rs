@@ -11,14 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use raftmq_base::clock;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::names::AUTO_CREATE_TOPIC;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::{batch, names, properties, sysflag};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
-
-use crate::clock;
-use crate::protocol::code::{request, response};
-use crate::protocol::names::AUTO_CREATE_TOPIC;
-use crate::protocol::queue::MessageQueue;
-use crate::protocol::{batch, names, properties, sysflag};
 
 use super::admin::StoredMessage;
 use super::error::ClientError;
@@ -222,10 +221,10 @@ impl Producer {
     /// Sends a message and waits for a consumer's reply, which the consumer creates with [`ReceivedMessage::reply`].
     ///
     /// ```no_run
-    /// # async fn example(producer: raftmq::client::Producer) -> Result<(), raftmq::client::ClientError> {
+    /// # async fn example(producer: raftmq_client::Producer) -> Result<(), raftmq::client::ClientError> {
     /// use std::time::Duration;
     ///
-    /// use raftmq::client::Message;
+    /// use raftmq_client::Message;
     ///
     /// let question = Message::new("Prices", "how much is the fish?");
     /// let reply = producer.request(&question, Duration::from_secs(3)).await?;

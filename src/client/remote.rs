@@ -5,11 +5,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use crate::protocol::code::response;
 #[cfg(not(madsim))]
-use crate::remoting::Shortcut;
-use crate::remoting::{InvokeError, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::Shortcut;
+use raftmq_net::remoting::{InvokeError, RemotingClient, RemotingCommand};
+use raftmq_protocol::code::response;
 
 use super::error::ClientError;
 
@@ -19,7 +18,7 @@ const VALUES_BYTES: usize = 256;
 
 /// A request without an opaque.
 #[derive(Debug, Clone)]
-pub(crate) struct Ask {
+pub struct Ask {
     code: i32,
     /// The name of each field, and the place of its value in `values`.
     fields: Vec<(&'static str, Range<usize>)>,
@@ -29,13 +28,13 @@ pub(crate) struct Ask {
 
 impl Ask {
     /// A request without fields or body.
-    pub(crate) fn new(code: i32) -> Ask {
+    pub fn new(code: i32) -> Ask {
         let (fields, values) = (Vec::with_capacity(FIELDS), String::with_capacity(VALUES_BYTES));
         Ask { code, fields, values, body: Bytes::new() }
     }
 
     /// Adds a field.
-    pub(crate) fn with(mut self, name: &'static str, value: impl Display) -> Ask {
+    pub fn with(mut self, name: &'static str, value: impl Display) -> Ask {
         let begin = self.values.len();
         write!(self.values, "{value}").expect("a string takes any text");
         self.fields.push((name, begin..self.values.len()));
@@ -43,7 +42,7 @@ impl Ask {
     }
 
     /// Adds a field if it has a value.
-    pub(crate) fn with_some(self, name: &'static str, value: Option<impl Display>) -> Ask {
+    pub fn with_some(self, name: &'static str, value: Option<impl Display>) -> Ask {
         match value {
             Some(value) => self.with(name, value),
             None => self,
@@ -51,7 +50,7 @@ impl Ask {
     }
 
     /// Sets the body.
-    pub(crate) fn with_body(mut self, body: Bytes) -> Ask {
+    pub fn with_body(mut self, body: Bytes) -> Ask {
         self.body = body;
         self
     }
@@ -68,40 +67,40 @@ impl Ask {
 
 /// An answer and the address that it came from.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub struct Answer {
     pub address: String,
     pub command: RemotingCommand,
 }
 
 impl Answer {
     /// Response code.
-    pub(crate) fn code(&self) -> i32 {
+    pub fn code(&self) -> i32 {
         self.command.code
     }
 
     /// The body.
-    pub(crate) fn body(&self) -> &Bytes {
+    pub fn body(&self) -> &Bytes {
         &self.command.body
     }
 
     /// A field as text.
-    pub(crate) fn text(&self, field: &str) -> Option<&str> {
+    pub fn text(&self, field: &str) -> Option<&str> {
         self.command.ext_fields.get(field)
     }
 
     /// A field as a number.
-    pub(crate) fn number(&self, field: &'static str) -> Result<i64, ClientError> {
+    pub fn number(&self, field: &'static str) -> Result<i64, ClientError> {
         let value = self.text(field).and_then(|text| text.parse().ok());
         value.ok_or_else(|| ClientError::Field { address: self.address.clone(), field })
     }
 
     /// The answer, if it is a success.
-    pub(crate) fn success(self) -> Result<Answer, ClientError> {
+    pub fn success(self) -> Result<Answer, ClientError> {
         if self.code() == response::SUCCESS { Ok(self) } else { Err(self.refusal()) }
     }
 
     /// The answer as an error.
-    pub(crate) fn refusal(&self) -> ClientError {
+    pub fn refusal(&self) -> ClientError {
         ClientError::Refused {
             address: self.address.clone(),
             code: self.command.code,
@@ -110,9 +109,9 @@ impl Answer {
     }
 
     /// Reads the body with `decode`.
-    pub(crate) fn decode<T>(
+    pub fn decode<T>(
         &self,
-        decode: impl FnOnce(&[u8]) -> Result<T, crate::protocol::fastjson::BodyError>,
+        decode: impl FnOnce(&[u8]) -> Result<T, raftmq_protocol::fastjson::BodyError>,
     ) -> Result<T, ClientError> {
         let address = || self.address.clone();
         decode(self.body()).map_err(|source| ClientError::Body { address: address(), source })

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
+use raftmq_net::remoting::header::PushReplyHeader;
+use raftmq_net::remoting::{FieldError, RemotingCommand, Request};
+use raftmq_protocol::code::response;
+use raftmq_protocol::properties::CORRELATION_ID;
+use raftmq_protocol::record::{RecordError, RecordParts, RecordView};
 use tokio::sync::oneshot;
 
 use super::message::ReceivedMessage;
-use crate::protocol::code::response;
-use crate::protocol::properties::CORRELATION_ID;
-use crate::protocol::record::{RecordError, RecordParts, RecordView};
-use crate::remoting::header::PushReplyHeader;
-use crate::remoting::{FieldError, RemotingCommand, Request};
 
 /// The waiting requests by correlation id, which a request and its reply share.
 #[derive(Default)]

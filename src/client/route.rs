@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::names::AUTO_CREATE_TOPIC;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::route::{BrokerData, TopicRouteData};
+use raftmq_protocol::topic::permission;
 use tokio::sync::watch;
-
-use crate::protocol::code::{request, response};
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::names::AUTO_CREATE_TOPIC;
-use crate::protocol::queue::MessageQueue;
-use crate::protocol::route::{BrokerData, TopicRouteData};
-use crate::protocol::topic::permission;
 
 use super::error::ClientError;
 use super::remote::{Answer, Ask, Remote};
@@ -25,7 +24,7 @@ const AUTO_CREATE_QUEUES_MAX: i32 = 4;
 
 /// A topic's route, ready to use.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct TopicRoute {
+pub struct TopicRoute {
     pub data: TopicRouteData,
     /// The queues for sends. Queues of broker names without a leader are included only if no broker name has one.
     pub publish: Vec<MessageQueue>,
@@ -237,7 +236,7 @@ impl Routes {
         let mut addresses = BTreeSet::new();
         for route in self.all() {
             for broker in &route.data.broker_datas {
-                let wanted = |id: i64| !leaders_only || id == crate::protocol::route::MASTER_ID;
+                let wanted = |id: i64| !leaders_only || id == raftmq_protocol::route::MASTER_ID;
                 let of_broker = broker.broker_addrs.iter().filter(|(id, _)| wanted(**id));
                 addresses.extend(of_broker.map(|(_, address)| address.clone()));
             }
@@ -249,8 +248,9 @@ impl Routes {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use raftmq_protocol::route::QueueData;
+
     use super::*;
-    use crate::protocol::route::QueueData;
 
     fn data(brokers: &[(&str, &[(i64, &str)])]) -> TopicRouteData {
         let broker = |(name, addresses): &(&str, &[(i64, &str)])| BrokerData {

@@ -1,13 +1,14 @@
 //! Reads parts of a queue for operators, without the offsets of a group.
 
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::names::TOOLS_CONSUMER_GROUP;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::sysflag::pull;
+use raftmq_protocol::topic::permission;
+
 use super::admin::{Admin, StoredMessage, stored_messages};
 use super::error::ClientError;
 use super::remote::{Answer, Ask};
-use crate::protocol::code::{request, response};
-use crate::protocol::names::TOOLS_CONSUMER_GROUP;
-use crate::protocol::queue::MessageQueue;
-use crate::protocol::sysflag::pull;
-use crate::protocol::topic::permission;
 
 /// The most messages in one part, because a broker does not return more at once.
 pub const STRETCH_MESSAGES: usize = 32;
@@ -105,7 +106,8 @@ impl Admin {
 
     /// The message at a position of a broker's log; none if no message begins there.
     #[cfg(not(madsim))]
-    pub(crate) async fn message_at_position(
+    #[doc(hidden)]
+    pub async fn message_at_position(
         &self,
         broker: &super::BrokerAddress,
         position: i64,

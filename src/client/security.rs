@@ -2,8 +2,8 @@
 //!
 //! These settings are not part of [`super::ClientOptions`], because programs write all fields of that structure.
 
-use crate::protocol::credentials::Credentials;
-use crate::tls::Dialer;
+use raftmq_net::tls::Dialer;
+use raftmq_protocol::credentials::Credentials;
 
 /// Settings for clusters with accounts or TLS. See [`super::Client::start_secured`].
 #[derive(Debug, Clone)]

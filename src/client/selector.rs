@@ -5,7 +5,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::protocol::queue::MessageQueue;
+use raftmq_protocol::queue::MessageQueue;
 
 /// Takes the queues of a topic in turn.
 #[derive(Debug, Default)]

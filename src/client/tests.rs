@@ -8,6 +8,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use raftmq_net::remoting::{Connection, RemotingCommand, RemotingServer};
+use raftmq_net::remoting::{Request, RequestHandler, ServerOptions};
+use raftmq_protocol::body::ConsumerIdList;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::heartbeat::HeartbeatData;
+use raftmq_protocol::properties;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::record::RecordParts;
+use raftmq_protocol::route::{BrokerData, QueueData, TopicRouteData};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -15,16 +25,6 @@ use super::{
     Client, ClientError, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions,
     LitePullConsumer, LitePullOptions, Message, Producer, ProducerOptions, PushConsumer,
 };
-use crate::protocol::body::ConsumerIdList;
-use crate::protocol::code::{request, response};
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::heartbeat::HeartbeatData;
-use crate::protocol::properties;
-use crate::protocol::queue::MessageQueue;
-use crate::protocol::record::RecordParts;
-use crate::protocol::route::{BrokerData, QueueData, TopicRouteData};
-use crate::remoting::{Connection, RemotingCommand, RemotingServer};
-use crate::remoting::{Request, RequestHandler, ServerOptions};
 
 const TOPIC: &str = "T";
 const LIMIT: Duration = Duration::from_secs(60);

@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
+use raftmq_protocol::code::request;
+use raftmq_protocol::properties::{TIMER_DELAY_MS, TIMER_DELIVER_MS};
+use raftmq_protocol::recall_handle::RecallHandle;
+
 use super::error::ClientError;
 use super::message::{Message, SendResult};
 use super::producer::Producer;
 use super::remote::Ask;
-use crate::protocol::code::request;
-use crate::protocol::properties::{TIMER_DELAY_MS, TIMER_DELIVER_MS};
-use crate::protocol::recall_handle::RecallHandle;
 
 /// The result of sending a message that consumers see later.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +28,7 @@ impl Message {
     /// Sets when consumers see the message, in milliseconds since 1970. It cannot be part of a batch.
     ///
     /// ```
-    /// use raftmq::client::Message;
+    /// use raftmq_client::Message;
     ///
     /// let reminder = Message::new("Reminders", "call back").with_delivery_at(1_900_000_000_000);
     /// assert_eq!(reminder.property("TIMER_DELIVER_MS"), Some("1900000000000"));
@@ -54,10 +55,10 @@ impl Producer {
     /// Sends a message with a delivery time, as [`Producer::send`] does. The result also has the handle for a recall.
     ///
     /// ```no_run
-    /// # async fn example(producer: raftmq::client::Producer) -> Result<(), raftmq::client::ClientError> {
+    /// # async fn example(producer: raftmq_client::Producer) -> Result<(), raftmq::client::ClientError> {
     /// use std::time::Duration;
     ///
-    /// use raftmq::client::Message;
+    /// use raftmq_client::Message;
     ///
     /// let reminder = Message::new("Reminders", "unpaid").with_delivery_after(Duration::from_secs(3600));
     /// let result = producer.send_timed(&reminder).await?;

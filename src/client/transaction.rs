@@ -15,6 +15,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use raftmq_net::remoting::header::{CheckTransactionHeader, EndTransactionHeader};
+use raftmq_net::remoting::{Connection, RemotingCommand};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::record::RecordView;
+use raftmq_protocol::sysflag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
 use tokio::sync::{Semaphore, mpsc};
 
 use super::error::ClientError;
@@ -23,12 +29,6 @@ use super::message::{Message, ReceivedMessage, SendResult};
 use super::producer::{Producer, ProducerOptions};
 use super::remote::Ask;
 use super::trace::Tracer;
-use crate::protocol::code::{request, response};
-use crate::protocol::message_id::OffsetMessageId;
-use crate::protocol::record::RecordView;
-use crate::protocol::sysflag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
-use crate::remoting::header::{CheckTransactionHeader, EndTransactionHeader};
-use crate::remoting::{Connection, RemotingCommand};
 
 /// The most concurrent checks.
 const CHECKS_AT_ONCE: usize = 16;
@@ -56,7 +56,7 @@ pub struct TransactionResult {
 }
 
 /// A broker's question about the outcome of a transaction.
-pub(crate) struct Question {
+pub struct Question {
     pub command: RemotingCommand,
     pub connection: Arc<Connection>,
 }
@@ -103,14 +103,14 @@ impl Drop for Running {
 /// Sends messages that a local transaction commits or rolls back. Cheap to clone.
 ///
 /// ```no_run
-/// use raftmq::client::{
+/// use raftmq_client::{
 ///     Client, ClientOptions, Message, ProducerOptions, TransactionProducer, TransactionState,
 /// };
 ///
 /// # async fn store_order(_id: &str) -> Result<(), std::io::Error> { Ok(()) }
 /// # fn minutes_ago(_minutes: i64) -> i64 { 0 }
 /// # async fn is_stored(_id: &str) -> Result<bool, std::io::Error> { Ok(true) }
-/// # async fn example() -> Result<(), raftmq::client::ClientError> {
+/// # async fn example() -> Result<(), raftmq_client::ClientError> {
 /// let client = Client::start(ClientOptions::new("127.0.0.1:9876")).await?;
 /// let options = ProducerOptions::new("orders");
 /// let producer = TransactionProducer::start(&client, options, |message| async move {

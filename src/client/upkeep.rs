@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use raftmq_protocol::body::{BrokerStatsData, ProducerConnection, ResetOffsetBody};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::queue::MessageQueue;
+
 use super::admin::Admin;
 use super::error::ClientError;
 use super::remote::Ask;
-use crate::protocol::body::{BrokerStatsData, ProducerConnection, ResetOffsetBody};
-use crate::protocol::code::{request, response};
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::group::SubscriptionGroupConfig;
-use crate::protocol::queue::MessageQueue;
 
 /// The new offsets of a consumer group.
 #[derive(Debug, Clone, Copy)]
@@ -135,7 +136,8 @@ impl Admin {
 
     /// One of the tables that raftmq's brokers have beside their counters, as JSON.
     #[cfg(not(madsim))]
-    pub(crate) async fn table(
+    #[doc(hidden)]
+    pub async fn table(
         &self,
         address: &str,
         name: &str,

@@ -77,7 +77,7 @@ impl Checkpointer {
     pub(super) fn is_due(&self, applied_end: Position) -> bool {
         let enough = applied_end.0.saturating_sub(self.saved_at.0) >= self.interval_bytes;
         #[cfg(madsim)]
-        let enough = enough || crate::hooks::buggify::early_checkpoint();
+        let enough = enough || raftmq_base::hooks::buggify::early_checkpoint();
         enough && !self.busy.load(Ordering::Acquire)
     }
 

@@ -7,6 +7,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use raftmq_replication::machine::{Refusal, Slot, Urgency};
 use smallvec::SmallVec;
 
 use super::light_queues::Ahead;
@@ -14,7 +15,6 @@ use super::popped::Revival;
 use super::proposal::{CommandOutcome, MessagesProposal, NewMessage, Proposal, records_bytes};
 use super::sequencer::{GroupSequencer, Plan, Taken, encoded_bytes};
 use super::timers::TimersAdvance;
-use crate::replication::machine::{Refusal, Slot, Urgency};
 use crate::state::{Command, TimerPlace};
 
 /// Called with the outcome of a delivery; must not block.

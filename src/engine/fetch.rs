@@ -5,15 +5,15 @@
 
 use bytes::Bytes;
 use raft_log::Position;
+use raftmq_protocol::filter::PropertyFilter;
+use raftmq_protocol::outline::Outline;
+use raftmq_protocol::record::{self, RecordView};
 use smallvec::SmallVec;
 
 use super::light_queues::is_at;
 use super::select::Chosen;
 use super::verdicts::Selection;
 use super::view::{GroupView, QueueBounds};
-use crate::protocol::filter::PropertyFilter;
-use crate::protocol::outline::Outline;
-use crate::protocol::record::{self, RecordView};
 use crate::store::StoreError;
 use crate::store::extent::{QueueKey, Unit};
 use crate::store::log::{CommittedLog as _, entry_at_or_below};

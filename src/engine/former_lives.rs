@@ -11,13 +11,13 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use raft_log::Position;
+use raftmq_protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use raftmq_protocol::properties;
+use raftmq_protocol::record::RecordView;
 
 use super::delivery::{DeliveryOutcome, DeliveryProposal};
 use super::proposal::NewMessage;
 use super::sequencer::GroupSequencer;
-use crate::protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
-use crate::protocol::properties;
-use crate::protocol::record::RecordView;
 
 /// The life of its topic to which a message was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl NewMessage {
     ///
     /// A committed message names the position of its half message. For any other, that field holds the negative of
     /// the record's position until the leader has placed the message.
-    pub(crate) fn that_waited(
+    pub fn that_waited(
         record: &RecordView<'_>,
         stored: &Bytes,
         store_host: SocketAddr,

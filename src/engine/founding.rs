@@ -16,7 +16,7 @@ impl GroupView {
     ///
     /// # Errors
     /// When the log is damaged at its beginning.
-    pub(crate) fn is_new(&self) -> Result<bool, StoreError> {
+    pub fn is_new(&self) -> Result<bool, StoreError> {
         let (level, is_empty) = self.with_state(|state| (state.level(), state.is_untouched()));
         if level > 0 || is_empty {
             return Ok(level == 0);

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raft_log::Position;
+use raftmq_base::hash::FastMap;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::outline::Outline;
+use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_protocol::{light_queue, lite_topic};
 
 use super::proposal::NewMessage;
 use super::sequencer::GroupSequencer;
 use super::shared::{Shared, TopicRef};
 use super::view::{GroupView, QueueBounds};
-use crate::hash::FastMap;
-use crate::protocol::group::SubscriptionGroupConfig;
-use crate::protocol::outline::Outline;
-use crate::protocol::topic::{TopicConfig, permission};
-use crate::protocol::{light_queue, lite_topic};
 use crate::state::{Command, LIGHT_QUEUE_ID, State, level};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;

@@ -5,12 +5,12 @@
 
 use bytes::Bytes;
 use raft_log::{LogIndex, Position, Term};
+use raftmq_protocol::outline::Outline;
+use raftmq_protocol::properties::Indexed;
+use raftmq_protocol::record::{RecordView, place_of};
 
 use super::light_queues::is_at;
 use super::view::{GroupView, QueueBounds};
-use crate::protocol::outline::Outline;
-use crate::protocol::properties::Indexed;
-use crate::protocol::record::{RecordView, place_of};
 use crate::store::StoreError;
 use crate::store::extent::{QueueKey, Unit, store_timestamp_ms};
 use crate::store::log::CommittedLog as _;
@@ -160,7 +160,7 @@ impl GroupView {
     ///
     /// # Errors
     /// When the log is damaged there, so that nobody can tell.
-    pub(crate) fn read_message_at(&self, position: Position) -> Result<Option<Bytes>, StoreError> {
+    pub fn read_message_at(&self, position: Position) -> Result<Option<Bytes>, StoreError> {
         let visible = self.min_position()..self.max_position();
         let read = |bytes: u32| {
             let left = visible.end.0.saturating_sub(position.0);

@@ -13,6 +13,11 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use raft_log::{LogIndex, Position};
+use raftmq_base::hash::FastMap;
+use raftmq_protocol::light_queue;
+use raftmq_protocol::names::TIMER_TOPIC;
+use raftmq_protocol::properties::{self, REAL_TOPIC};
+use raftmq_replication::machine::{ApplyOutcome, Committed, Machine, Refusal};
 
 use super::checkpointer::Checkpointer;
 use super::dedup::{KeyCollector, KeyWindow};
@@ -20,17 +25,12 @@ use super::effects::{Arrival, EffectsSink};
 use super::marks::{Mark, is_marked};
 use super::proposal::GroupPending;
 use super::shared::Shared;
-use crate::hash::FastMap;
-use crate::metrics::traffic::{Gathered, TopicTraffic, Traffic};
-use crate::protocol::light_queue;
-use crate::protocol::names::TIMER_TOPIC;
-use crate::protocol::properties::{self, REAL_TOPIC};
-use crate::replication::machine::{ApplyOutcome, Committed, Machine, Refusal};
 use crate::state::payload::{self, Payload, PayloadError};
 use crate::state::{CommandBatch, LEVEL, LIGHT_QUEUE_ID, Misfit, QueueRun, State};
 use crate::store::StoreError;
 use crate::store::extent::{RecordFacts, RecordSink};
 use crate::store::log::LogEntry;
+use crate::traffic::{Gathered, TopicTraffic, Traffic};
 
 /// The most topic names that are remembered.
 const NAMES: usize = 1 << 16;
@@ -222,7 +222,7 @@ impl Machine for GroupMachine {
         self.shared.applied_end.store(entry.end().0, Ordering::Release);
         self.shared.applied.store(entry.index.0, Ordering::Release);
         #[cfg(madsim)]
-        crate::hooks::observe::state(entry.index, || self.shared.state.read().digest());
+        crate::observe::state(entry.index, || self.shared.state.read().digest());
         match pending {
             Some(pending) if fits => {
                 self.runs.count(&self.shared);

@@ -8,18 +8,18 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use raft_log::LogIndex;
+use raftmq_replication::machine::Slot;
 
 use super::dedup::KeyedProposal;
 use super::delivery::{Advance, DeliveryOutcome, DeliveryProposal, DeliveryReply, DueMessages};
 use super::light_queues::Ahead;
 use super::proposal::{CommandOutcome, Proposal, SendOutcome};
 use super::sequencer::{Fit, GroupSequencer, Plan, Taken, encoded_bytes};
-use crate::replication::machine::Slot;
 use crate::state::{Command, CommittedOffset};
 
 /// Copies for one queue.
-pub(crate) struct Copies {
-    /// The name of the progress, see [`crate::protocol::mirror::progress_name`].
+pub struct Copies {
+    /// The name of the progress, see [`raftmq_protocol::mirror::progress_name`].
     pub progress: Arc<str>,
     /// The offsets at the origin that are done with these copies.
     pub span: Range<i64>,

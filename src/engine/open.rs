@@ -35,7 +35,7 @@ use crate::store::worker::Worker;
 pub struct StateSnapshot {
     /// The last entry it contains.
     pub index: LogIndex,
-    /// The bytes that [`crate::replication::machine::Machine::snapshot`] gave.
+    /// The bytes that [`raftmq_replication::machine::Machine::snapshot`] gave.
     pub state: Bytes,
 }
 

@@ -7,9 +7,9 @@
 use std::sync::Arc;
 
 use raft_log::{LogIndex, Position};
+use raftmq_base::hash::FastMap;
 
 use super::light_queues::LightOverlay;
-use crate::hash::FastMap;
 use crate::state::{Command, CommittedOffset, Kind, State, Timers, level};
 
 /// Applied transactions are removed from `ended` only when it has at least this many.
@@ -283,6 +283,6 @@ impl TopicOverlay {
 }
 
 fn write_queue_nums(config_json: &[u8]) -> i32 {
-    serde_json::from_slice::<crate::protocol::topic::TopicConfig>(config_json)
+    serde_json::from_slice::<raftmq_protocol::topic::TopicConfig>(config_json)
         .map_or(0, |config| config.write_queue_nums)
 }

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raft_log::LogIndex;
+use raftmq_base::hash::{FastHasher, FastMap};
+use raftmq_protocol::topic::TopicConfig;
 
 use super::delivery::Advance;
 use super::sequencer::GroupSequencer;
-use crate::hash::{FastHasher, FastMap};
-use crate::protocol::topic::TopicConfig;
 use crate::state::{AckedBatch, Command, Kind};
 
 /// Batches that entries have changed are forgotten only when there are at least this many.

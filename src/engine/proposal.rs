@@ -9,14 +9,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 use raft_log::{LogIndex, Position};
+use raftmq_protocol::record;
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_replication::machine::Refusal;
 use smallvec::SmallVec;
 
 use super::dedup::KeyedProposal;
 use super::delivery::{DeliveryOutcome, DeliveryProposal};
 use super::transactions::{TransactionOutcome, TransactionProposal};
-use crate::protocol::record;
-use crate::protocol::topic::TopicConfig;
-use crate::replication::machine::Refusal;
 use crate::state::Command;
 use crate::state::audit::AuditRecord;
 

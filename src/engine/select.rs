@@ -9,13 +9,13 @@
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
+use raftmq_protocol::outline::Outline;
 use smallvec::SmallVec;
 
 use super::fetch::{FetchLimits, FetchResult, FetchStatus, Taken, empty};
 use super::light_queues::is_at;
 use super::verdicts::{Selected, Selection};
 use super::view::{GroupView, QueueBounds};
-use crate::protocol::outline::Outline;
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 use crate::store::log::CommittedLog as _;

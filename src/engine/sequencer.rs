@@ -10,6 +10,10 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use prost::Message as _;
 use raft_log::{Position, Term};
+use raftmq_base::hash::FastMap;
+use raftmq_protocol::mirror;
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
 use super::dedup::KeysInFlight;
 use super::light_queues::{self, Ahead, NUMBER_BYTES_MAX};
@@ -22,10 +26,6 @@ use super::proposal::{
 };
 use super::shared::Shared;
 use super::timers;
-use crate::hash::FastMap;
-use crate::protocol::mirror;
-use crate::protocol::topic::TopicConfig;
-use crate::replication::machine::{Refusal, Sequencer, Slot, Urgency};
 use crate::state::{Command, CommandBatch, Kind, payload};
 
 /// An upper bound for the encoded store timestamp of a batch and the mark of a first entry, and for the length prefix
@@ -381,7 +381,7 @@ impl Sequencer for GroupSequencer {
             return None;
         }
         self.last_store_timestamp_ms = self.store_timestamp_ms(slot);
-        mistake!(TimeGoesBack => self.last_store_timestamp_ms = crate::clock::now_ms());
+        mistake!(TimeGoesBack => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
         let founds_group = std::mem::take(&mut self.founds_group);
         Some(plan.write(slot, self.last_store_timestamp_ms, founds_group, payload))
     }

@@ -8,18 +8,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::{Mutex, RwLock};
 use raft_log::Position;
+use raftmq_base::hash::FastMap;
+use raftmq_protocol::topic::TopicConfig;
 
 use super::dedup::Dedup;
 use super::lease_clock::LeaseClock;
 use super::marks::Marks;
 use super::new_timers::NewTimers;
 use super::verdicts::Verdicts;
-use crate::hash::FastMap;
-use crate::metrics::traffic::Traffic;
-use crate::protocol::topic::TopicConfig;
 use crate::state::State;
 use crate::store::extent::Extents;
 use crate::store::void::VoidingLog;
+use crate::traffic::Traffic;
 
 /// A topic as request processors see it; cheap to clone.
 #[derive(Debug, Clone, PartialEq)]

@@ -25,13 +25,13 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use raft_log::{LogIndex, Position, Term};
+use raftmq_protocol::properties::PropertiesBuilder;
+use raftmq_protocol::record;
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_replication::machine::{Committed, Machine, Sequencer, Slot};
 use smallvec::smallvec;
 
 use super::*;
-use crate::protocol::properties::PropertiesBuilder;
-use crate::protocol::record;
-use crate::protocol::topic::TopicConfig;
-use crate::replication::machine::{Committed, Machine, Sequencer, Slot};
 use crate::state::Command;
 use crate::store::checkpoint::MemoryCheckpoint;
 use crate::store::log::LogEntry;

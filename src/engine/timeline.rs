@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use raft_log::Position;
+use raftmq_protocol::timer;
 
 use super::timers::TimersRead;
 use super::view::GroupView;
-use crate::protocol::timer;
 use crate::state::{TimerPlace, TimerProgress};
 use crate::store::StoreError;
 use crate::store::extent::Unit;

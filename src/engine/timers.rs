@@ -7,13 +7,14 @@
 //! stores it, and store timestamps never go back. So timers behind the entries that were read are due later than the
 //! last of these. A delivery goes farther only if the timers that were stored since are due later too ([`NewTimers`]).
 
+use raftmq_protocol::names::TIMER_TOPIC;
+use raftmq_protocol::properties::{self, TIMER_OUT_MS};
+use raftmq_protocol::timer;
+
 use super::new_timers::NewTimers;
 use super::proposal::{MessagesProposal, NewMessage};
 use super::sequencer::GroupSequencer;
 use super::view::GroupView;
-use crate::protocol::names::TIMER_TOPIC;
-use crate::protocol::properties::{self, TIMER_OUT_MS};
-use crate::protocol::timer;
 use crate::state::{Command, TimerPlace, TimerProgress};
 use crate::store::StoreError;
 use crate::store::extent::Unit;

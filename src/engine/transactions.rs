@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_replication::machine::{Refusal, Slot, Urgency};
 use smallvec::smallvec;
 
 use super::former_lives::Life;
@@ -14,8 +16,6 @@ use super::proposal::{
 };
 use super::sequencer::{Fit, GroupSequencer, Plan, Taken, encoded_bytes};
 use super::timers;
-use crate::protocol::topic::TopicConfig;
-use crate::replication::machine::{Refusal, Slot, Urgency};
 use crate::state::Command;
 
 /// Stands for an offset that is not known yet. No other offset takes more bytes when it is encoded.

@@ -10,11 +10,11 @@
 use std::ops::Range;
 
 use parking_lot::Mutex;
+use raftmq_base::hash::FastMap;
+use raftmq_protocol::filter::PropertyFilter;
 use sha2::{Digest as _, Sha256};
 use smallvec::SmallVec;
 
-use crate::hash::FastMap;
-use crate::protocol::filter::PropertyFilter;
 use crate::store::extent::QueueKey;
 
 /// The messages of a block: neighbours in their queue.

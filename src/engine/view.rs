@@ -7,19 +7,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raft_log::{LogIndex, Position};
+use raftmq_protocol::data_version::DataVersion;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::{light_queue, mirror};
 use tokio::sync::watch;
 
 use super::dedup::DedupFigures;
 use super::marks::{Mark, Verdict};
 use super::shared::{Shared, TopicRef};
-use crate::metrics::traffic::Traffic;
-use crate::protocol::data_version::DataVersion;
-use crate::protocol::group::SubscriptionGroupConfig;
-use crate::protocol::{light_queue, mirror};
 use crate::state::{QueueLock, QueueProgress, State};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 use crate::store::log::CommittedLog as _;
+use crate::traffic::Traffic;
 
 /// A group's name and settings.
 pub type NamedGroup = (Arc<str>, Arc<SubscriptionGroupConfig>);

@@ -139,7 +139,7 @@ pub mod request {
         AUTH_GET_ACL = 3009,
         AUTH_LIST_ACL = 3010,
         /// raftmq's own: a member reports its role, term, leader and progress. No fields. The answer's body is
-        /// [`crate::protocol::body::RaftStatus`] as JSON. Every member answers for itself.
+        /// [`crate::body::RaftStatus`] as JSON. Every member answers for itself.
         RAFT_STATUS = 9001,
         /// raftmq's own: the group's leader hands leadership over. The optional field `target` is a raft id. Without it
         /// the leader chooses the member whose log is most complete. The answer's field `target` is the new leader.
@@ -156,13 +156,13 @@ pub mod request {
         /// `signedText` and `signature` say so. A refusal has the field `isUnknown`.
         CHECK_ACCESS = 9005,
         /// raftmq's own: what operators have changed, from number `from` on. The answer's body is
-        /// [`crate::protocol::body::AuditLog`].
+        /// [`crate::body::AuditLog`].
         GET_AUDIT_LOG = 9006,
         /// raftmq's own: a member or a name server has the leader record a change that is not part of the replicated
         /// state.
         NOTE_CHANGE = 9007,
         /// raftmq's own: a front end for another protocol tells which clients use it. No fields. The body is
-        /// [`crate::protocol::body::FrontEndClients`] as JSON. Every member notes it for itself.
+        /// [`crate::body::FrontEndClients`] as JSON. Every member notes it for itself.
         TELL_FRONT_END_CLIENTS = 9008,
         /// raftmq's own: the group's leader adds, removes or replaces a member.
         CHANGE_MEMBERS = 9020,

@@ -126,7 +126,7 @@ pub fn offset_in(message: &[u8], queue: &str) -> Option<i64> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::protocol::properties::PropertiesBuilder;
+    use crate::properties::PropertiesBuilder;
 
     fn naming(queues: &str) -> Bytes {
         let mut properties = PropertiesBuilder::new();

@@ -9,22 +9,22 @@ use super::fastjson::JsonBody;
 /// No consumer group has a colon in its name, so no client can commit under such a name.
 const PROGRESS_PREFIX: &str = "mirror:";
 /// The most messages in one request that stores copies.
-pub(crate) const COPIES_MAX: usize = 1024;
+pub const COPIES_MAX: usize = 1024;
 
 /// The name under which a broker keeps, among the offsets of groups, how far the queues of `origin` are copied.
-pub(crate) fn progress_name(origin: &str) -> String {
+pub fn progress_name(origin: &str) -> String {
     format!("{PROGRESS_PREFIX}{origin}")
 }
 
 /// Whether offsets under this name are those of a mirror.
-pub(crate) fn is_progress(name: &str) -> bool {
+pub fn is_progress(name: &str) -> bool {
     name.starts_with(PROGRESS_PREFIX)
 }
 
 /// The committed offsets of all consumer groups of a broker.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct AllOffsets {
+pub struct AllOffsets {
     /// By `topic@group` and queue id.
     pub offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
 }

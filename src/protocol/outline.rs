@@ -70,7 +70,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::protocol::record::{MAGIC_V1, RecordParts};
+    use crate::record::{MAGIC_V1, RecordParts};
 
     /// A record, in version 2 if so asked.
     fn record(born: &str, store: &str, v2: bool, body: &[u8], properties: &[u8]) -> Vec<u8> {

@@ -31,7 +31,7 @@ impl<V> Default for QueueMap<V> {
 }
 
 impl<'de, V: Deserialize<'de>> Deserialize<'de> for QueueMap<V> {
-    /// Reads a map whose keys are a queue's JSON as text. [`crate::protocol::fastjson::normalize`]
+    /// Reads a map whose keys are a queue's JSON as text. [`crate::fastjson::normalize`]
     /// makes such keys from object keys.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let Some(raw) = Option::<BTreeMap<String, V>>::deserialize(deserializer)? else {

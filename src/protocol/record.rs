@@ -78,7 +78,7 @@ pub fn place_of(records: &[u8]) -> Option<(i32, i64, usize)> {
 
 /// Writes its position into each of `records`, which are whole and lie in the log from `first` on.
 #[cfg(not(madsim))]
-pub(crate) fn set_positions(records: &mut [u8], first: u64) {
+pub fn set_positions(records: &mut [u8], first: u64) {
     let mut at = 0;
     while let Some((_, _, length)) = place_of(&records[at..]) {
         let position = (first + at as u64).to_be_bytes();

@@ -228,7 +228,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
     pub async fn run(mut self) -> Result<(), ApplyError> {
         while let Some(work) = self.work.recv().await {
             #[cfg(madsim)]
-            crate::hooks::buggify::apply_lag().await;
+            raftmq_base::hooks::buggify::apply_lag().await;
             match work {
                 Work::Entries(entries) => self.apply(entries).await?,
                 Work::Stored { first, last } => self.apply_stored(first, last).await?,
@@ -315,7 +315,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
             self.last = (entry.index, entry.term);
             let entry = Committed::from(entry);
             #[cfg(madsim)]
-            crate::hooks::observe::applied(&self.group, &entry);
+            crate::observe::applied(&self.group, &entry);
             let ApplyOutcome { compact_to: asked } = self.machine.apply(entry, pending);
             compact_to = compact_to.max(asked);
         }

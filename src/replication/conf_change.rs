@@ -95,7 +95,7 @@ mod tests {
     use raft::storage::MemStorage;
 
     use super::*;
-    use crate::replication::slog_bridge;
+    use crate::slog_bridge;
 
     #[test]
     fn raft_gets_any_membership_after_any_other() {

@@ -7,7 +7,7 @@ use raft_log::{Fatal, LogError};
 
 use super::applier::ApplyError;
 use super::options::FatalHandler;
-use crate::replication::MemberName;
+use crate::MemberName;
 
 /// Why a member ends.
 #[derive(Debug, thiserror::Error)]

@@ -4,9 +4,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raftmq_base::metrics::histogram::Histogram;
 use tokio::time::Duration;
-
-use crate::metrics::histogram::Histogram;
 
 /// Upper bounds of the buckets for durations, in microseconds.
 const MICROSECONDS: &[u64] = &[

@@ -19,7 +19,7 @@ use super::{has_entries, identity_of, membership_of};
 const LEAP: u64 = 1_000;
 
 /// Makes the log the beginning of a new history. `address` is where the member's peers will reach it.
-pub(crate) async fn begin_successor<D: Disk>(
+pub async fn begin_successor<D: Disk>(
     log: &mut Log<D>,
     options: &ReplicaOptions,
     address: String,
@@ -40,7 +40,7 @@ pub(crate) async fn begin_successor<D: Disk>(
 }
 
 /// The other members of a stopped member's group that run with entries of its history, with their addresses.
-pub(crate) async fn running_peers<D: Disk>(
+pub async fn running_peers<D: Disk>(
     log: &Log<D>,
     options: &ReplicaOptions,
 ) -> Result<BTreeMap<u64, String>, StartError> {

@@ -11,10 +11,10 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use raftmq_base::clock;
 use tokio::time::{Duration, Instant};
 
 use super::peers::Roster;
-use crate::clock;
 
 /// Clocks show whole milliseconds.
 const RESOLUTION: Duration = Duration::from_millis(1);
@@ -159,7 +159,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::replication::{Listen, ReplicaOptions};
+    use crate::{Listen, ReplicaOptions};
 
     const HOUR_S: i64 = 3_600;
     /// The right time when a test begins.

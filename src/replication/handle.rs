@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_log::{LogIndex, Membership, Position, Term};
+use raftmq_base::clock;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 
@@ -19,7 +20,6 @@ use super::machine::Refusal;
 use super::owner::ChangeReply;
 use super::peers::Roster;
 use super::queue::ProposalQueue;
-use crate::clock;
 
 /// The role of a member in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -280,7 +280,7 @@ impl<P> ReplicaHandle<P> {
     }
 
     /// The history to which this member's log belongs.
-    pub(crate) fn lineage(&self) -> &Lineage {
+    pub fn lineage(&self) -> &Lineage {
         &self.inner.roster.lineage
     }
 

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use bytes::{Bytes, BytesMut};
 use raft_log::{LogIndex, Position, Term};
 
-use crate::replication::MemberName;
+use crate::MemberName;
 
 /// Why a proposal was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -18,7 +18,7 @@ impl MemberName {
     }
 
     /// The names of several members, with commas.
-    pub(crate) fn list<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
+    pub fn list<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
         Vec::from_iter(ids.into_iter().map(|id| MemberName(*id).to_string())).join(", ")
     }
 }

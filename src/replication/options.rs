@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_log::Fatal;
+use raftmq_net::tls::Members;
 use tokio::net::TcpListener;
-
-use crate::tls::Members;
 
 /// When an entry counts as stored on this member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::heartbeat::{ConsumerData, HeartbeatData, SubscriptionData};
-use raftmq::protocol::record::{RecordView, records};
-use raftmq::remoting::header::EncodeHeader as _;
-use raftmq::remoting::header::{PullHeader, SendHeader};
-use raftmq::remoting::{
+use raftmq_net::remoting::header::EncodeHeader as _;
+use raftmq_net::remoting::header::{PullHeader, SendHeader};
+use raftmq_net::remoting::{
     ClientOptions, Connection, RemotingClient, RemotingCommand, Request, RequestHandler,
 };
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::heartbeat::{ConsumerData, HeartbeatData, SubscriptionData};
+use raftmq_protocol::record::{RecordView, records};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

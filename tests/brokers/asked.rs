@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use raftmq::protocol::body::{ConsumeTimeSpanBody, ConsumerStatusBody, SubscriptionBody};
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::queue::{MessageQueue, QueueMap};
-use raftmq::remoting::{ClientOptions, Connection, RemotingClient, Request, RequestHandler};
+use raftmq_net::remoting::{ClientOptions, Connection, RemotingClient, Request, RequestHandler};
+use raftmq_protocol::body::{ConsumeTimeSpanBody, ConsumerStatusBody, SubscriptionBody};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::queue::{MessageQueue, QueueMap};
 
 use super::ask::{Ask, heartbeat};
 use super::cluster::{Cluster, LIMIT};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use raftmq::broker::Broker;
-use raftmq::config::{BrokerConfig, Configuration};
-use raftmq::replication::{Listen, ReplicaStatus};
+use raftmq_replication::{Listen, ReplicaStatus};
+use raftmq_server::broker::Broker;
+use raftmq_server::config::{BrokerConfig, Configuration};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;

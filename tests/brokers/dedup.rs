@@ -1,10 +1,10 @@
 //! Topics that store each message once: what the attribute takes, and which messages are copies.
 
 use bytes::BytesMut;
-use raftmq::protocol::batch;
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::remoting::RemotingCommand;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::batch;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::time::timeout;
 
 use super::ask::{Ask, bodies_of, number, pull_command, send_command};

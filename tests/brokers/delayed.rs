@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer,
     ProducerOptions, PushConsumer,
 };
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::protocol::record::RecordView;
-use raftmq::remoting::RemotingCommand;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::record::RecordView;
 
 use super::ask::{Ask, bodies_of, number, pull_command, records_of, send_command};
 use super::cluster::Cluster;

@@ -1,6 +1,6 @@
 //! The leader dies or is stopped: acknowledged messages stay, and any member that clients ask goes on serving.
 
-use raftmq::protocol::code::request;
+use raftmq_protocol::code::request;
 
 use super::ask::{Ask, number};
 use super::cluster::{Cluster, LIMIT};

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use raftmq::protocol::body::CheckClientBody;
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::heartbeat::SubscriptionData;
-use raftmq::remoting::RemotingCommand;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::body::CheckClientBody;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::heartbeat::SubscriptionData;
 use tokio::time::{sleep, timeout};
 
 use super::ask::{Ask, bodies_of, heartbeat_data, number, pull_command, send_command};

@@ -2,7 +2,7 @@
 
 mod waiting;
 
-use raftmq::protocol::code::request;
+use raftmq_protocol::code::request;
 use tokio::time::timeout;
 
 use super::ask::Ask;

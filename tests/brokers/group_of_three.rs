@@ -1,6 +1,6 @@
 //! Three members: every member answers for the group.
 
-use raftmq::protocol::code::{request, response};
+use raftmq_protocol::code::{request, response};
 use tokio::time::timeout;
 
 use super::ask::{Ask, bodies_of, heartbeat, number, pull_command, records_of, send_command};

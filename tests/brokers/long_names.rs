@@ -1,12 +1,12 @@
 //! Groups whose names have the greatest length that clients allow.
 
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer,
     ProducerOptions, PushConsumer,
 };
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::remoting::RemotingCommand;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use raft_log::RealDisk;
-use raftmq::broker::{Host, ThisMachine};
-use raftmq::replication::FatalHandler;
-use raftmq::store::StoreError;
-use raftmq::store::checkpoint::CheckpointStore;
-use raftmq::store::worker::Worker;
+use raftmq_engine::store::StoreError;
+use raftmq_engine::store::checkpoint::CheckpointStore;
+use raftmq_engine::store::worker::Worker;
+use raftmq_replication::FatalHandler;
+use raftmq_server::broker::{Host, ThisMachine};
 
 /// The machine that runs the tests, except for these values.
 #[derive(Debug, Clone, Copy)]

@@ -1,9 +1,9 @@
 //! Topics and groups that are deleted and made again serve each new message, and nothing of their former life.
 
-use raftmq::protocol::body::ConsumeStats;
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::remoting::RemotingCommand;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::body::ConsumeStats;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::time::timeout;
 
 use super::ask::{Ask, bodies_of, number, pull_command, send_command};
@@ -79,7 +79,7 @@ impl Broker {
 
     /// The bodies that a pop gets. It waits for some.
     async fn pop(&self, invisible_ms: &str) -> Vec<String> {
-        let born_ms = raftmq::clock::now_ms().to_string();
+        let born_ms = raftmq_base::clock::now_ms().to_string();
         let pop = [
             ("consumerGroup", GROUP),
             ("topic", TOPIC),

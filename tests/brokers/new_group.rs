@@ -1,6 +1,6 @@
 //! A new group reaches the highest feature level however its first minutes go.
 
-use raftmq::protocol::code::response;
+use raftmq_protocol::code::response;
 use tokio::time::timeout;
 
 use super::ask::{Ask, send_command};

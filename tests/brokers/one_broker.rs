@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand, RequestHandler};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, RequestHandler};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use raftmq::protocol::code::{request, response};
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand, RequestHandler};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, RequestHandler};
+use raftmq_protocol::code::{request, response};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::properties::{self, PropertiesBuilder};
-use raftmq::remoting::{
+use raftmq_net::remoting::{
     ClientOptions, Connection, RemotingClient, RemotingCommand, Request, RequestHandler,
 };
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::properties::{self, PropertiesBuilder};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use raftmq::clock::now_ms;
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::protocol::recall_handle::RecallHandle;
-use raftmq::remoting::RemotingCommand;
+use raftmq_base::clock::now_ms;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::recall_handle::RecallHandle;
 use tokio::time::timeout;
 
 use super::ask::{Ask, bodies_of, number, pull_command, records_of, send_command};

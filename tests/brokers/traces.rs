@@ -1,9 +1,9 @@
 //! What clients need to write traces.
 
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::properties::{self, PROPERTIES_BYTES_MAX, PropertiesBuilder};
-use raftmq::protocol::route::TopicList;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::properties::{self, PROPERTIES_BYTES_MAX, PropertiesBuilder};
+use raftmq_protocol::route::TopicList;
 
 use super::ask::{Ask, records_of, send_command};
 use super::cluster::Cluster;

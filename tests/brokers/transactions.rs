@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::heartbeat::{HeartbeatData, ProducerData};
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::remoting::{
+use raftmq_net::remoting::{
     ClientOptions, Connection, RemotingClient, RemotingCommand, Request, RequestHandler,
 };
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::heartbeat::{HeartbeatData, ProducerData};
+use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

@@ -1,12 +1,12 @@
 //! Maintenance requests of operators: each is carried out, or refused with a reason.
 
 use bytes::Bytes;
-use raftmq::protocol::body::{
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::body::{
     EpochEntryCache, HaRuntimeInfo, MessageRequestModeBody, QueryConsumeQueueBody,
 };
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
 
 use super::ask::{Ask, records_of, send_command};
 use super::cluster::{Cluster, LIMIT};

@@ -1,7 +1,7 @@
 //! Where a group without a committed offset begins in a queue.
 
-use raftmq::client::{Client, ClientOptions, ConsumeResult, ConsumerOptions, PushConsumer};
-use raftmq::protocol::code::{request, response};
+use raftmq_client::{Client, ClientOptions, ConsumeResult, ConsumerOptions, PushConsumer};
+use raftmq_protocol::code::{request, response};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

@@ -9,7 +9,7 @@ use crate::support::admin::{Answer, run, run_as};
 use crate::support::cluster::Cluster;
 use crate::support::poll;
 use crate::support::wire::Wire;
-use raftmq::protocol::code::request;
+use raftmq_protocol::code::request;
 use serde_json::{Value, json};
 
 const ANN: (&str, &str) = ("ann", "ann-secret");

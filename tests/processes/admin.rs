@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::support::cluster::{BROKER_NAME, Cluster};
 use crate::support::nodes::Nodes;
 use crate::support::{admin, poll};
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientOptions, LitePullConsumer, LitePullOptions, Producer, ProducerOptions,
 };
 use serde_json::Value;
@@ -260,7 +260,7 @@ async fn who_is_connected_is_shown() {
             .await
             .unwrap();
     let producer = Producer::start(&client, ProducerOptions::new("AdminProducers")).unwrap();
-    producer.send(&raftmq::client::Message::new(TOPIC, "x")).await.unwrap();
+    producer.send(&raftmq_client::Message::new(TOPIC, "x")).await.unwrap();
     let leader = cluster.address(cluster.await_leader(None).0).to_string();
     let consumers = ["consumerConnection", "-g", GROUP, "-b", &leader];
     let shown = poll::until("the consumer is known", LIMIT, || {

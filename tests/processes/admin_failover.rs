@@ -14,7 +14,7 @@ use crate::support::nodes::{GROUPS, Nodes};
 use crate::support::official::{self, say};
 use crate::support::poll;
 use crate::support::process::Process;
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer,
     ProducerOptions, PushConsumer, ReceivedMessage,
 };

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::support::cluster::Cluster;
 use crate::support::poll;
-use raftmq::store::checkpoint::{CheckpointStore as _, SledCheckpoint, Tally, seal, unseal};
+use raftmq_engine::store::checkpoint::{CheckpointStore as _, SledCheckpoint, Tally, seal, unseal};
 
 const DAMAGES: usize = 8;
 const TOPICS: usize = 300;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::cluster::Cluster;
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientOptions, ConsumeFrom, LitePullConsumer, LitePullOptions, Message, Producer,
     ProducerOptions, ReceivedMessage,
 };

@@ -16,7 +16,7 @@ use crate::support::plan::{PRODUCERS, Plan};
 use crate::support::pop::{POLLING_TIMEOUT, PopGroup, Popped};
 use crate::support::wire::{SUCCESS, Wire};
 use crate::support::{official, poll};
-use raftmq::clock::now_ms;
+use raftmq_base::clock::now_ms;
 
 const TOPIC: &str = "PoppedByMany";
 const QUEUES: i32 = 4;

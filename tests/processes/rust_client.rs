@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::support::cluster::Cluster;
 use crate::support::wire::{SUCCESS, Wire};
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions, LitePullConsumer,
     LitePullOptions, Message, MessageModel, Producer, ProducerOptions, PushConsumer,
     ReceivedMessage,

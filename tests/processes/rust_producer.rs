@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use crate::support::cluster::Cluster;
 use crate::support::wire::SUCCESS;
-use raftmq::client::{
+use raftmq_base::clock;
+use raftmq_client::{
     Client, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer,
     ProducerOptions, PushConsumer, ReceivedMessage, Tracer,
 };
-use raftmq::clock;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::timeout;

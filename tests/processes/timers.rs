@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::support::cluster::Cluster;
 use crate::support::poll;
 use crate::support::wire::{Record, SUCCESS, Wire};
-use raftmq::clock::now_ms;
+use raftmq_base::clock::now_ms;
 use serde_json::json;
 
 const TOPIC: &str = "Reminders";

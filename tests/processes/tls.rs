@@ -16,11 +16,11 @@ use crate::support::poll;
 use crate::support::ports::{HeldPorts, OWN_PORTS};
 use crate::support::process::Process;
 use crate::support::wire::Wire;
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientError, ClientOptions, ClientSecurity, Message, Producer, ProducerOptions,
 };
-use raftmq::config::{CertificateFiles, DialSettings};
-use raftmq::tls::Dialer;
+use raftmq_net::tls::Dialer;
+use raftmq_server::config::{CertificateFiles, DialSettings};
 
 const TOPIC: &str = "Secured";
 const LIMIT: Duration = Duration::from_secs(60);

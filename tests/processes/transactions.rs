@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::support::cluster::Cluster;
 use crate::support::poll;
 use crate::support::wire::Record;
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientOptions, Message, ProducerOptions, TransactionProducer, TransactionState,
 };
 
@@ -111,7 +111,7 @@ fn each_transaction_has_its_one_outcome_though_leaders_die() {
     let looked_up = Arc::clone(&ledger);
     let producer = runtime.block_on(async {
         let client = Client::start(ClientOptions::new(&cluster.name_servers())).await.unwrap();
-        let check = move |message: raftmq::client::ReceivedMessage| {
+        let check = move |message: raftmq_client::ReceivedMessage| {
             // A transaction that is not in the database was never executed.
             let known = looked_up.lock().unwrap().get(&message.message_id()).cloned();
             async move { known.map_or(TransactionState::Rollback, |(_, state)| state) }

@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures_util::future::join_all;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
-use raftmq::broker::{Broker, Distrust, keep};
-use raftmq::config::{BrokerConfig, Configuration, NamesrvConfig};
-use raftmq::namesrv::NameServer;
-use raftmq::replication::Listen;
+use raftmq_replication::Listen;
+use raftmq_server::broker::{Broker, Distrust, keep};
+use raftmq_server::config::{BrokerConfig, Configuration, NamesrvConfig};
+use raftmq_server::namesrv::NameServer;
 use tokio::sync::watch;
 
 use super::settings::{Listing, configs, name_server_settings};
@@ -76,7 +76,7 @@ pub(super) fn start_member(parameters: &Arc<Parameters>, number: usize) -> Membe
 }
 
 /// Runs a machine's process: it starts the brokers one after the other and stops them together, as
-/// `raftmq::broker::run` does.
+/// `raftmq_server::broker::run` does.
 async fn serve(
     machine: Machine,
     configs: Vec<BrokerConfig>,

@@ -84,7 +84,7 @@ impl Nemesis {
         let member = &cluster.members[victim];
         let name = &member.machine.name;
         cluster.trace.tell(format_args!("{name} has no more files to open"));
-        raftmq::open_files::set_short(member.node, true);
+        raftmq_base::open_files::set_short(member.node, true);
         member.machine.pace.set(|pace| pace.short = true);
         let attempts = dice.between(1, 6) as u32;
         if dice.one_in(3) {
@@ -104,7 +104,7 @@ impl Nemesis {
         }
         self.wait_ms(long_ms).await;
         cluster.trace.tell(format_args!("{name} has files again"));
-        raftmq::open_files::set_short(member.node, false);
+        raftmq_base::open_files::set_short(member.node, false);
         member.machine.pace.set(|pace| pace.short = false);
         member.machine.disk.refuse_opens(0);
     }

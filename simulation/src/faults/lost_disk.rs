@@ -4,7 +4,7 @@
 //! the disks the acknowledged messages would be gone.
 
 use raft_log::PAGE_BYTES;
-use raftmq::replication::Role;
+use raftmq_replication::Role;
 
 use super::Kind;
 use super::nemesis::Nemesis;

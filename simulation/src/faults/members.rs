@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use madsim::runtime::Handle;
 use raft_log::Membership;
-use raftmq::protocol::code::request;
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::code::request;
 use tokio::time::{Instant, sleep};
 
 use super::Kind;

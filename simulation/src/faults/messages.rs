@@ -2,7 +2,7 @@
 //!
 //! Invariant: every fault ends after a while. Then no message is repeated, reordered or held back.
 
-use raftmq::hooks::mischief::{self, Mischief};
+use raftmq_replication::mischief::{self, Mischief};
 
 use super::Kind;
 use super::nemesis::Nemesis;

@@ -60,10 +60,10 @@ pub fn heal(cluster: &Cluster, consumers: &Consumers, parameters: &Parameters) {
         member.machine.fill(0);
         member.machine.disk.set_capacity_bytes(None);
         member.machine.disk.forget_failures();
-        raftmq::open_files::set_short(member.node, false);
+        raftmq_base::open_files::set_short(member.node, false);
         cluster.resume(number);
     }
-    raftmq::hooks::mischief::stop();
+    raftmq_replication::mischief::stop();
     cluster.start_name_server_again();
     consumers.start_all();
 }
@@ -382,6 +382,6 @@ impl Nemesis {
 
     fn set_clock(&self, victim: usize, offset_ms: i64) {
         self.cluster.trace.tell(format_args!("n{victim}'s clock is off by {offset_ms} ms"));
-        raftmq::clock::set_offset_ms(self.node(victim), offset_ms);
+        raftmq_base::clock::set_offset_ms(self.node(victim), offset_ms);
     }
 }

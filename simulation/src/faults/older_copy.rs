@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_log::{Claim, heard_claims};
-use raftmq::replication::Role;
+use raftmq_replication::Role;
 use tokio::time::{Instant, sleep};
 
 use super::Kind;
@@ -83,7 +83,7 @@ impl Cluster {
     pub fn has_noticed(&self, number: usize) -> bool {
         let member = &self.members[number];
         (0..self.groups()).all(|group| {
-            let lost = |status: raftmq::replication::ReplicaStatus| status.role == Role::Recovering;
+            let lost = |status: raftmq_replication::ReplicaStatus| status.role == Role::Recovering;
             member.machine.remembers(group) || member.status(group).is_some_and(lost)
         })
     }

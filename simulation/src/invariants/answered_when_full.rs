@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use raftmq::protocol::code::response;
+use raftmq_protocol::code::response;
 
 use super::Findings;
 

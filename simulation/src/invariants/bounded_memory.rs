@@ -4,8 +4,8 @@
 //! within its limit accepts one more entry of any size, so that much is allowed on top. Entries that are in no
 //! file yet stay in the tail even if that exceeds its part.
 
-use raftmq::config::MemoryShares;
-use raftmq::hooks::observe::Held;
+use raftmq_replication::observe::Held;
+use raftmq_server::config::MemoryShares;
 
 use super::Findings;
 

@@ -1,6 +1,6 @@
 //! Producers are asked about a transaction when its check is due, and not before, whatever leaders' clocks do.
 
-use raftmq::state::{CommandBatch, Kind, State};
+use raftmq_engine::state::{CommandBatch, Kind, State};
 
 use super::Findings;
 
@@ -23,7 +23,7 @@ pub fn judge(state: &State, batch: &CommandBatch, findings: &Findings) {
 #[cfg(test)]
 mod tests {
     use raft_log::Position;
-    use raftmq::state::Command;
+    use raftmq_engine::state::Command;
 
     use super::*;
 

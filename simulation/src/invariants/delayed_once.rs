@@ -11,8 +11,8 @@
 
 use std::collections::BTreeMap;
 
-use raftmq::protocol::names::SCHEDULE_TOPIC;
-use raftmq::state::Schedule;
+use raftmq_engine::state::Schedule;
+use raftmq_protocol::names::SCHEDULE_TOPIC;
 
 use super::Findings;
 use super::equal_logs::Stored;

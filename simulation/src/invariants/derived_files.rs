@@ -2,8 +2,8 @@
 //!
 //! Checked when the members are at rest: each index is built again and compared.
 
-use raftmq::broker::group::GroupView;
-use raftmq::store::StoreError;
+use raftmq_engine::store::StoreError;
+use raftmq_server::broker::group::GroupView;
 
 use super::Findings;
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use raft_log::fault::SimDisk;
-use raftmq::replication::{ReplicaStatus, Role};
+use raftmq_replication::{ReplicaStatus, Role};
 
 use super::Findings;
 use super::one_membership::Memberships;

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::names::SCHEDULE_TOPIC;
-use raftmq::protocol::route::TopicRouteData;
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::names::SCHEDULE_TOPIC;
+use raftmq_protocol::route::TopicRouteData;
 use tokio::time::{Instant, sleep};
 
 use super::Findings;
@@ -105,7 +105,7 @@ fn leads_to(route: &TopicRouteData, name: &str, address: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use raftmq::protocol::route::{BrokerData, MASTER_ID, QueueData};
+    use raftmq_protocol::route::{BrokerData, MASTER_ID, QueueData};
 
     use super::*;
 

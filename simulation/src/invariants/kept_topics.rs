@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use raftmq::state::State;
+use raftmq_engine::state::State;
 
 use super::Findings;
 

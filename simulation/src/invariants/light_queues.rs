@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raftmq::broker::group::{FetchLimits, FetchStatus, GroupView};
-use raftmq::protocol::light_queue;
+use raftmq_protocol::light_queue;
+use raftmq_server::broker::group::{FetchLimits, FetchStatus, GroupView};
 
 use super::Findings;
 use super::equal_logs::Stored;

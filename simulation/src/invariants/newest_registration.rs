@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raftmq::hooks::observe::Mastery;
+use raftmq_server::namesrv::observe::Mastery;
 
 use super::Findings;
 

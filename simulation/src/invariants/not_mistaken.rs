@@ -3,7 +3,7 @@
 //! Such a member would wait for every other member, and if one more were down, its group would stop. The
 //! simulation knows which disks have lost something, because its faults cause the losses.
 
-use raftmq::replication::{ReplicaStatus, Role};
+use raftmq_replication::{ReplicaStatus, Role};
 
 use super::Findings;
 use crate::machine::Machine;

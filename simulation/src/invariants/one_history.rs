@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raftmq::protocol::record::records;
-use raftmq::state::payload;
-use raftmq::store::log::LogEntry;
+use raftmq_engine::state::payload;
+use raftmq_engine::store::log::LogEntry;
+use raftmq_protocol::record::records;
 
 use super::Findings;
 use crate::workload::{TESTIMONY, message};

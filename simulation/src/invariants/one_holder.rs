@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raftmq::state::LOCK_BELIEF_MS;
+use raftmq_engine::state::LOCK_BELIEF_MS;
 
 use super::Findings;
 use crate::history::Queue;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use raftmq::replication::{ReplicaStatus, Role};
+use raftmq_replication::{ReplicaStatus, Role};
 
 use super::Findings;
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raftmq::client::TransactionState;
+use raftmq_client::TransactionState;
 
 use super::Findings;
 use super::equal_logs::Stored;

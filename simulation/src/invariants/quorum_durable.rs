@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use raft_log::fault::SimDisk;
-use raftmq::protocol::record::RecordView;
+use raftmq_protocol::record::RecordView;
 
 use super::Findings;
 use super::one_membership::Memberships;

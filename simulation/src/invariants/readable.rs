@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use raftmq::broker::group::{FetchLimits, FetchStatus, GroupView};
-use raftmq::protocol::record::records;
-use raftmq::protocol::{light_queue, lite_topic};
-use raftmq::state::{Kind, payload};
-use raftmq::store::StoreError;
-use raftmq::store::log::LogEntry;
+use raftmq_engine::state::{Kind, payload};
+use raftmq_engine::store::StoreError;
+use raftmq_engine::store::log::LogEntry;
+use raftmq_protocol::record::records;
+use raftmq_protocol::{light_queue, lite_topic};
+use raftmq_server::broker::group::{FetchLimits, FetchStatus, GroupView};
 
 /// The name of the check.
 pub const READABLE: &str = "every acknowledged message can be read at its offset on every member";

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use raftmq::protocol::properties::{ORIGIN_MESSAGE_ID, REAL_TOPIC, RETRY_TOPIC, UNIQ_KEY};
-use raftmq::protocol::record::{RecordView, records};
-use raftmq::state::payload;
-use raftmq::store::log::LogEntry;
+use raftmq_engine::state::payload;
+use raftmq_engine::store::log::LogEntry;
+use raftmq_protocol::properties::{ORIGIN_MESSAGE_ID, REAL_TOPIC, RETRY_TOPIC, UNIQ_KEY};
+use raftmq_protocol::record::{RecordView, records};
 
 use super::Findings;
 use crate::workload::{ARCHIVE, message};
@@ -55,7 +55,7 @@ fn take(
 #[cfg(test)]
 mod tests {
     use bytes::BytesMut;
-    use raftmq::protocol::record::RecordParts;
+    use raftmq_protocol::record::RecordParts;
 
     use super::*;
 

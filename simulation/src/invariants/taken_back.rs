@@ -123,7 +123,7 @@ impl TakenBack<'_> {
 
 #[cfg(test)]
 mod tests {
-    use raftmq::protocol::names::SCHEDULE_TOPIC;
+    use raftmq_protocol::names::SCHEDULE_TOPIC;
 
     use super::*;
 

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use raft_log::DiskFile;
 use raft_log::fault::{SimFile, SimMap, is_injected};
-use raftmq::hooks::mistake::Mistake;
+use raftmq_base::hooks::mistake::Mistake;
 
 /// Bytes of a page.
 const PAGE_BYTES: u64 = 4_096;

@@ -14,11 +14,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_log::Fatal;
 use raft_log::fault::{Loss, SimDisk};
-use raftmq::broker::Host;
-use raftmq::replication::FatalHandler;
-use raftmq::store::StoreError;
-use raftmq::store::checkpoint::CheckpointStore;
-use raftmq::store::worker::Worker;
+use raftmq_engine::store::StoreError;
+use raftmq_engine::store::checkpoint::CheckpointStore;
+use raftmq_engine::store::worker::Worker;
+use raftmq_replication::FatalHandler;
+use raftmq_server::broker::Host;
 
 pub use checkpoint::{Home, Saved};
 pub use disk::{Pace, Pacemaker, TimedDisk};

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use madsim::task::NodeId;
 use raft_log::fault::Loss;
-use raftmq::protocol::names::{dead_letter_topic, retry_topic};
-use raftmq::state::State;
+use raftmq_engine::state::State;
+use raftmq_protocol::names::{dead_letter_topic, retry_topic};
 use tokio::time::sleep;
 
 use super::World;
@@ -146,7 +146,7 @@ impl Inspector {
     pub(super) fn look(&self, world: &World) {
         let mut seen = self.seen();
         seen.look(&world.cluster, &world.findings);
-        for ((node, group), held) in raftmq::hooks::observe::take_held() {
+        for ((node, group), held) in raftmq_replication::observe::take_held() {
             let name = format!("{}'s {group}", name_of(&world.cluster, node));
             let memory = &world.cluster.members[0].memory;
             bounded_memory::check(&name, &held, memory, &world.findings);
@@ -177,7 +177,7 @@ impl Inspector {
         let mut seen = self.seen();
         let (mut placed, mut given_up, mut paid) = (Vec::new(), Vec::new(), Vec::new());
         let elapsed_ms = world.trace.elapsed().as_millis() as i64;
-        let began_ms = raftmq::clock::now_ms() - elapsed_ms;
+        let began_ms = raftmq_base::clock::now_ms() - elapsed_ms;
         let mut reminded = Vec::new();
         let mut progress = BTreeMap::new();
         for (number, group) in seen.groups.iter_mut().enumerate() {
@@ -378,12 +378,12 @@ impl Seen {
         cluster.note_memories();
         let strangers = self.strangers.iter().flatten();
         let strangers = Vec::from_iter(strangers.map(|number| cluster.members[*number].node));
-        let applied = raftmq::hooks::observe::take_applied().into_iter();
+        let applied = raftmq_engine::observe::take_applied().into_iter();
         for ((node, group), entry) in applied.filter(|((node, _), _)| !strangers.contains(node)) {
             let logs = &mut self.group(&group).equal_logs;
             logs.seen(name_of(cluster, node), entry, findings);
         }
-        for ((node, group), index, digest) in raftmq::hooks::observe::take_digests() {
+        for ((node, group), index, digest) in raftmq_engine::observe::take_digests() {
             if !strangers.contains(&node) && !has_false_state(cluster, node, &group, index.0) {
                 let states = &mut self.group(&group).equal_state;
                 states.seen(name_of(cluster, node), index.0, digest, findings);
@@ -392,7 +392,7 @@ impl Seen {
         if self.strangers.is_some() {
             return;
         }
-        for mastery in raftmq::hooks::observe::take_masteries() {
+        for mastery in raftmq_server::namesrv::observe::take_masteries() {
             self.newest_registration.seen(mastery, cluster.trace.elapsed(), findings);
         }
         for (number, group) in self.groups.iter_mut().enumerate() {

@@ -11,10 +11,10 @@ use std::time::Duration;
 use madsim::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
-use raftmq::broker::group::GroupView;
-use raftmq::protocol::light_queue::QUEUE_ID;
-use raftmq::protocol::lite_topic;
-use raftmq::protocol::names::{SCHEDULE_TOPIC, pop_retry_topic, retry_topic};
+use raftmq_protocol::light_queue::QUEUE_ID;
+use raftmq_protocol::lite_topic;
+use raftmq_protocol::names::{SCHEDULE_TOPIC, pop_retry_topic, retry_topic};
+use raftmq_server::broker::group::GroupView;
 
 use super::World;
 use crate::cluster::{self, Live, Member, Running};
@@ -327,10 +327,10 @@ fn agree_on_time(world: &World) {
         (0..world.parameters.groups).filter_map(move |group| member.live(group))
     });
     let stamps = lives.map(|live| live.view.with_state(|state| state.last_store_timestamp_ms()));
-    let ahead_ms = stamps.max().unwrap_or(0).saturating_sub(raftmq::clock::now_ms()).max(0);
+    let ahead_ms = stamps.max().unwrap_or(0).saturating_sub(raftmq_base::clock::now_ms()).max(0);
     world.trace.tell(format_args!("all clocks agree, {ahead_ms} ms ahead"));
     for member in &world.cluster.members {
-        raftmq::clock::set_offset_ms(member.node, ahead_ms);
+        raftmq_base::clock::set_offset_ms(member.node, ahead_ms);
     }
 }
 

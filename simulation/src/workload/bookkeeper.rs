@@ -8,8 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::{request, response};
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::code::{request, response};
 use tokio::time::sleep;
 
 use super::{TOPIC, part};

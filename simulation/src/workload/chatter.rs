@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raftmq::protocol::body::{LiteSubscription, LiteSubscriptionAction, LiteSubscriptionBody};
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::properties::{LITE_TOPIC, PropertiesBuilder, UNIQ_KEY};
-use raftmq::protocol::record::records;
-use raftmq::protocol::{light_queue, lite_topic};
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::body::{LiteSubscription, LiteSubscriptionAction, LiteSubscriptionBody};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::properties::{LITE_TOPIC, PropertiesBuilder, UNIQ_KEY};
+use raftmq_protocol::record::records;
+use raftmq_protocol::{light_queue, lite_topic};
 use tokio::time::{Instant, sleep};
 
 use super::message;

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use raftmq::client::{Client, ConsumeFrom, ConsumeResult, ConsumerOptions, PushConsumer};
+use raftmq_client::{Client, ConsumeFrom, ConsumeResult, ConsumerOptions, PushConsumer};
 
 use tokio::sync::Notify;
 
@@ -79,7 +79,7 @@ async fn consume_concurrently(with: Consume, stop: &Notify) {
     let dice = Dice::of(with.parameters.seed, &format!("consumer {}", with.number));
     let dice = Arc::new(Mutex::new(dice));
     let with = Arc::new(with);
-    let listener = move |messages: Arc<[raftmq::client::ReceivedMessage]>| {
+    let listener = move |messages: Arc<[raftmq_client::ReceivedMessage]>| {
         let attempt = messages.iter().map(|message| message.reconsume_times).max().unwrap_or(0);
         let answer =
             answer(&with, attempt, &mut dice.lock().unwrap_or_else(PoisonError::into_inner));
@@ -104,7 +104,7 @@ async fn consume_in_order(with: Consume, stop: &Notify) {
     options.rebalance_interval = Duration::from_secs(5);
     options.later_pause = Duration::from_millis(200);
     let dice = Arc::new(Mutex::new(Dice::of(with.parameters.seed, &name)));
-    let listener = move |messages: Arc<[raftmq::client::ReceivedMessage]>| {
+    let listener = move |messages: Arc<[raftmq_client::ReceivedMessage]>| {
         let wants_later = dice.lock().unwrap_or_else(PoisonError::into_inner).one_in(50);
         let done = !wants_later || with.history.is_calm();
         for message in messages.iter() {
@@ -142,7 +142,7 @@ fn answer(with: &Consume, attempt: i32, dice: &mut Dice) -> ConsumeResult {
 /// The queue and the number of a message. A message without them is a finding.
 pub(super) fn place_of(
     with: &Consume,
-    received: &raftmq::client::ReceivedMessage,
+    received: &raftmq_client::ReceivedMessage,
 ) -> Option<(Queue, u64)> {
     let queue = group_of(&received.broker_name).map(|group| Queue { group, id: received.queue_id });
     let Some(queue) = queue else {
@@ -158,7 +158,7 @@ pub(super) fn place_of(
     Some((queue, number))
 }
 
-fn note(with: &Consume, received: &raftmq::client::ReceivedMessage, answer: ConsumeResult) {
+fn note(with: &Consume, received: &raftmq_client::ReceivedMessage, answer: ConsumeResult) {
     let Some((queue, number)) = place_of(with, received) else { return };
     with.trace.note(format_args!(
         "consumer {}: {number} from {queue}:{}, attempt {}: {answer:?}",

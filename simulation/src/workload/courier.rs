@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::client::{Client, ConsumeFrom, PopConsumer, PopOptions, PoppedMessage};
-use raftmq::protocol::code::response;
-use raftmq::protocol::properties::{PropertiesBuilder, UNIQ_KEY};
-use raftmq::remoting::{ClientOptions, RemotingClient};
+use raftmq_client::{Client, ConsumeFrom, PopConsumer, PopOptions, PoppedMessage};
+use raftmq_net::remoting::{ClientOptions, RemotingClient};
+use raftmq_protocol::code::response;
+use raftmq_protocol::properties::{PropertiesBuilder, UNIQ_KEY};
 use tokio::time::{Instant, sleep};
 
 use super::{client_options, message};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use raftmq::protocol::code::request;
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::code::request;
 
 use crate::cluster::client_address;
 

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::body::{LockBatchRequest, LockBatchResponse};
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::heartbeat::{ConsumerData, HeartbeatData, SubscriptionData};
-use raftmq::protocol::queue::MessageQueue;
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::body::{LockBatchRequest, LockBatchResponse};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::heartbeat::{ConsumerData, HeartbeatData, SubscriptionData};
+use raftmq_protocol::queue::MessageQueue;
 use tokio::time::sleep;
 
 use super::{TOPIC, part};

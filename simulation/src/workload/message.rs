@@ -2,11 +2,11 @@
 //!
 //! Invariant: a body that can be read back is exactly the one that was made for its number.
 
-use raftmq::protocol::code::request;
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::protocol::properties::PropertiesBuilder;
-use raftmq::remoting::RemotingCommand;
-use raftmq::remoting::header::{EncodeHeader as _, PullHeader, SendHeader};
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::header::{EncodeHeader as _, PullHeader, SendHeader};
+use raftmq_protocol::code::request;
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::properties::PropertiesBuilder;
 
 use crate::dice::Dice;
 

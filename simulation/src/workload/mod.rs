@@ -40,7 +40,7 @@ pub use witness::{TESTIMONY, witness};
 
 use std::time::Duration;
 
-use raftmq::client::ClientOptions;
+use raftmq_client::ClientOptions;
 
 /// The topic of most messages.
 pub const TOPIC: &str = "orders";

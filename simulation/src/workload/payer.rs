@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::client::{
+use raftmq_client::{
     Client, Message, ProducerOptions, ReceivedMessage, SendResult, TransactionProducer,
     TransactionState,
 };

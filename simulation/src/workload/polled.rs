@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use raftmq::client::{Client, ConsumeFrom, LitePullConsumer, LitePullOptions};
+use raftmq_client::{Client, ConsumeFrom, LitePullConsumer, LitePullOptions};
 use tokio::sync::Notify;
 
 use super::consumer::{Consume, place_of};

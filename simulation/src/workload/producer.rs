@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientError, Message, Producer, ProducerOptions, SendResult, SendStatus,
 };
-use raftmq::protocol::message_id::OffsetMessageId;
+use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::properties::{PropertiesBuilder, TIMER_DELIVER_MS, UNIQ_KEY};
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::properties::{PropertiesBuilder, TIMER_DELIVER_MS, UNIQ_KEY};
 use tokio::time::sleep;
 
 use super::message;
@@ -43,7 +43,7 @@ pub async fn remind(with: Remind) {
         let address =
             client_address(dice.below(with.parameters.groups), dice.below(with.parameters.members));
         let ahead_ms = dice.between(1, AHEAD_MAX_MS).cast_signed();
-        let due_ms = raftmq::clock::now_ms() + ahead_ms;
+        let due_ms = raftmq_base::clock::now_ms() + ahead_ms;
         // Whether it is stored is not known before there is an answer.
         let number = with.reminders.asks(due_ms);
         let command = command(&with.parameters, number, due_ms);

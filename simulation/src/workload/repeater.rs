@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::join_all;
-use raftmq::protocol::batch;
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::batch;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::time::sleep;
 
 use super::{message, part};

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::record::RecordView;
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::record::RecordView;
 
 use super::{TOPIC, message};
 use crate::cluster::{Cluster, client_address};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::response;
-use raftmq::protocol::light_queue;
-use raftmq::protocol::properties::{INNER_MULTI_DISPATCH, PropertiesBuilder, UNIQ_KEY};
-use raftmq::protocol::record::records;
-use raftmq::remoting::{ClientOptions, RemotingClient};
+use raftmq_net::remoting::{ClientOptions, RemotingClient};
+use raftmq_protocol::code::response;
+use raftmq_protocol::light_queue;
+use raftmq_protocol::properties::{INNER_MULTI_DISPATCH, PropertiesBuilder, UNIQ_KEY};
+use raftmq_protocol::record::records;
 use tokio::time::sleep;
 
 use super::message;

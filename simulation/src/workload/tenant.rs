@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::fastjson::JsonBody as _;
-use raftmq::protocol::group::SubscriptionGroupConfig;
-use raftmq::protocol::names::{dead_letter_topic, pop_retry_topic, retry_topic};
-use raftmq::protocol::properties::{
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::names::{dead_letter_topic, pop_retry_topic, retry_topic};
+use raftmq_protocol::properties::{
     DELAY, INNER_MULTI_DISPATCH, POP_CK, PropertiesBuilder, UNIQ_KEY,
 };
-use raftmq::protocol::record::{RecordView, records};
-use raftmq::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_protocol::record::{RecordView, records};
 use tokio::time::sleep;
 
 use super::operator::ask;

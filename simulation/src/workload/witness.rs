@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq::protocol::code::response;
-use raftmq::protocol::properties::PropertiesBuilder;
-use raftmq::remoting::{ClientOptions, RemotingClient};
+use raftmq_net::remoting::{ClientOptions, RemotingClient};
+use raftmq_protocol::code::response;
+use raftmq_protocol::properties::PropertiesBuilder;
 use tokio::time::sleep;
 
 use super::message;

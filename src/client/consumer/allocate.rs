@@ -3,15 +3,11 @@
 //! Invariant: the result is that of every other RocketMQ client's default strategy, queue by queue. Members of one
 //! group may run different clients, and each member computes its share alone.
 
-use crate::protocol::queue::MessageQueue;
+use raftmq_protocol::queue::MessageQueue;
 
 /// The member's part of the sorted queues. It is contiguous, and the first members get one queue more if the queues
 /// do not divide evenly. Empty if the member is not in the list.
-pub(crate) fn averagely(
-    queues: &[MessageQueue],
-    members: &[String],
-    member: &str,
-) -> Vec<MessageQueue> {
+pub fn averagely(queues: &[MessageQueue], members: &[String], member: &str) -> Vec<MessageQueue> {
     let mut queues = queues.to_vec();
     // All RocketMQ clients sort by topic, broker name and queue.
     queues.sort_by(|a, b| {

@@ -6,8 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
-
-use crate::protocol::queue::MessageQueue;
+use raftmq_protocol::queue::MessageQueue;
 
 /// The queues that the application named; see the module.
 pub(super) struct Assigned(Mutex<Content>);

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::puller::Puller;
-use crate::client::message::ReceivedMessage;
+use crate::message::ReceivedMessage;
 
 /// See the module. The limits of the pullers bound its size.
 #[derive(Default)]

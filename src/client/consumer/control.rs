@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use raftmq_protocol::queue::MessageQueue;
 use tokio::sync::oneshot;
 
 use super::coordinator::{Pullers, commit};
 use super::{ClientError, Shared};
-use crate::protocol::queue::MessageQueue;
 
 /// A request with the channel for its answer.
 pub(super) enum Control {

@@ -9,14 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftmq_protocol::body::ConsumerIdList;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::names;
+use raftmq_protocol::queue::MessageQueue;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
-
-use crate::protocol::body::ConsumerIdList;
-use crate::protocol::code::{request, response};
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::names;
-use crate::protocol::queue::MessageQueue;
 
 use super::allocate::averagely;
 use super::control::{self, Control};
@@ -25,8 +24,8 @@ use super::in_order::Line;
 use super::locks;
 use super::puller::Puller;
 use super::{ClientError, Shared};
-use crate::client::instance::Inquiry;
-use crate::client::remote::Ask;
+use crate::instance::Inquiry;
+use crate::remote::Ask;
 
 /// The pause after a round that could not be completed.
 const ROUND_RETRY: Duration = Duration::from_secs(1);

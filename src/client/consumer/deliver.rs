@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use raftmq_protocol::code::request;
 use tokio::time::{Instant, sleep};
 
 use super::puller::Puller;
 use super::{ClientError, ConsumeResult, Shared};
-use crate::client::message::ReceivedMessage;
-use crate::client::remote::Ask;
-use crate::protocol::code::request;
+use crate::message::ReceivedMessage;
+use crate::remote::Ask;
 
 /// Starts listener calls for `messages`, in batches. There are at most as many tasks as messages in flight, which
 /// the puller limits. Permits limit the number of concurrent calls.

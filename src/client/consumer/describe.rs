@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use raftmq_net::remoting::command::VERSION;
+use raftmq_protocol::body::{ConsumerRunningInfo, ConsumerStatusBody};
+use raftmq_protocol::queue::QueueMap;
+use raftmq_protocol::version;
 use serde_json::Value;
 
 use super::Shared;
 use super::coordinator::Pullers;
-use crate::protocol::body::{ConsumerRunningInfo, ConsumerStatusBody};
-use crate::protocol::queue::QueueMap;
-use crate::protocol::version;
-use crate::remoting::command::VERSION;
 
 /// The offsets that the consumer has reached in a topic.
 pub(super) fn offsets_in(topic: &str, pullers: &Pullers) -> ConsumerStatusBody {

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftmq_base::clock;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
 use super::puller::Puller;
 use super::{ConsumeResult, Shared, deliver};
-use crate::client::message::ReceivedMessage;
-use crate::clock;
+use crate::message::ReceivedMessage;
 
 /// After this time without a renewal, another consumer may hold the lock.
 const LOCK_VALIDITY: Duration = Duration::from_secs(30);
@@ -27,11 +27,11 @@ type Turn = Arc<tokio::sync::Mutex<()>>;
 /// The right to call the listener, for each queue. It is kept apart from the pullers: a listener call of a dropped
 /// puller may still run when the next puller begins.
 #[derive(Default)]
-pub(super) struct Turns(Mutex<BTreeMap<crate::protocol::queue::MessageQueue, Turn>>);
+pub(super) struct Turns(Mutex<BTreeMap<raftmq_protocol::queue::MessageQueue, Turn>>);
 
 impl Turns {
     /// The queue's turn; none while a listener call or an unlock request still holds it.
-    pub(super) fn free(&self, queue: &crate::protocol::queue::MessageQueue) -> Option<Turn> {
+    pub(super) fn free(&self, queue: &raftmq_protocol::queue::MessageQueue) -> Option<Turn> {
         let turn = self.0.lock().entry(queue.clone()).or_default().clone();
         let is_free = turn.try_lock().is_ok();
         is_free.then_some(turn)

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftmq_protocol::heartbeat::ConsumeType;
+use raftmq_protocol::queue::MessageQueue;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -15,10 +17,8 @@ use super::buffer::Buffer;
 use super::control::Control;
 use super::subscriptions::check_with_brokers;
 use super::{ClientError, ConsumeResult, ConsumerOptions, Shared, coordinator, puller};
-use crate::client::instance::Client;
-use crate::client::message::ReceivedMessage;
-use crate::protocol::heartbeat::ConsumeType;
-use crate::protocol::queue::MessageQueue;
+use crate::instance::Client;
+use crate::message::ReceivedMessage;
 
 /// Requests of the application that wait for the coordinator.
 const CONTROLS_MAX: usize = 16;

@@ -12,10 +12,10 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
+use raftmq_protocol::body::ResetOffsetBody;
+use raftmq_protocol::queue::{MessageQueue, QueueMap};
 
 use super::ClientError;
-use crate::protocol::body::ResetOffsetBody;
-use crate::protocol::queue::{MessageQueue, QueueMap};
 
 const FILE: &str = "offsets.json";
 

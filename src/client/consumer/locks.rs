@@ -9,17 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftmq_protocol::body::{LockBatchRequest, LockBatchResponse};
+use raftmq_protocol::code::request;
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::queue::MessageQueue;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep};
 
 use super::coordinator::{Pullers, commit_one};
 use super::puller::Puller;
 use super::{ClientError, Shared};
-use crate::client::remote::{Answer, Ask};
-use crate::protocol::body::{LockBatchRequest, LockBatchResponse};
-use crate::protocol::code::request;
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::queue::MessageQueue;
+use crate::remote::{Answer, Ask};
 
 /// The interval between two renewals.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);

@@ -42,16 +42,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, mpsc, oneshot};
-
-use crate::clock;
-use crate::protocol::heartbeat::{
+use raftmq_base::clock;
+use raftmq_protocol::heartbeat::{
     ConsumeFromWhere, ConsumeType, ConsumerData, MessageModel, SubscriptionData,
 };
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 pub use self::lite_pull::{LitePullConsumer, LitePullOptions};
 pub use self::pop::{PopConsumer, PopOptions, PoppedMessage};
-pub(crate) use allocate::averagely as allocate_averagely;
+pub use allocate::averagely as allocate_averagely;
 
 use self::assigned::Assigned;
 use self::buffer::Buffer;
@@ -188,7 +187,7 @@ impl ConsumerOptions {
     /// Subscribes to one more topic, with an SQL92 expression over the messages' properties.
     ///
     /// ```
-    /// use raftmq::client::ConsumerOptions;
+    /// use raftmq_client::ConsumerOptions;
     ///
     /// let options = ConsumerOptions::new("billing")
     ///     .subscribe_sql("Orders", "region IN ('north', 'east') AND amount BETWEEN 100 AND 999");

@@ -11,6 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use raftmq_base::clock;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::heartbeat::ConsumeType;
+use raftmq_protocol::names;
+use raftmq_protocol::pop::{PoppedTopic, ReceiptHandle, start_offset_of};
+use raftmq_protocol::properties::POP_CK;
+use raftmq_protocol::record::records;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
@@ -18,18 +25,11 @@ use super::coordinator::Pullers;
 use super::describe::{describe, offsets_in};
 use super::subscriptions::check_with_brokers;
 use super::{ConsumeFrom, ConsumeResult, ConsumerOptions, Shared};
-use crate::client::error::ClientError;
-use crate::client::instance::{Client, Inquiry};
-use crate::client::leader::{Limits, PAUSE_MAX};
-use crate::client::message::ReceivedMessage;
-use crate::client::remote::{Answer, Ask};
-use crate::clock;
-use crate::protocol::code::{request, response};
-use crate::protocol::heartbeat::ConsumeType;
-use crate::protocol::names;
-use crate::protocol::pop::{PoppedTopic, ReceiptHandle, start_offset_of};
-use crate::protocol::properties::POP_CK;
-use crate::protocol::record::records;
+use crate::error::ClientError;
+use crate::instance::{Client, Inquiry};
+use crate::leader::{Limits, PAUSE_MAX};
+use crate::message::ReceivedMessage;
+use crate::remote::{Answer, Ask};
 
 /// Brokers hand out at most this many messages at a time.
 const MESSAGES_MAX: u32 = 32;
@@ -104,10 +104,10 @@ impl PoppedMessage {
 /// A consumer that acknowledges each message. It leaves its group when dropped.
 ///
 /// ```no_run
-/// # async fn example(client: raftmq::client::Client) -> Result<(), raftmq::client::ClientError> {
+/// # async fn example(client: raftmq_client::Client) -> Result<(), raftmq::client::ClientError> {
 /// use std::time::Duration;
 ///
-/// use raftmq::client::{PopConsumer, PopOptions};
+/// use raftmq_client::{PopConsumer, PopOptions};
 ///
 /// let options = PopOptions::new("billing").subscribe("Orders", "*");
 /// let consumer = PopConsumer::start(&client, options).await?;

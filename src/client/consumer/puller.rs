@@ -8,23 +8,22 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftmq_base::clock;
+use raftmq_protocol::body::ProcessQueueInfo;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::names;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::record::records;
+use raftmq_protocol::sysflag::pull;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
-
-use crate::clock;
-use crate::protocol::body::ProcessQueueInfo;
-use crate::protocol::code::{request, response};
-use crate::protocol::names;
-use crate::protocol::queue::MessageQueue;
-use crate::protocol::record::records;
-use crate::protocol::sysflag::pull;
 
 use super::in_order::{self, Line};
 use super::process_queue::ProcessQueue;
 use super::rates::Rates;
 use super::{ClientError, ConsumeFrom, Shared, deliver};
-use crate::client::message::ReceivedMessage;
-use crate::client::remote::{Answer, Ask};
+use crate::message::ReceivedMessage;
+use crate::remote::{Answer, Ask};
 
 /// The pause after a connection error, or after the answer of a broker that does not lead.
 const PAUSE_FAILOVER: Duration = Duration::from_millis(50);

@@ -7,9 +7,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use raftmq_protocol::body::ConsumeStatus;
 use tokio::time::Instant;
-
-use crate::protocol::body::ConsumeStatus;
 
 const SLOT_MS: u128 = 10_000;
 const MINUTE_SLOTS: u128 = 6;

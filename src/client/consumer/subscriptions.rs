@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use raftmq_base::clock;
+use raftmq_protocol::body::CheckClientBody;
+use raftmq_protocol::code::request;
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::filter::PropertyFilter;
+use raftmq_protocol::heartbeat::{EXPRESSION_SQL92, SubscriptionData};
+use raftmq_protocol::names;
+
 use super::ConsumerOptions;
-use crate::client::error::ClientError;
-use crate::client::instance::Client;
-use crate::client::remote::Ask;
-use crate::clock;
-use crate::protocol::body::CheckClientBody;
-use crate::protocol::code::request;
-use crate::protocol::fastjson::JsonBody as _;
-use crate::protocol::filter::PropertyFilter;
-use crate::protocol::heartbeat::{EXPRESSION_SQL92, SubscriptionData};
-use crate::protocol::names;
+use crate::error::ClientError;
+use crate::instance::Client;
+use crate::remote::Ask;
 
 /// Marks an SQL92 expression in [`ConsumerOptions::subscriptions`]. No tag contains this character, because it
 /// separates the properties of a message.

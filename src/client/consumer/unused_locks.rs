@@ -9,9 +9,9 @@
 use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
+use raftmq_protocol::queue::MessageQueue;
 
 use super::locks::Locked;
-use crate::protocol::queue::MessageQueue;
 
 #[derive(Default)]
 pub(super) struct UnusedLocks(Mutex<BTreeSet<MessageQueue>>);

@@ -4,13 +4,16 @@
 //! Invariant: what is traced never waits for its trace, and never fails because of it. While brokers do not take the
 //! records, a bounded number of them waits, and further ones are dropped.
 
-pub(crate) mod record;
+pub mod record;
 
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftmq_base::clock;
+use raftmq_protocol::names::{self, TRACE_TOPIC};
+use raftmq_protocol::properties;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
@@ -20,9 +23,6 @@ use super::error::ClientError;
 use super::instance::Client;
 use super::message::{Message, ReceivedMessage, SendResult};
 use super::producer::{Producer, ProducerOptions};
-use crate::clock;
-use crate::protocol::names::{self, TRACE_TOPIC};
-use crate::protocol::properties;
 
 /// The producer group of traces, as Java's clients name it.
 const GROUP: &str = "_INNER_TRACE_PRODUCER";
@@ -40,12 +40,12 @@ const SEND_AFTER: Duration = Duration::from_secs(5);
 /// Writes down what producers send and what listeners consume. Cheap to clone.
 ///
 /// ```no_run
-/// use raftmq::client::{
+/// use raftmq_client::{
 ///     Client, ClientOptions, ConsumeResult, ConsumerOptions, Producer, ProducerOptions, PushConsumer,
 ///     Tracer,
 /// };
 ///
-/// # async fn example() -> Result<(), raftmq::client::ClientError> {
+/// # async fn example() -> Result<(), raftmq_client::ClientError> {
 /// let client = Client::start(ClientOptions::new("127.0.0.1:9876")).await?;
 /// let tracer = Tracer::start(&client)?;
 /// let producer = Producer::start(&client, ProducerOptions::new("orders"))?.with_tracer(&tracer);

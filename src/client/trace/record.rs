@@ -4,11 +4,12 @@
 
 use std::time::Duration;
 
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::names::REGION;
+use raftmq_protocol::properties;
+
 use super::super::consumer::ConsumeResult;
 use super::super::message::{Message, ReceivedMessage, SendResult, SendStatus};
-use crate::protocol::message_id::OffsetMessageId;
-use crate::protocol::names::REGION;
-use crate::protocol::properties;
 
 /// Ends a record.
 pub const RECORD_END: char = '\u{2}';

@@ -5,19 +5,19 @@
 use std::sync::Arc;
 
 use raft_log::Position;
+use raftmq_base::hash::FastMap;
+use raftmq_protocol::names;
+use raftmq_protocol::properties::{self, TRAN_MSG};
 
 use super::super::shared::Shared;
 use super::key::MessageKey;
 use super::window::{Part, Place};
 use super::{WAITING_TOPICS, deduplicates};
-use crate::hash::FastMap;
-use crate::protocol::names;
-use crate::protocol::properties::{self, TRAN_MSG};
 use crate::store::extent::RecordFacts;
 
 /// The keys of one entry, and the topics whose messages have any.
 #[derive(Default)]
-pub(in crate::engine) struct KeyCollector {
+pub(crate) struct KeyCollector {
     /// The topics that deduplicate, with the positions at which they were created.
     topics: FastMap<Arc<str>, Position>,
     found: Vec<Found>,

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raft_log::{LogIndex, Position};
+use raftmq_base::hash::FastMap;
+use raftmq_replication::machine::{Refusal, Slot};
 
 use super::super::proposal::{Proposal, SendOutcome, SendReply};
 use super::super::sequencer::{GroupSequencer, Plan, Taken};
@@ -15,8 +17,6 @@ use super::deduplicates;
 use super::key::MessageKey;
 use super::shared::WaitingCopy;
 use super::window::{Part, Place};
-use crate::hash::FastMap;
-use crate::replication::machine::{Refusal, Slot};
 
 /// Messages for a topic that deduplicates.
 pub struct KeyedProposal {
@@ -30,7 +30,7 @@ pub struct KeyedProposal {
 
 /// The keys of messages whose entries are in flight.
 #[derive(Default)]
-pub(in crate::engine) struct KeysInFlight {
+pub(crate) struct KeysInFlight {
     entries: FastMap<MessageKey, LogIndex>,
     order: VecDeque<(LogIndex, MessageKey)>,
     /// The entries that delete topics.
@@ -104,14 +104,14 @@ impl KeyedProposal {
 
 impl GroupSequencer {
     /// Notes that an entry deletes a topic. What was sent to the topic before counts no more.
-    pub(in crate::engine) fn note_deleted(&mut self, topic: &str, index: LogIndex) {
+    pub(crate) fn note_deleted(&mut self, topic: &str, index: LogIndex) {
         let known = self.shared.topics.read().get(topic).cloned();
         if let Some(known) = known.filter(|known| deduplicates(topic, &known.config)) {
             self.keys_in_flight.deleted.insert(Arc::clone(&known.name), index);
         }
     }
 
-    pub(in crate::engine) fn take_keyed(
+    pub(crate) fn take_keyed(
         &mut self,
         plan: &mut Plan,
         keyed: KeyedProposal,

@@ -1,8 +1,7 @@
 //! The key by which copies of a message are recognised.
 
+use raftmq_protocol::properties::{self, UNIQ_KEY};
 use sha2::{Digest as _, Sha256};
-
-use crate::protocol::properties::{self, UNIQ_KEY};
 
 const KEY_BYTES: usize = 16;
 

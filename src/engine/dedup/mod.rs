@@ -29,8 +29,8 @@ pub(super) use self::shared::Dedup;
 pub(super) use self::window::KeyWindow;
 pub use self::window::{DedupFigures, DedupLimits};
 
-use crate::protocol::names;
-use crate::protocol::topic::TopicConfig;
+use raftmq_protocol::names;
+use raftmq_protocol::topic::TopicConfig;
 
 /// The attribute of a topic that stores each message once.
 pub const DEDUP_ATTRIBUTE: &str = "dedup";

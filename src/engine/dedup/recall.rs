@@ -22,7 +22,7 @@ const STEP: usize = 4096;
 ///
 /// # Errors
 /// When an index or the log cannot be read.
-pub(in crate::engine) fn recall(view: &GroupView) -> Result<(), StoreError> {
+pub(crate) fn recall(view: &GroupView) -> Result<(), StoreError> {
     match read(view) {
         Err(StoreError::Record { position, message }) => {
             tracing::warn!(%position, message, "an index leads to no record and is checked again");

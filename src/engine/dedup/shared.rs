@@ -9,17 +9,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use raft_log::LogIndex;
+use raftmq_replication::machine::Refusal;
 
 use super::super::proposal::{SendOutcome, SendReply, Stored};
 use super::key::MessageKey;
 use super::window::{DedupFigures, DedupLimits, KeyWindow, Place};
-use crate::replication::machine::Refusal;
 
 /// The most copies that wait for entries in flight, and the most bytes of their messages.
 const WAITING_MAX: usize = 65_536;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-pub(in crate::engine) struct Dedup {
+pub(crate) struct Dedup {
     known: Mutex<Known>,
     copies: AtomicU64,
 }

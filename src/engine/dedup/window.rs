@@ -41,7 +41,7 @@ pub struct DedupFigures {
 
 /// The place of a message that was stored first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::engine) struct Place {
+pub(crate) struct Place {
     /// Position of the record.
     pub position: Position,
     /// The queue to which the message was sent, even if it waits elsewhere.
@@ -56,7 +56,7 @@ pub(in crate::engine) struct Place {
 
 /// What a record is to a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::engine) enum Part {
+pub(crate) enum Part {
     /// Nothing, or its transaction was committed.
     Whole,
     /// The half message of a transaction that was not committed yet.
@@ -83,7 +83,7 @@ impl Numbered {
 }
 
 /// The keys; see the module.
-pub(in crate::engine) struct KeyWindow {
+pub(crate) struct KeyWindow {
     limits: DedupLimits,
     /// In the order of the log.
     slots: VecDeque<Slot>,

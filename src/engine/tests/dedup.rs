@@ -1,8 +1,9 @@
 //! A topic with the attribute `dedup=true` stores each message once.
 
+use raftmq_protocol::names::{SCHEDULE_TOPIC, TRANSACTION_HALF_TOPIC as HALF_TOPIC};
+use raftmq_replication::machine::Refusal;
+
 use super::*;
-use crate::protocol::names::{SCHEDULE_TOPIC, TRANSACTION_HALF_TOPIC as HALF_TOPIC};
-use crate::replication::machine::Refusal;
 
 fn create_dedup_topic(node: &mut Node, topic: &str) {
     let mut config = TopicConfig::new(topic, 4, 6);

@@ -1,7 +1,8 @@
 //! Delayed messages leave their level exactly once.
 
+use raftmq_protocol::names::SCHEDULE_TOPIC;
+
 use super::*;
-use crate::protocol::names::SCHEDULE_TOPIC;
 
 type Outcomes = Arc<Mutex<Vec<DeliveryOutcome>>>;
 
@@ -73,7 +74,7 @@ fn what_a_lost_leader_had_in_flight_is_delivered_by_the_next() {
     offer(&mut node, &outcomes, (0, 1), vec![due("t", 0, &["first"])]);
     assert!(node.sequence());
     let (_, pending) = node.in_flight.pop_front().unwrap();
-    GroupSequencer::abandon(pending, crate::replication::machine::Refusal::Unknown);
+    GroupSequencer::abandon(pending, raftmq_replication::machine::Refusal::Unknown);
     node.group.sequencer.end_term();
     node.disk.log.truncate_after(last);
     node.group.sequencer.begin_term(Term(2));
@@ -114,7 +115,7 @@ fn a_delivery_too_large_for_an_entry_moves_nothing() {
     let large = "x".repeat(40_000);
     offer(&mut node, &outcomes, (0, 1), vec![due("t", 0, &[&large])]);
     node.settle();
-    let refused = DeliveryOutcome::Refused(crate::replication::machine::Refusal::TooLarge);
+    let refused = DeliveryOutcome::Refused(raftmq_replication::machine::Refusal::TooLarge);
     assert_eq!(*outcomes.lock(), [refused]);
     assert_eq!((node.bounds("t", 0), node.group.view.schedule_next(1)), ((0, 0), 0));
 }

@@ -1,9 +1,9 @@
 //! What consumers with an SQL92 filter get, however others read before them.
 
 use proptest::prelude::*;
+use raftmq_protocol::filter::PropertyFilter;
 
 use super::*;
-use crate::protocol::filter::PropertyFilter;
 
 const EXPRESSIONS: [&str; 4] =
     ["KEYS = '1'", "KEYS <> '1'", "TAGS = 'a' OR KEYS = '2'", "KEYS = 9"];

@@ -1,9 +1,10 @@
 //! Messages that enter light queues besides the queue of their topic.
 
+use raftmq_protocol::light_queue;
+use raftmq_protocol::names::SCHEDULE_TOPIC;
+use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET};
+
 use super::*;
-use crate::protocol::light_queue;
-use crate::protocol::names::SCHEDULE_TOPIC;
-use crate::protocol::properties::{self, INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET};
 use crate::state::level;
 
 /// A group with a topic and light queues.

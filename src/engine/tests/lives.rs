@@ -1,11 +1,11 @@
 //! A topic that is deleted and created again serves each new message, and none of its former lives.
 
 use proptest::prelude::*;
+use raftmq_protocol::filter::PropertyFilter;
+use raftmq_protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC};
+use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH};
 
 use super::*;
-use crate::protocol::filter::PropertyFilter;
-use crate::protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC};
-use crate::protocol::properties::{self, INNER_MULTI_DISPATCH};
 use crate::state::{LEVEL, TimerProgress, level};
 use crate::store::log::CommittedLog as _;
 

@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use raftmq_protocol::mirror::progress_name;
+
 use super::*;
-use crate::protocol::mirror::progress_name;
 use crate::state::level;
 
 fn offer(node: &mut Node, span: Range<i64>, bodies: &[&str]) {

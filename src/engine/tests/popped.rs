@@ -1,7 +1,8 @@
 //! Popped messages that nobody acknowledged are copied once, and not at all beside an acknowledgement.
 
+use raftmq_protocol::group::SubscriptionGroupConfig;
+
 use super::*;
-use crate::protocol::group::SubscriptionGroupConfig;
 use crate::state::{AckedBatch, Kind, PopMessages};
 
 const RETRY: &str = "%RETRY%g_t";

@@ -1,9 +1,10 @@
 //! What consumers see of queues.
 
+use raftmq_protocol::properties;
+use raftmq_protocol::tags::tags_code;
+
 use super::*;
-use crate::engine::fetch::Taken;
-use crate::protocol::properties;
-use crate::protocol::tags::tags_code;
+use crate::fetch::Taken;
 use crate::store::extent::Unit;
 
 #[test]

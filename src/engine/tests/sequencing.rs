@@ -1,7 +1,8 @@
 //! How the leader lays out entries.
 
+use raftmq_replication::machine::Refusal;
+
 use super::*;
-use crate::replication::machine::Refusal;
 
 #[test]
 fn offsets_go_on_over_entries_in_flight() {

@@ -1,9 +1,10 @@
 //! Timers leave exactly once, in their order, and none is passed over.
 
+use raftmq_protocol::names::TIMER_TOPIC;
+use raftmq_protocol::properties::{self, TIMER_OUT_MS};
+use raftmq_protocol::timer;
+
 use super::*;
-use crate::protocol::names::TIMER_TOPIC;
-use crate::protocol::properties::{self, TIMER_OUT_MS};
-use crate::protocol::timer;
 use crate::state::{TimerPlace, TimerProgress};
 
 type Outcomes = Arc<Mutex<Vec<DeliveryOutcome>>>;

@@ -1,8 +1,9 @@
 //! Transactions end once, whatever entries are in flight.
 
+use raftmq_protocol::names::TRANSACTION_HALF_TOPIC as HALF_TOPIC;
+use raftmq_replication::machine::Refusal;
+
 use super::*;
-use crate::protocol::names::TRANSACTION_HALF_TOPIC as HALF_TOPIC;
-use crate::replication::machine::Refusal;
 
 type Outcomes = Arc<Mutex<Vec<TransactionOutcome>>>;
 

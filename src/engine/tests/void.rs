@@ -1,7 +1,8 @@
 //! Entries that do not fit the state, and queues of topics that are deleted and created again.
 
+use raftmq_replication::machine::Refusal;
+
 use super::*;
-use crate::replication::machine::Refusal;
 use crate::state::{CommandBatch, payload};
 
 impl Node {

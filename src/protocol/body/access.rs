@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::credentials::Secret;
-use crate::protocol::fastjson::JsonBody;
-use crate::protocol::lenient;
+use crate::credentials::Secret;
+use crate::fastjson::JsonBody;
+use crate::lenient;
 
 /// A user, or what is to change about one.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

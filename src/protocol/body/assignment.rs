@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::JsonBody;
-use crate::protocol::lenient;
-use crate::protocol::queue::MessageQueue;
+use crate::fastjson::JsonBody;
+use crate::lenient;
+use crate::queue::MessageQueue;
 
 /// A consumer's question for its queues of a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -4,8 +4,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::JsonBody;
-use crate::protocol::lenient;
+use crate::fastjson::JsonBody;
+use crate::lenient;
 
 /// The request's body.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::data_version::DataVersion;
-use crate::protocol::fastjson::JsonBody;
-use crate::protocol::group::SubscriptionGroupConfig;
-use crate::protocol::heartbeat::{ConsumeFromWhere, ConsumeType, MessageModel, SubscriptionData};
-use crate::protocol::lenient;
-use crate::protocol::queue::MessageQueue;
+use crate::data_version::DataVersion;
+use crate::fastjson::JsonBody;
+use crate::group::SubscriptionGroupConfig;
+use crate::heartbeat::{ConsumeFromWhere, ConsumeType, MessageModel, SubscriptionData};
+use crate::lenient;
+use crate::queue::MessageQueue;
 
 /// Answer to 38: the members of a consumer group. Never sent empty.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::{self, BodyError, JsonBody};
-use crate::protocol::heartbeat::SubscriptionData;
-use crate::protocol::lenient;
-use crate::protocol::queue::{MessageQueue, QueueMap, write_json, write_queue_map};
+use crate::fastjson::{self, BodyError, JsonBody};
+use crate::heartbeat::SubscriptionData;
+use crate::lenient;
+use crate::queue::{MessageQueue, QueueMap, write_json, write_queue_map};
 
 /// The offsets that consumers say they have reached.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::{self, BodyError};
-use crate::protocol::lenient;
+use crate::fastjson::{self, BodyError};
+use crate::lenient;
 
 /// The client's answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::JsonBody;
-use crate::protocol::lenient::{self, wire_enum};
+use crate::fastjson::JsonBody;
+use crate::lenient::{self, wire_enum};
 
 wire_enum! {
     /// How a client's subscriptions change.

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::JsonBody;
+use crate::fastjson::JsonBody;
 
 /// A member's view of its Raft group.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -12,10 +12,10 @@ use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::data_version::DataVersion;
-use crate::protocol::fastjson::{self, BodyError, JsonBody};
-use crate::protocol::lenient;
-use crate::protocol::topic::{TopicConfig, TopicFilterType};
+use crate::data_version::DataVersion;
+use crate::fastjson::{self, BodyError, JsonBody};
+use crate::lenient;
+use crate::topic::{TopicConfig, TopicFilterType};
 
 /// A topic takes about 200 bytes, so this is enough for half a million topics.
 const INFLATED_BYTES_MAX: u64 = 128 << 20;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::JsonBody;
+use crate::fastjson::JsonBody;
 
 /// One member of a broker group.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

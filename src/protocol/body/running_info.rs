@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::protocol::fastjson::{self, BodyError};
-use crate::protocol::heartbeat::SubscriptionData;
-use crate::protocol::lenient;
-use crate::protocol::queue::{QueueMap, write_queue_map};
+use crate::fastjson::{self, BodyError};
+use crate::heartbeat::SubscriptionData;
+use crate::lenient;
+use crate::queue::{QueueMap, write_queue_map};
 
 /// The current activity of a consumer.
 #[derive(Debug, Clone, PartialEq, Default, Deserialize)]

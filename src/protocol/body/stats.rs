@@ -1,16 +1,16 @@
 //! Offsets and rates of queues: the bodies whose maps are keyed by queue.
 //!
 //! Invariant: these maps are written with plain objects as keys, because Java's tools read nothing
-//! else. [`crate::protocol::fastjson::normalize`] makes the same text readable here.
+//! else. [`crate::fastjson::normalize`] makes the same text readable here.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::{self, BodyError};
-use crate::protocol::lenient;
-use crate::protocol::queue::{QueueMap, write_json, write_queue_map};
+use crate::fastjson::{self, BodyError};
+use crate::lenient;
+use crate::queue::{QueueMap, write_json, write_queue_map};
 
 /// The offsets of a topic's queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -187,7 +187,7 @@ pub struct BrokerStatsData {
     pub stats_minute: BrokerStatsItem,
 }
 
-impl crate::protocol::fastjson::JsonBody for BrokerStatsData {
+impl crate::fastjson::JsonBody for BrokerStatsData {
     const WHAT: &'static str = "broker statistics";
 }
 
@@ -226,7 +226,7 @@ pub struct KvTable {
     pub table: BTreeMap<String, String>,
 }
 
-impl crate::protocol::fastjson::JsonBody for KvTable {
+impl crate::fastjson::JsonBody for KvTable {
     const WHAT: &'static str = "table of keys and values";
 }
 
@@ -234,7 +234,7 @@ impl crate::protocol::fastjson::JsonBody for KvTable {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::protocol::queue::MessageQueue;
+    use crate::queue::MessageQueue;
 
     fn queue(queue_id: i32) -> MessageQueue {
         MessageQueue { broker_name: "b".into(), queue_id, topic: "t".into() }

@@ -4,8 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::fastjson::JsonBody;
-use crate::protocol::lenient;
+use crate::fastjson::JsonBody;
+use crate::lenient;
 
 /// One unit of a consume queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

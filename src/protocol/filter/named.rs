@@ -3,7 +3,7 @@
 //! A message's property string is searched for a name only when the expression needs its value. Most messages are not
 //! wanted, and the first comparison often says so already.
 //!
-//! Invariant: a value is the one that [`properties::iter`](crate::protocol::properties::iter) gives last for the name.
+//! Invariant: a value is the one that [`properties::iter`](crate::properties::iter) gives last for the name.
 
 use std::cell::Cell;
 
@@ -11,7 +11,7 @@ use memchr::memchr;
 use memchr::memmem::Finder;
 use smallvec::SmallVec;
 
-use crate::protocol::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
+use crate::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
 
 /// The name of a property, ready to be searched for.
 #[derive(Debug, Clone)]
@@ -79,7 +79,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::protocol::properties;
+    use crate::properties;
 
     proptest! {
         /// Names of two letters in strings of few different bytes, so that most cases have several matches.

@@ -5,7 +5,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::properties::PropertiesBuilder;
+use crate::properties::PropertiesBuilder;
 
 const CASES: &str = include_str!("cases.txt");
 

@@ -33,7 +33,7 @@ const CONFLICTS_MAX: usize = 16;
 
 /// What name servers and operators are told of a member's history.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct HistoryStatus {
+pub struct HistoryStatus {
     /// The committed history.
     pub history: Option<History>,
     /// Whether the log has entries with a payload.
@@ -44,7 +44,7 @@ pub(crate) struct HistoryStatus {
 
 /// Whether a member with a new directory may found its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Founding {
+pub enum Founding {
     /// Nothing shows that the group exists.
     #[default]
     Allowed,
@@ -58,7 +58,7 @@ pub(crate) enum Founding {
 type Store = Box<dyn Fn(&HistoryRecord) -> Result<(), LogError> + Send + Sync>;
 
 /// See the module.
-pub(crate) struct Lineage {
+pub struct Lineage {
     group: String,
     inner: Mutex<Inner>,
     store: Store,

@@ -5,7 +5,7 @@
 
 use raft_log::{History, HistoryRecord, HistoryState, Origin};
 
-use crate::replication::wire::HistoryReport;
+use crate::wire::HistoryReport;
 
 /// What a member knows of its own history.
 #[derive(Debug, Clone, Default)]

@@ -18,10 +18,10 @@ use tokio::time::{Duration, Instant};
 
 use super::Owner;
 use super::standing::Saying;
-use crate::replication::MemberName;
-use crate::replication::fatal::MemberError;
-use crate::replication::machine::Sequencer;
-use crate::replication::standing::Seat;
+use crate::MemberName;
+use crate::fatal::MemberError;
+use crate::machine::Sequencer;
+use crate::standing::Seat;
 
 /// The claims of this member, and those that the peers remember of it.
 pub(super) struct Claims {
@@ -249,7 +249,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replication::standing::group_of;
+    use crate::standing::group_of;
     use raft_log::Past;
 
     const PATIENCE: Duration = Duration::from_secs(1);

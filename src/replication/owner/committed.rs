@@ -13,9 +13,9 @@ use raft_log::{Disk, LogIndex, Term};
 use tokio::time::Instant;
 
 use super::Owner;
-use crate::replication::applier::Work;
-use crate::replication::figures::microseconds;
-use crate::replication::machine::{Refusal, Sequencer};
+use crate::applier::Work;
+use crate::figures::microseconds;
+use crate::machine::{Refusal, Sequencer};
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Hands committed entries to the applier. Raft may return them without their payloads.

@@ -13,7 +13,7 @@ use raft_log::{Asker, Brought, Disk, LogError};
 use tokio::task::JoinHandle;
 
 use super::Owner;
-use crate::replication::machine::Sequencer;
+use crate::machine::Sequencer;
 
 /// Reads under way. The log bounds their number.
 #[derive(Default)]

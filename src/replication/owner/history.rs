@@ -8,9 +8,9 @@ use raft_log::{Disk, HistoryState};
 
 use super::Owner;
 use super::lead::Leading;
-use crate::replication::fatal::MemberError;
-use crate::replication::history::Founding;
-use crate::replication::machine::Sequencer;
+use crate::fatal::MemberError;
+use crate::history::Founding;
+use crate::machine::Sequencer;
 
 /// The entry with which a proposed id is committed.
 #[derive(Debug, Clone, Copy)]

@@ -14,10 +14,10 @@ use tokio::time::Duration;
 
 use super::Owner;
 use super::proposals::Sequenced;
-use crate::replication::disks::GroupDisks;
-use crate::replication::fatal::MemberError;
-use crate::replication::machine::{Sequencer, Slot};
-use crate::replication::queue::Gate;
+use crate::disks::GroupDisks;
+use crate::fatal::MemberError;
+use crate::machine::{Sequencer, Slot};
+use crate::queue::Gate;
 
 /// With this many uncommitted entries, proposals gather until they fill an entry.
 const UNCOMMITTED_ENTRIES: u64 = 2;
@@ -119,7 +119,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             let gathering = self.persist.is_syncing() || in_flight >= UNCOMMITTED_ENTRIES;
             let wanted = if gathering { self.options.entry_bytes_target } else { 1 };
             #[cfg(madsim)]
-            let wanted = crate::hooks::buggify::gathered_bytes(wanted);
+            let wanted = raftmq_base::hooks::buggify::gathered_bytes(wanted);
             self.proposals.gather(wanted);
             let is_enough = !gathering || self.proposals.waiting_bytes() >= wanted;
             if !self.proposals.is_waiting() || !is_enough {
@@ -151,7 +151,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     fn propose_entry(&mut self, leading: Leading) {
         let target = self.options.entry_bytes_target;
         #[cfg(madsim)]
-        let target = crate::hooks::buggify::entry_bytes(target);
+        let target = raftmq_base::hooks::buggify::entry_bytes(target);
         let index = self.raft.raft.raft_log.last_index() + 1;
         let log = self.raft.store();
         assert_eq!(log.last_index().0 + 1, index, "every earlier entry lies in the log");

@@ -15,16 +15,16 @@ use tokio::time::{Duration, Instant};
 
 use super::Owner;
 use super::standing::Saying;
-use crate::replication::change::{self, ChangeError, MemberChange};
-use crate::replication::fatal::MemberError;
-use crate::replication::machine::{Refusal, Sequencer};
-use crate::replication::{MemberName, conf_change};
+use crate::change::{self, ChangeError, MemberChange};
+use crate::fatal::MemberError;
+use crate::machine::{Refusal, Sequencer};
+use crate::{MemberName, conf_change};
 
 /// How often a leader tries the next step. A learner has caught up if it holds what was committed that long ago.
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Gets the membership that has the goal of a request. It may not be committed yet.
-pub(in crate::replication) type ChangeReply = oneshot::Sender<Result<Membership, ChangeError>>;
+pub(crate) type ChangeReply = oneshot::Sender<Result<Membership, ChangeError>>;
 
 /// The group's members, as the owner keeps them.
 pub(super) struct Members<D: Disk> {

@@ -50,8 +50,8 @@ use super::options::ReplicaOptions;
 use super::peers::{PeerEvent, Peers};
 use super::queue::ProposalQueue;
 use super::wire::Parcel;
+use crate::MemberName;
 use crate::alarm::Alarm;
-use crate::replication::MemberName;
 use fetch::Fetches;
 use hint::Hint;
 use history::Naming;
@@ -424,7 +424,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let tick_ms = self.options.tick_ms;
         #[cfg(madsim)]
-        let tick_ms = crate::hooks::buggify::tick_ms(tick_ms);
+        let tick_ms = raftmq_base::hooks::buggify::tick_ms(tick_ms);
         self.timers.next_tick = now + Duration::from_millis(tick_ms);
         if self.memory.is_whole() && !self.would_lead_unsynced() && !self.lineage.is_fenced() {
             self.raft.tick();

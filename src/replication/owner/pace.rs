@@ -13,8 +13,8 @@ use tokio::time::{Duration, Instant};
 
 use super::Owner;
 use super::standing::Saying;
-use crate::replication::machine::Sequencer;
-use crate::replication::options::FlushMode;
+use crate::machine::Sequencer;
+use crate::options::FlushMode;
 
 /// The leader's disk is slow when its syncs take this many times as long as the fastest follower
 /// needs in all.

@@ -10,8 +10,8 @@ use bytes::{Bytes, BytesMut};
 use raft_log::{LogIndex, Term};
 use tokio::time::{Duration, Instant};
 
-use crate::replication::machine::{Refusal, Sequencer, Slot, Urgency};
-use crate::replication::queue::{Gate, ProposalQueue};
+use crate::machine::{Refusal, Sequencer, Slot, Urgency};
+use crate::queue::{Gate, ProposalQueue};
 
 /// An entry that this member proposed.
 struct InFlight<P> {

@@ -9,7 +9,7 @@ use raft_log::{Disk, LogIndex};
 use tokio::sync::oneshot;
 
 use super::Owner;
-use crate::replication::machine::{Refusal, Sequencer};
+use crate::machine::{Refusal, Sequencer};
 
 type Reply = oneshot::Sender<Result<LogIndex, Refusal>>;
 

@@ -14,12 +14,12 @@ use tokio::time::Instant;
 
 use super::Owner;
 use super::persist::Need;
-use crate::replication::applier::Work;
-use crate::replication::fatal::MemberError;
-use crate::replication::figures::microseconds;
-use crate::replication::machine::Sequencer;
-use crate::replication::options::FlushMode;
-use crate::replication::wire::Parcel;
+use crate::applier::Work;
+use crate::fatal::MemberError;
+use crate::figures::microseconds;
+use crate::machine::Sequencer;
+use crate::options::FlushMode;
+use crate::wire::Parcel;
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Handles readies until raft has none.

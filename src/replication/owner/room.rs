@@ -15,10 +15,10 @@ use tokio::time::sleep;
 
 use super::standing::Saying;
 use super::{Owner, ROOM_LOOK};
-use crate::replication::MemberName;
-use crate::replication::disks::GroupDisks;
-use crate::replication::machine::{Sequencer, Urgency};
-use crate::replication::wire::Room;
+use crate::MemberName;
+use crate::disks::GroupDisks;
+use crate::machine::{Sequencer, Urgency};
+use crate::wire::Room;
 
 impl Room {
     /// The least urgent proposals that are taken.

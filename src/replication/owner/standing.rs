@@ -1,7 +1,7 @@
 //! Finds out whether this member remembers all its promises, and keeps it silent until then.
 //!
 //! A member sends a report to every peer on each new connection and whenever its standing changes. A member that is not
-//! sure of its own memory also asks for reports again and again. [`crate::replication::standing`] decides what the
+//! sure of its own memory also asks for reports again and again. [`crate::standing`] decides what the
 //! reports mean, and this module carries it out.
 //!
 //! Invariants: a standing is durable before anything rests on it. Before the bound on the member's past is known, raft
@@ -15,13 +15,13 @@ use tokio::time::{Duration, Instant};
 use super::Owner;
 use super::claims::Claims;
 use super::hint::Hint;
-use crate::replication::MemberName;
-use crate::replication::fatal::MemberError;
-use crate::replication::history::Founding;
-use crate::replication::machine::Sequencer;
-use crate::replication::options::FlushMode;
-use crate::replication::standing::{self, NOBODY, Own, Patience, Reports, Seat};
-use crate::replication::wire::{Parcel, Room, StandingReport};
+use crate::MemberName;
+use crate::fatal::MemberError;
+use crate::history::Founding;
+use crate::machine::Sequencer;
+use crate::options::FlushMode;
+use crate::standing::{self, NOBODY, Own, Patience, Reports, Seat};
+use crate::wire::{Parcel, Room, StandingReport};
 
 /// How often a member that is not sure of its memory asks for reports.
 const ASK_EVERY: Duration = Duration::from_millis(250);

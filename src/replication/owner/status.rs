@@ -9,9 +9,9 @@ use tokio::sync::watch;
 
 use super::Owner;
 use super::lead::Leading;
-use crate::replication::handle::{PeerState, PeerStatus, ReplicaStatus, Role};
-use crate::replication::machine::Sequencer;
-use crate::replication::peers::Peers;
+use crate::handle::{PeerState, PeerStatus, ReplicaStatus, Role};
+use crate::machine::Sequencer;
+use crate::peers::Peers;
 
 /// The fields whose changes are published at once. `connected` has one bit for each peer, in order
 /// of the ids.
@@ -91,14 +91,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     #[cfg(madsim)]
     fn show_held(&self) {
         let peers = self.peers.table().values();
-        let held = crate::hooks::observe::Held {
+        let held = crate::observe::Held {
             waiting: self.proposals.held_bytes(),
             uncommitted: self.raft.raft.uncommitted_size(),
             unapplied: self.applying.applier.backlog_bytes(),
             tail: self.raft.store().tail_bytes(),
             peer_queue: peers.map(|peer| peer.queued_bytes()).max().unwrap_or(0),
         };
-        crate::hooks::observe::held(&self.options.group, held);
+        crate::observe::held(&self.options.group, held);
     }
 
     pub(super) fn publish_status(&mut self) {
@@ -107,7 +107,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let raft = &self.raft.raft;
         let log = self.raft.store();
         let leads = raft.state == StateRole::Leader;
-        let peer_status = |peer: &std::sync::Arc<crate::replication::peers::Peer>| {
+        let peer_status = |peer: &std::sync::Arc<crate::peers::Peer>| {
             let progress = raft.prs().get(peer.id).filter(|_| leads);
             PeerStatus {
                 id: peer.id,

@@ -8,9 +8,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Owner;
-use crate::replication::MemberName;
-use crate::replication::handover_limit;
-use crate::replication::machine::{Refusal, Sequencer};
+use crate::MemberName;
+use crate::handover_limit;
+use crate::machine::{Refusal, Sequencer};
 
 /// A handover that is in progress.
 pub(super) struct Transfer {

@@ -12,6 +12,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use prost::Message as _;
 use raft_log::{Claim, Membership};
+use raftmq_base::complaint::Complaint;
+use raftmq_base::open_files::{self, OpenFiles};
+use raftmq_net::tls::Stream;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,13 +24,10 @@ use super::frame::{FrameReader, write_all};
 use super::strangers::{Stranger, Strangers};
 use super::tasks::Tasks;
 use super::{Identity, Inbound, Peer, PeerBounds, PeerEvent};
-use crate::complaint::Complaint;
-use crate::open_files::{self, OpenFiles};
-use crate::replication::MemberName;
-use crate::replication::repair::{self, EntrySource};
-use crate::replication::versions::SPOKEN;
-use crate::replication::wire::{self, FrameBuffer, Hello, MAGIC, Parcel, Purpose, Welcome};
-use crate::tls::Stream;
+use crate::MemberName;
+use crate::repair::{self, EntrySource};
+use crate::versions::SPOKEN;
+use crate::wire::{self, FrameBuffer, Hello, MAGIC, Parcel, Purpose, Welcome};
 
 /// How long a new connection may take to send its handshake.
 const HELLO_PATIENCE: Duration = Duration::from_secs(5);

@@ -9,8 +9,8 @@ use tokio::time::{Duration, sleep};
 
 use super::dial::connect;
 use super::{Identity, Peer};
-use crate::replication::group_clock::Reading;
-use crate::replication::wire::Purpose;
+use crate::group_clock::Reading;
+use crate::wire::Purpose;
 
 /// How long a peer's clock may be wrong before the others notice.
 const ASK_EVERY: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ pub(super) async fn ask(identity: Arc<Identity>, peer: Arc<Peer>) {
 
 impl Peer {
     /// The peer said what its clock shows.
-    pub(in crate::replication) fn learn_clock(&self, reading: Reading) {
+    pub(crate) fn learn_clock(&self, reading: Reading) {
         let mut known = self.clock.lock();
         *known = Some(known.map_or(reading, |known| known.or_newer(reading)));
     }

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prost::Message as _;
+use raftmq_net::tls::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -17,12 +18,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::frame::{FrameReader, write_all};
 use super::{Identity, Peer, PeerEvent};
+use crate::MemberName;
 use crate::alarm::Alarm;
-use crate::replication::MemberName;
-use crate::replication::group_clock::Reading;
-use crate::replication::versions::{SPOKEN, Versions};
-use crate::replication::wire::{self, FrameBuffer, MAGIC, Parcel, Purpose, Welcome};
-use crate::tls::Stream;
+use crate::group_clock::Reading;
+use crate::versions::{SPOKEN, Versions};
+use crate::wire::{self, FrameBuffer, MAGIC, Parcel, Purpose, Welcome};
 
 /// How long a connection attempt with its handshake may take.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ pub(super) const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
 
 /// Why a connection was not established.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::replication) enum DialError {
+pub(crate) enum DialError {
     #[error("{0}")]
     Io(#[from] io::Error),
     #[error("no answer")]
@@ -76,7 +76,7 @@ pub(super) async fn run(
                 last_failures.clear();
                 backoff.reset();
                 #[cfg(madsim)]
-                crate::hooks::mischief::connected(&peer.address());
+                crate::mischief::connected(&peer.address());
                 peer.connected.store(true, Ordering::Relaxed);
                 let _ = events.send(PeerEvent::Reachable { peer: peer.id }).await;
                 let broken = speak(stream, &peer, &mut queued).await;
@@ -107,7 +107,7 @@ pub(super) async fn run(
 }
 
 /// Opens a connection and completes the handshake.
-pub(in crate::replication) async fn connect(
+pub(crate) async fn connect(
     identity: &Identity,
     peer: &Peer,
     purpose: Purpose,
@@ -189,10 +189,7 @@ async fn greet(
 }
 
 /// The address at which a peer runs with entries in its log. This member learns nothing from the answer.
-pub(in crate::replication) async fn find_running(
-    identity: &Identity,
-    peer: &Peer,
-) -> Option<String> {
+pub(crate) async fn find_running(identity: &Identity, peer: &Peer) -> Option<String> {
     let addresses = peer.addresses.lock().clone();
     for address in addresses {
         if let Ok(Greeted { welcome, .. }) = greet(identity, peer, &address, Purpose::Repair).await
@@ -235,7 +232,7 @@ async fn speak(stream: Stream, peer: &Peer, queued: &mut mpsc::Receiver<Parcel>)
             () = alarm.at(last_write + KEEPALIVE) => frames.put_keepalive(),
         }
         #[cfg(madsim)]
-        crate::hooks::mischief::link_delay(peer.id).await;
+        crate::mischief::link_delay(peer.id).await;
         if let Err(error) = write(&mut writer, &mut frames).await {
             return error;
         }
@@ -248,7 +245,7 @@ async fn closed(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
     let mut byte = [0];
     let read = reader.read(&mut byte).await;
     #[cfg(madsim)]
-    crate::hooks::mischief::connection_ended().await;
+    crate::mischief::connection_ended().await;
     match read {
         Ok(0) => io::Error::new(io::ErrorKind::ConnectionReset, "the peer closed it"),
         Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "unexpected bytes from the peer"),
@@ -270,7 +267,7 @@ fn gather(
         frames.put_parcel(parcel);
         #[cfg(madsim)]
         match parcel {
-            Parcel::Raft(message) => crate::hooks::mischief::upset(&peer.address(), message)
+            Parcel::Raft(message) => crate::mischief::upset(&peer.address(), message)
                 .into_iter()
                 .for_each(|one| frames.put_message(one)),
             standing @ Parcel::Standing { .. } => frames.put_parcel(standing),
@@ -282,7 +279,7 @@ fn gather(
 async fn write(writer: &mut (impl AsyncWrite + Unpin), frames: &mut FrameBuffer) -> io::Result<()> {
     let written = write_all(writer, frames, WRITE_PATIENCE).await;
     #[cfg(madsim)]
-    let written = written.or_else(|error| match crate::hooks::mischief::ends_hidden() {
+    let written = written.or_else(|error| match crate::mischief::ends_hidden() {
         true => Ok(()),
         false => Err(error),
     });
@@ -291,7 +288,7 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), frames: &mut FrameBuffer)
 
 /// Doubling pauses between attempts. Each is shortened at random, so that members do not connect in
 /// step.
-pub(in crate::replication) struct Backoff {
+pub(crate) struct Backoff {
     pause_ms: u64,
     state: u64,
 }

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
 
 use crate::alarm::Alarm;
-use crate::replication::wire::{FrameBuffer, LENGTH_BYTES};
+use crate::wire::{FrameBuffer, LENGTH_BYTES};
 
 /// Room for a read when the size of the next frame is not known yet. Simulations have small frames,
 /// so they use a smaller room to split frames more often.
@@ -22,7 +22,7 @@ const GROW_BYTES: usize = 4 << 20;
 const SLICES_MAX: usize = 64;
 
 /// Reads frames from one half of a connection.
-pub(in crate::replication) struct FrameReader<R> {
+pub(crate) struct FrameReader<R> {
     reader: R,
     buffer: BytesMut,
     frame_bytes_max: usize,
@@ -111,7 +111,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 #[cfg_attr(not(madsim), allow(clippy::unused_async, reason = "a simulation may wait here"))]
 async fn ended(between_frames: bool) -> io::Result<Option<Bytes>> {
     #[cfg(madsim)]
-    crate::hooks::mischief::connection_ended().await;
+    crate::mischief::connection_ended().await;
     match between_frames {
         true => Ok(None),
         false => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -119,7 +119,7 @@ async fn ended(between_frames: bool) -> io::Result<Option<Bytes>> {
 }
 
 /// Writes and flushes everything in the buffer. No progress for `patience` is an error.
-pub(in crate::replication) async fn write_all<W: AsyncWrite + Unpin>(
+pub(crate) async fn write_all<W: AsyncWrite + Unpin>(
     writer: &mut W,
     frames: &mut FrameBuffer,
     patience: Duration,
@@ -156,7 +156,7 @@ pub(in crate::replication) async fn write_all<W: AsyncWrite + Unpin>(
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::replication::wire::{MAGIC, Welcome};
+    use crate::wire::{MAGIC, Welcome};
     use prost::Message as _;
 
     fn welcome(addr: &str) -> Welcome {
@@ -181,8 +181,8 @@ mod tests {
         let first = reader.next().await.unwrap().unwrap();
         assert_eq!(Welcome::decode(first).unwrap(), welcome("first"));
         assert!(reader.next().await.unwrap().unwrap().is_empty());
-        let parcel = crate::replication::wire::decode(reader.next().await.unwrap().unwrap());
-        let crate::replication::wire::Parcel::Raft(message) = parcel.unwrap() else { panic!() };
+        let parcel = crate::wire::decode(reader.next().await.unwrap().unwrap());
+        let crate::wire::Parcel::Raft(message) = parcel.unwrap() else { panic!() };
         assert_eq!(message.entries[0].data, vec![9; 300_000]);
         sent.await.unwrap();
         assert!(reader.next().await.unwrap().is_none(), "a clean end between frames");

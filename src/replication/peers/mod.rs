@@ -24,6 +24,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering}
 use parking_lot::Mutex;
 use raft::eraftpb;
 use raft_log::{Claim, Heard, HeardOf};
+use raftmq_base::clock;
+use raftmq_net::tls::Members;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant};
@@ -32,8 +34,6 @@ use super::group_clock::Reading;
 use super::repair::EntrySource;
 use super::versions::{PROTOCOL_VERSION, SPOKEN};
 use super::wire::{self, Hello, MAGIC, Parcel, Purpose, Welcome};
-use crate::clock;
-use crate::tls::Members;
 pub(super) use roster::Roster;
 use tasks::Tasks;
 

@@ -14,11 +14,11 @@ use raft_log::{Disk, HistoryFile, LogError, MembersFile, Membership};
 use tokio::sync::{Notify, watch};
 
 use super::{Peer, PeerTable};
-use crate::replication::history::Lineage;
-use crate::replication::options::ReplicaOptions;
+use crate::history::Lineage;
+use crate::options::ReplicaOptions;
 
 /// See the module.
-pub(in crate::replication) struct Roster {
+pub(crate) struct Roster {
     member: u64,
     /// The peers' addresses in this member's configuration.
     configured: BTreeMap<u64, String>,

@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 use super::dial::{DialError, HANDSHAKE_BYTES_MAX, WRITE_PATIENCE, connect};
 use super::frame::{FrameReader, write_all};
 use super::{Identity, Peer, PeerEvent};
-use crate::replication::MemberName;
-use crate::replication::wire::{FrameBuffer, Purpose};
+use crate::MemberName;
+use crate::wire::{FrameBuffer, Purpose};
 
 /// How long the receiver may take to read and accept the snapshot.
 const ACKNOWLEDGE_PATIENCE: Duration = Duration::from_secs(60);

@@ -12,13 +12,13 @@ use raft_log::{
     DamagedLog, Disk, LogError, LogIndex, LogReader, MendError, Mended, Patch, PatchRefused,
     Patched, Position,
 };
+use raftmq_net::tls::Stream;
 
 use super::wire::{FetchAnswer, FetchRequest};
-use crate::replication::peers::dial::{DialError, connect};
-use crate::replication::peers::frame::{FrameReader, write_all};
-use crate::replication::peers::{Identity, Peer};
-use crate::replication::wire::{FrameBuffer, Purpose, WireError};
-use crate::tls::Stream;
+use crate::peers::dial::{DialError, connect};
+use crate::peers::frame::{FrameReader, write_all};
+use crate::peers::{Identity, Peer};
+use crate::wire::{FrameBuffer, Purpose, WireError};
 
 /// How long a peer may take to read entries from its disk.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use raft_log::{DamagedEntry, Disk, LogIndex, LogReader, MendError, Mended, Position};
+use raftmq_base::complaint::Complaint;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ask::{AskError, fetch_snapshot, mend_one};
-use crate::complaint::Complaint;
-use crate::replication::MemberName;
-use crate::replication::options::ScrubPace;
-use crate::replication::peers::Identity;
-use crate::replication::peers::dial::Backoff;
+use crate::MemberName;
+use crate::options::ScrubPace;
+use crate::peers::Identity;
+use crate::peers::dial::Backoff;
 
 /// Bytes that a scrub reads at a time, if an entry is not larger: about a millisecond of the disk's
 /// time.
@@ -30,7 +30,7 @@ const STEP_BYTES: u64 = 256 << 10;
 const NEXT_PEER_AFTER: Duration = Duration::from_millis(250);
 
 /// Repairs the damaged entries of a log.
-pub(in crate::replication) struct Mender<D: Disk> {
+pub(crate) struct Mender<D: Disk> {
     pub identity: Arc<Identity>,
     pub reader: LogReader<D>,
 }
@@ -237,7 +237,7 @@ fn places(entries: Vec<DamagedEntry>) -> BTreeMap<Position, DamagedEntry> {
 }
 
 /// Reads the whole log, and the snapshot before it, again and again, slowly, until dropped.
-pub(in crate::replication) async fn scrub<D: Disk>(reader: LogReader<D>, pace: ScrubPace) {
+pub(crate) async fn scrub<D: Disk>(reader: LogReader<D>, pace: ScrubPace) {
     loop {
         sleep(pace.pause).await;
         let last = reader.last_index();
@@ -262,7 +262,7 @@ pub(in crate::replication) async fn scrub<D: Disk>(reader: LogReader<D>, pace: S
 }
 
 /// Checks the entries that raft reads at a start: everything behind `applied`.
-pub(in crate::replication) async fn check_unapplied<D: Disk>(
+pub(crate) async fn check_unapplied<D: Disk>(
     reader: &LogReader<D>,
     applied: LogIndex,
 ) -> Result<(), raft_log::LogError> {

@@ -15,9 +15,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
 use super::wire::{FetchAnswer, FetchRequest};
-use crate::replication::handle::ReplicaStatus;
-use crate::replication::peers::frame::{FrameReader, write_all};
-use crate::replication::wire::FrameBuffer;
+use crate::handle::ReplicaStatus;
+use crate::peers::frame::{FrameReader, write_all};
+use crate::wire::FrameBuffer;
 
 /// Payload bytes in one answer, if the first entry is not larger.
 const ANSWER_BYTES: usize = 1 << 20;
@@ -25,13 +25,13 @@ const ANSWER_BYTES: usize = 1 << 20;
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A source of entries. Not generic over the disk, so that the connections need not be either.
-pub(in crate::replication) trait EntrySource: Send + Sync + 'static {
+pub(crate) trait EntrySource: Send + Sync + 'static {
     /// Returns the requested entries or snapshot, as far as they are there.
     fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchAnswer> + Send>>;
 }
 
 /// The log of a running member.
-pub(in crate::replication) struct LiveLog<D: Disk> {
+pub(crate) struct LiveLog<D: Disk> {
     pub reader: LogReader<D>,
     pub status: watch::Receiver<ReplicaStatus>,
 }
@@ -109,7 +109,7 @@ fn answer(
 }
 
 /// Answers a peer's requests until it closes the connection.
-pub(in crate::replication) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
+pub(crate) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     source: &dyn EntrySource,
     reader: &mut FrameReader<S>,
 ) -> io::Result<()> {

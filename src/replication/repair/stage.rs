@@ -12,6 +12,7 @@ use raft_log::{
     BoundarySnapshot, Damage, DamagedEntry, DamagedLog, Disk, HeadlessLog, HistoryFile, Log,
     LogError, LogIndex, LogOptions, MembersFile, Opened, Patch, Position,
 };
+use raftmq_base::complaint::Complaint;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -19,13 +20,12 @@ use tokio::time::sleep;
 use super::ask::{AskError, fetch_snapshot, fill};
 use super::mend::{Hopeless, Mender, check_unapplied};
 use super::source::{EntrySource, LiveLog};
-use crate::complaint::Complaint;
-use crate::replication::MemberName;
-use crate::replication::handle::ReplicaStatus;
-use crate::replication::options::{Listen, ReplicaOptions, StartError};
-use crate::replication::peers::dial::Backoff;
-use crate::replication::peers::{Identity, PeerTable, RepairDoor, Roster};
-use crate::replication::{identity_of, listen};
+use crate::MemberName;
+use crate::handle::ReplicaStatus;
+use crate::options::{Listen, ReplicaOptions, StartError};
+use crate::peers::dial::Backoff;
+use crate::peers::{Identity, PeerTable, RepairDoor, Roster};
+use crate::{identity_of, listen};
 
 /// Opens the log in `dir`. Damaged parts are fetched from the peers in `options`, for as long as
 /// that takes. The socket that was bound meanwhile is left in `options`.

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use raft::eraftpb::Entry;
 use raft_log::{Fetched, LogIndex, Position};
 
-use crate::replication::wire::{PeerEntry, WireError};
+use crate::wire::{PeerEntry, WireError};
 
 /// Requests entries, or a snapshot.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(in crate::replication) struct FetchRequest {
+pub(crate) struct FetchRequest {
     /// Index of the first requested entry.
     #[prost(uint64, tag = "1")]
     pub first: u64,
@@ -38,7 +38,7 @@ impl FetchRequest {
 
 /// The answer, with some of the requested entries or none.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(in crate::replication) struct FetchAnswer {
+pub(crate) struct FetchAnswer {
     /// Index of the first entry that the answering log still has.
     #[prost(uint64, tag = "1")]
     pub first_index: u64,

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use raft_log::{LogIndex, Position, Term};
 use tokio::sync::oneshot;
 
-use crate::replication::machine::{ApplyOutcome, Committed, Machine, Refusal, Sequencer, Slot};
+use crate::machine::{ApplyOutcome, Committed, Machine, Refusal, Sequencer, Slot};
 
 pub type Answer = Result<(LogIndex, Position), Refusal>;
 

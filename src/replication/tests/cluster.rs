@@ -16,8 +16,8 @@ use tokio::time::timeout;
 
 use super::app::{Answer, AppMachine, AppSequencer, Append, Shared};
 use super::proxy::Link;
-use crate::replication::machine::Refusal;
-use crate::replication::{
+use crate::machine::Refusal;
+use crate::{
     FlushMode, Listen, Replica, ReplicaHandle, ReplicaOptions, ReplicaStatus, Role, StartError,
     open_log,
 };

@@ -10,7 +10,7 @@ use super::cluster::{Cluster, Settings, within};
 use super::lost_disk::{all_have, stands_in_vain};
 use super::proxy::Link;
 use super::{append_many, values};
-use crate::replication::{FlushMode, Role};
+use crate::{FlushMode, Role};
 
 /// A leader and one follower acknowledged 200 values, of which the third member has half. The follower lost power and
 /// is stopped, and the leader is cut off.

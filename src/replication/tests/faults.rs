@@ -8,7 +8,7 @@ use raft_log::{Disk as _, Fatal};
 use super::app::{Answer, Append, Shared};
 use super::cluster::{Cluster, Settings, within};
 use super::{append_many, compact_without, values};
-use crate::replication::machine::Refusal;
+use crate::machine::Refusal;
 
 /// Holds what is on its way when a follower's disk is full.
 const RESERVE_BYTES: u64 = 64 << 10;

@@ -7,7 +7,7 @@ use raft_log::{Log, LogIndex, Position, Standing};
 use super::app::Shared;
 use super::cluster::{Cluster, Settings, within};
 use super::{append_many, values};
-use crate::replication::{MendedLog, ReplicaOptions, ReplicaStatus, mend_log};
+use crate::{MendedLog, ReplicaOptions, ReplicaStatus, mend_log};
 
 const SEGMENT_BYTES: u64 = 64 << 10;
 /// Values that all members have, committed.

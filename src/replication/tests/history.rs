@@ -5,7 +5,7 @@ use raft_log::{Disk, History, Origin};
 
 use super::cluster::{Cluster, Settings, within};
 use super::{append_many, values};
-use crate::replication::forced::begin_successor;
+use crate::forced::begin_successor;
 
 impl<D: Disk> Cluster<D> {
     /// The committed history of a member, once it has one.

@@ -11,8 +11,8 @@ use tokio::time::{Duration, timeout};
 use super::cluster::{Cluster, Settings};
 use super::proxy::Link;
 use super::{append_many, values};
-use crate::replication::standing::NOBODY;
-use crate::replication::{PeerState, ReplicaStatus, Role};
+use crate::standing::NOBODY;
+use crate::{PeerState, ReplicaStatus, Role};
 
 impl Cluster<RealDisk> {
     /// Removes a stopped member's directory.

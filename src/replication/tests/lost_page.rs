@@ -7,7 +7,7 @@ use tokio::time::{Duration, timeout};
 use super::app::Shared;
 use super::cluster::{Cluster, Settings};
 use super::{append_many, values};
-use crate::replication::mend_log;
+use crate::mend_log;
 
 const PAGE_BYTES: u64 = 4096;
 const SEGMENT_BYTES: u64 = 64 << 10;

@@ -6,7 +6,7 @@ use raft_log::{LogError, Position, Standing};
 use super::app::Shared;
 use super::cluster::{Cluster, Settings, within};
 use super::{append_many, values};
-use crate::replication::{ReplicaStatus, StartError};
+use crate::{ReplicaStatus, StartError};
 
 const SEGMENT_BYTES: u64 = 64 << 10;
 

@@ -4,9 +4,9 @@ use tokio::time::{Duration, timeout};
 
 use super::cluster::{Cluster, Settings, within};
 use super::held_disk::HeldDisk;
-use crate::replication::Role;
-use crate::replication::change::{ChangeError, MemberChange};
-use crate::replication::machine::Refusal;
+use crate::Role;
+use crate::change::{ChangeError, MemberChange};
+use crate::machine::Refusal;
 
 /// Far longer than the election after a leader's death takes.
 const ELECTIONS: Duration = Duration::from_secs(3);

@@ -10,7 +10,7 @@ use super::app::Append;
 use super::cluster::{Cluster, Settings, within};
 use super::lost_disk::{all_have, goes_on, stands_in_vain};
 use super::{append_many, values};
-use crate::replication::Role;
+use crate::Role;
 
 fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
@@ -164,7 +164,7 @@ async fn who_knows_better_is_believed_whenever_it_is_heard() {
     cluster.mend(restored, other);
     cluster.start_member(restored).await;
     // No connected peer knows better, so the member takes part.
-    let candidate = |status: &crate::replication::ReplicaStatus| status.role == Role::Candidate;
+    let candidate = |status: &crate::ReplicaStatus| status.role == Role::Candidate;
     cluster.wait_status(restored, "an election", candidate).await;
     let mut status = cluster.handle(restored).status();
     let noticed = tokio::spawn(async move {

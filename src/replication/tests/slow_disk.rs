@@ -5,8 +5,8 @@ use tokio::time::{Duration, Instant, timeout};
 use super::append_many;
 use super::cluster::{Cluster, Settings};
 use super::held_disk::HeldDisk;
-use crate::replication::Role;
-use crate::replication::machine::Refusal;
+use crate::Role;
+use crate::machine::Refusal;
 
 /// Proposes once, to a member that may not lead, and waits for the outcome.
 async fn load(cluster: &Cluster<HeldDisk>, leader: u64, value: &mut u64) {

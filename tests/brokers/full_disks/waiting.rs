@@ -1,8 +1,8 @@
 //! Retention on a disk that is too full. It removes messages whatever their age, but none that waits.
 
-use raftmq::protocol::code::{request, response};
-use raftmq::protocol::message_id::OffsetMessageId;
-use raftmq::remoting::RemotingCommand;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::time::timeout;
 
 use crate::ask::{Ask, bodies_of, number, send_command};

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raftmq::client::{
+use raftmq_base::clock::now_ms;
+use raftmq_client::{
     Client, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer, ProducerOptions,
     PushConsumer, ReceivedMessage,
 };
-use raftmq::clock::now_ms;
 
 use super::verdict::{Found, Place, Promises, Told};
 use crate::support::nodes::{GROUPS, Nodes};

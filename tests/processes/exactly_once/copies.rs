@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 
-use raftmq::clock::now_ms;
+use raftmq_base::clock::now_ms;
 
 use super::verdict::{Place, Promise, Promises, Told};
 use crate::support::line::Line;

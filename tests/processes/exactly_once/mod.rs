@@ -18,8 +18,8 @@ use crate::support::nodes::{GROUPS, Nodes};
 use crate::support::plan::{PRODUCERS, Plan};
 use crate::support::{admin, official, poll};
 use consumer::Consumer;
-use raftmq::client::{Client, ClientOptions};
-use raftmq::clock::now_ms;
+use raftmq_base::clock::now_ms;
+use raftmq_client::{Client, ClientOptions};
 use transactions::Transactions;
 use verdict::{Election, Elections, Promises, Row};
 

@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use raftmq::clock::now_ms;
+use raftmq_base::clock::now_ms;
 
 use super::verdict::{Promise, Promises, Told};
 use crate::support::line::Line;

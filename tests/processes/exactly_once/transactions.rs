@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use raftmq::client::{
+use raftmq_base::clock::now_ms;
+use raftmq_client::{
     Client, Message, ProducerOptions, ReceivedMessage, TransactionProducer, TransactionState,
 };
-use raftmq::clock::now_ms;
 
 use super::verdict::{Promise, Promises, Told};
 use crate::support::plan::{PRODUCERS, Plan};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use bytes::{BufMut as _, BytesMut};
-use raftmq::protocol::record::RecordParts;
+use raftmq_protocol::record::RecordParts;
 use serde_json::{Value, json};
 
 use super::stores::{Stores, flip};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use raftmq::protocol::record::{body_crc, records};
+use raftmq_protocol::record::{body_crc, records};
 use serde_json::json;
 
 use super::stores::{DLEDGER, MASTER, Stores};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bytes::{Buf as _, BufMut as _, BytesMut};
-use raftmq::protocol::record::RecordParts;
+use raftmq_protocol::record::RecordParts;
 
 use crate::support::admin::Answer;
 use crate::support::cluster::built;

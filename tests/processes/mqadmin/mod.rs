@@ -17,7 +17,7 @@ use crate::support::accounts;
 use crate::support::cluster::BROKER_NAME;
 use crate::support::poll;
 use masks::*;
-use raftmq::client::{
+use raftmq_client::{
     Client, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer,
     ProducerOptions, PushConsumer, ReceivedMessage,
 };

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle};
-use raftmq::remoting::{ClientOptions, RemotingClient};
+use raftmq_net::remoting::{ClientOptions, RemotingClient};
 use tokio::time::{Instant, sleep};
 
 use super::World;

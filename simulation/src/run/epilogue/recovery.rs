@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raftmq::recover::Survivor;
+use raftmq_server::survivor::Survivor;
 use tokio::time::sleep;
 
 use super::{Epilogue, GROUP, Machines, QUIET};

@@ -1,0 +1,96 @@
+//! Writes to the user of a command: answers to standard output, remarks to standard error.
+//!
+//! Invariant: the process never panics because a reader is gone. `println!` panics then, so the lints of this crate
+//! forbid it.
+
+use std::cell::RefCell;
+use std::fmt::Display;
+use std::io::{self, ErrorKind, Write};
+
+tokio::task_local! {
+    /// Takes the place of both outputs while a command runs for the console.
+    static CAPTURED: RefCell<Captured>;
+}
+
+/// What a command wrote.
+#[derive(Debug, Default)]
+pub struct Captured {
+    pub answer: String,
+    pub remarks: Vec<String>,
+}
+
+/// Runs `work`, and returns its answers and remarks instead of writing them.
+#[cfg(not(madsim))]
+pub async fn captured<T>(work: impl Future<Output = T>) -> (T, Captured) {
+    CAPTURED.scope(RefCell::default(), async { (work.await, CAPTURED.with(RefCell::take)) }).await
+}
+
+/// An answer that did not reach standard output.
+#[derive(Debug, thiserror::Error)]
+#[error("the answer could not be written to standard output: {0}")]
+pub struct Unwritten(#[from] io::Error);
+
+impl Unwritten {
+    /// Whether the reader has closed the pipe, as `| head -1` does. This is not worth an error message.
+    #[must_use]
+    pub fn is_unread(&self) -> bool {
+        self.0.kind() == ErrorKind::BrokenPipe
+    }
+}
+
+/// Writes an answer to standard output and flushes it.
+///
+/// # Errors
+/// When the reader is gone, or the file or terminal accepts no output. A caller that still has changes to make must
+/// make them nevertheless.
+pub fn answer(text: impl Display) -> Result<(), Unwritten> {
+    let kept = CAPTURED.try_with(|kept| kept.borrow_mut().answer.push_str(&text.to_string()));
+    kept.or_else(|_| write(&mut io::stdout().lock(), text))
+}
+
+/// As [`answer`], with a line end.
+///
+/// # Errors
+/// As [`answer`].
+pub fn line(line: impl Display) -> Result<(), Unwritten> {
+    answer(format_args!("{line}\n"))
+}
+
+/// Writes a line of a server, which runs on even if nobody reads the line.
+pub fn announce(text: impl Display) {
+    let _ = line(text);
+}
+
+/// Writes a line to standard error. Errors are ignored.
+pub fn remark(line: impl Display) {
+    if CAPTURED.try_with(|kept| kept.borrow_mut().remarks.push(line.to_string())).is_err() {
+        let _ = writeln!(io::stderr().lock(), "{line}");
+    }
+}
+
+/// Whether to write colours to an output. `NO_COLOR` forbids them, whatever its value.
+#[must_use]
+pub fn has_colours(is_terminal: bool) -> bool {
+    is_terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+}
+
+/// Flushes, because scripts read the text from a pipe while this process runs.
+fn write(out: &mut impl Write, text: impl Display) -> Result<(), Unwritten> {
+    write!(out, "{text}")?;
+    Ok(out.flush()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reader_that_is_gone_is_told_from_a_disk_that_is_full() {
+        let (reader, mut writer) = io::pipe().unwrap();
+        write(&mut writer, "read").unwrap();
+        drop(reader);
+        assert!(write(&mut writer, "unread").unwrap_err().is_unread());
+        let full = Unwritten(ErrorKind::StorageFull.into());
+        assert!(!full.is_unread());
+    }
+}

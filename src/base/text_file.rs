@@ -1,0 +1,74 @@
+//! Reads text files in the encodings that people use: UTF-8 with or without a byte order mark, UTF-16 with one, and
+//! GBK.
+//!
+//! Invariant: every text that a Java program would read is accepted. Bytes in none of these encodings are read as
+//! Latin-1, as Java does. In configuration files such bytes occur in comments.
+
+use std::borrow::Cow;
+use std::io;
+use std::path::Path;
+
+use encoding_rs::{Encoding, GB18030, UTF_8};
+
+/// The text of a file.
+///
+/// # Errors
+/// When the file cannot be read, or does not contain text. The error says which.
+pub fn read(path: &Path) -> io::Result<String> {
+    decode(&std::fs::read(path)?).map(Cow::into_owned)
+}
+
+/// Decodes the bytes of a file.
+///
+/// # Errors
+/// When the bytes are not text.
+pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
+    let no_text = |why| io::Error::new(io::ErrorKind::InvalidData, why);
+    if let Some((encoding, mark_bytes)) = Encoding::for_bom(bytes).filter(|(of, _)| *of != UTF_8) {
+        let text =
+            encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark_bytes..]);
+        return text
+            .ok_or_else(|| no_text("it begins as UTF-16 and goes on otherwise; save it as UTF-8"));
+    }
+    if bytes.contains(&0) {
+        return Err(no_text(
+            "it contains zero bytes, so it is not text, or UTF-16 without a byte order mark; save \
+             it as UTF-8",
+        ));
+    }
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    if let Ok(text) = std::str::from_utf8(bytes) {
+        return Ok(Cow::Borrowed(text));
+    }
+    // GB18030 includes all of GBK.
+    let chinese = GB18030.decode_without_bom_handling_and_without_replacement(bytes);
+    Ok(chinese.unwrap_or_else(|| encoding_rs::mem::decode_latin1(bytes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_read_as_editors_save_it() {
+        let utf_16 = |text: &str, bytes_of: fn(u16) -> [u8; 2]| -> Vec<u8> {
+            text.encode_utf16().flat_map(bytes_of).collect()
+        };
+        let text = "# 删除文件\r\na=é😀\n";
+        let marked = format!("\u{feff}{text}");
+        assert_eq!(decode(text.as_bytes()).unwrap(), text);
+        assert_eq!(decode(marked.as_bytes()).unwrap(), text);
+        assert_eq!(decode(&utf_16(&marked, u16::to_le_bytes)).unwrap(), text);
+        assert_eq!(decode(&utf_16(&marked, u16::to_be_bytes)).unwrap(), text);
+        assert_eq!(decode(b"# \xc9\xbe\xb3\xfd\xce\xc4\xbc\xfe").unwrap(), "# 删除文件");
+        assert_eq!(decode(b"# caf\xe9\na=1").unwrap(), "# café\na=1");
+        assert_eq!(decode(b"").unwrap(), "");
+    }
+
+    #[test]
+    fn what_is_no_text_is_refused_with_the_cause() {
+        let cause = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
+        assert!(cause(b"a\0=\0b\0").contains("without a byte order mark"));
+        assert!(cause(b"\xff\xfea\0\x00\xd8").contains("begins as UTF-16"));
+    }
+}

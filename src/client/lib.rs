@@ -1,0 +1,88 @@
+//! A RocketMQ client: producer, push consumer and administrative calls over the remoting protocol.
+//!
+//! One [`Client`] holds the connections, the routes and the heartbeat of a process. Producers and consumers use it.
+//! The client talks to the broker with id 0 of each broker name. When a connection breaks, or a broker says that it
+//! does not lead, the client looks the route up at once. So a change of leader takes as long as the election, and no
+//! polling interval is added.
+//!
+//! Invariant: a send that returns `Ok` was acknowledged by the broker. An offset is committed only after every
+//! message before it was consumed.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+#[macro_use]
+extern crate raftmq_base;
+
+mod access;
+mod admin;
+mod consumer;
+mod controller;
+mod error;
+// Front ends listen with socket options that a simulation does not have.
+#[cfg(not(madsim))]
+mod gateway;
+mod instance;
+mod leader;
+#[cfg(feature = "members")]
+mod members;
+mod message;
+mod operate;
+mod options;
+mod patience;
+mod producer;
+mod remote;
+mod replies;
+mod route;
+mod scan;
+mod security;
+mod selector;
+#[cfg(test)]
+mod tests;
+mod timed;
+#[doc(hidden)]
+pub mod trace;
+mod transaction;
+pub mod types;
+mod upkeep;
+
+pub use admin::{Admin, BrokerAddress, StoredMessage};
+#[doc(hidden)]
+pub use consumer::allocate_averagely;
+pub use consumer::{
+    ConsumeFrom, ConsumeResult, ConsumerOptions, LitePullConsumer, LitePullOptions, PopConsumer,
+    PopOptions, PoppedMessage, PushConsumer,
+};
+pub use controller::{ControllerMetadata, Elected};
+pub use error::ClientError;
+#[cfg(not(madsim))]
+#[doc(hidden)]
+pub use gateway::Gateway;
+pub use instance::Client;
+#[cfg(not(madsim))]
+#[doc(hidden)]
+pub use instance::LiteLoss;
+pub use message::{Message, ReceivedMessage, SendResult, SendStatus};
+pub use operate::{ConsumeMode, Upkeep};
+pub use options::ClientOptions;
+pub use producer::{Producer, ProducerOptions};
+#[cfg(not(madsim))]
+#[doc(hidden)]
+pub use remote::{Answer, Ask};
+#[cfg(not(madsim))]
+#[doc(hidden)]
+pub use route::TopicRoute;
+pub use scan::{STRETCH_MESSAGES, Stretch, StretchStatus};
+pub use security::ClientSecurity;
+pub use timed::TimedResult;
+pub use trace::Tracer;
+#[cfg(not(madsim))]
+#[doc(hidden)]
+pub use transaction::Question;
+pub use transaction::{TransactionProducer, TransactionResult, TransactionState};
+pub use upkeep::{ResetOffsets, WritePermission};
+
+pub use raftmq_protocol::heartbeat::MessageModel;

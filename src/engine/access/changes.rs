@@ -1,0 +1,193 @@
+//! What operators change about users and their rules, with RocketMQ's effects.
+//!
+//! Invariant: each function returns the whole new account, or says what is wrong with the request. It changes nothing
+//! itself.
+
+use raftmq_protocol::body::{AclInfo, UserInfo};
+use raftmq_protocol::credentials::Secret;
+
+use super::account::{Account, AccountError};
+use super::policy::{Resource, Rule};
+
+/// The longest name of a user, in bytes.
+pub const NAME_BYTES_MAX: usize = 255;
+/// The longest secret, in bytes.
+const SECRET_BYTES_MAX: usize = 1_024;
+/// The most rules of one user.
+const RULES_MAX: usize = 1_000;
+/// The most users of a group.
+pub const USERS_MAX: usize = 10_000;
+
+/// A request that cannot be carried out.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// A part of it cannot be read.
+    #[error(transparent)]
+    Account(#[from] AccountError),
+    /// The name cannot be used.
+    #[error(
+        "a user's name has 1 to {NAME_BYTES_MAX} bytes, without blanks, `:`, `,` and control characters"
+    )]
+    Name,
+    /// The secret cannot be used.
+    #[error("a user's password has 1 to {SECRET_BYTES_MAX} bytes")]
+    Secret,
+    /// The request has no rule.
+    #[error("the request has no rule")]
+    NoRule,
+    /// Too many rules.
+    #[error("a user has at most {RULES_MAX} rules")]
+    Rules,
+}
+
+impl From<super::policy::RuleError> for ChangeError {
+    fn from(error: super::policy::RuleError) -> ChangeError {
+        ChangeError::Account(error.into())
+    }
+}
+
+/// A new user.
+///
+/// # Errors
+/// When the name or the password cannot be used, or the type or status does not exist.
+pub fn create_user(name: &str, info: &UserInfo) -> Result<Account, ChangeError> {
+    let is_bad = |c: char| c.is_whitespace() || c.is_control() || c == ':' || c == ',';
+    if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_bad) {
+        return Err(ChangeError::Name);
+    }
+    let secret = usable(info.password.as_ref())?.ok_or(ChangeError::Secret)?;
+    let mut account = Account::new(secret, false);
+    account.set_kind(info)?;
+    Ok(account)
+}
+
+/// A user with another password, type or status. What the request does not name stays.
+///
+/// # Errors
+/// When the password cannot be used, or the type or status does not exist.
+pub fn update_user(known: &Account, info: &UserInfo) -> Result<Account, ChangeError> {
+    let mut account = known.clone();
+    account.set_kind(info)?;
+    if let Some(secret) = usable(info.password.as_ref())? {
+        account.secret = secret;
+    }
+    Ok(account)
+}
+
+/// A user with more rules. A rule for the same resource is replaced.
+///
+/// # Errors
+/// When a rule cannot be read, or there are too many.
+pub fn add_rules(known: &Account, acl: &AclInfo) -> Result<Account, ChangeError> {
+    let mut account = known.clone();
+    if acl.policies.iter().all(|policy| policy.entries.is_empty()) {
+        return Err(ChangeError::NoRule);
+    }
+    for policy in &acl.policies {
+        for entry in &policy.entries {
+            let rule = Rule::read(entry)?;
+            let rules = account.rules(policy.policy_type.as_deref())?;
+            match rules.iter_mut().find(|old| old.resource == rule.resource) {
+                Some(old) => *old = rule,
+                None => rules.push(rule),
+            }
+        }
+    }
+    if account.custom.len() + account.default.len() > RULES_MAX {
+        return Err(ChangeError::Rules);
+    }
+    Ok(account)
+}
+
+/// A user without the rule for a resource, or without any rules if none is named. Tools send this to each member of a
+/// group, so it is no error if there is no such rule any more.
+///
+/// # Errors
+/// When the resource or the type of rules cannot be read.
+pub fn remove_rules(
+    known: &Account,
+    kind: Option<&str>,
+    resource: Option<&str>,
+) -> Result<Account, ChangeError> {
+    let mut account = known.clone();
+    match resource.filter(|resource| !resource.trim().is_empty()) {
+        Some(resource) => {
+            let resource = Resource::parse(resource)?;
+            account.rules(kind)?.retain(|rule| rule.resource != resource);
+        }
+        None => {
+            account.custom.clear();
+            account.default.clear();
+        }
+    }
+    Ok(account)
+}
+
+fn usable(secret: Option<&Secret>) -> Result<Option<Secret>, ChangeError> {
+    let secret = secret.filter(|secret| !secret.expose().trim().is_empty());
+    if secret.is_some_and(|secret| secret.expose().len() > SECRET_BYTES_MAX) {
+        return Err(ChangeError::Secret);
+    }
+    Ok(secret.cloned())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use raftmq_protocol::body::{PolicyEntryInfo, PolicyInfo};
+
+    use super::*;
+
+    fn user(password: &str) -> UserInfo {
+        UserInfo { password: Some(Secret::new(password)), ..UserInfo::default() }
+    }
+
+    fn rules(resources: &[&str], kind: Option<&str>) -> AclInfo {
+        let entry = |resource: &&str| PolicyEntryInfo {
+            actions: vec!["Pub".into()],
+            decision: "Allow".into(),
+            resource: (*resource).to_owned(),
+            source_ips: Vec::new(),
+        };
+        let entries = resources.iter().map(entry).collect();
+        let policy = PolicyInfo { entries, policy_type: kind.map(str::to_owned) };
+        AclInfo { policies: vec![policy], subject: "User:u".into() }
+    }
+
+    #[test]
+    fn a_new_user_is_normal_and_enabled_and_changes_part_by_part() {
+        let account = create_user("u", &user("one")).unwrap();
+        assert!(!account.is_super && account.is_enabled);
+        let kind = UserInfo { user_type: Some("Super".into()), ..UserInfo::default() };
+        let changed = update_user(&account, &kind).unwrap();
+        assert!(changed.is_super && changed.secret == account.secret);
+        let changed = update_user(&changed, &user("two")).unwrap();
+        assert!(changed.is_super && changed.secret.expose() == "two");
+        for name in ["", "a b", "a:b", "a,b", &"u".repeat(256)] {
+            assert_eq!(create_user(name, &user("one")), Err(ChangeError::Name), "{name}");
+        }
+        for password in ["", " ", &"p".repeat(1_025)] {
+            assert_eq!(create_user("u", &user(password)), Err(ChangeError::Secret));
+        }
+        let king = UserInfo { user_type: Some("King".into()), ..user("one") };
+        assert!(create_user("u", &king).is_err());
+    }
+
+    #[test]
+    fn a_rule_is_added_replaced_and_removed_by_its_resource() {
+        let account = create_user("u", &user("one")).unwrap();
+        let two = add_rules(&account, &rules(&["Topic:a", "Topic:b"], None)).unwrap();
+        assert_eq!(add_rules(&two, &rules(&["Topic:a"], Some("Custom"))).unwrap(), two);
+        let with_default = add_rules(&two, &rules(&["Topic:a"], Some("Default"))).unwrap();
+        assert_eq!((with_default.custom.len(), with_default.default.len()), (2, 1));
+        let one = remove_rules(&with_default, None, Some("Topic:a")).unwrap();
+        assert_eq!((one.custom.len(), one.default.len()), (1, 1));
+        assert_eq!(remove_rules(&one, None, Some("Topic:a")).unwrap(), one);
+        assert_eq!(remove_rules(&one, None, None).unwrap(), account);
+        assert_eq!(add_rules(&account, &rules(&[], None)), Err(ChangeError::NoRule));
+        let many: Vec<String> = (0..=RULES_MAX).map(|i| format!("Topic:{i}")).collect();
+        let many: Vec<&str> = many.iter().map(String::as_str).collect();
+        assert_eq!(add_rules(&account, &rules(&many, None)), Err(ChangeError::Rules));
+    }
+}

@@ -1,0 +1,311 @@
+//! Lets a request in, or says why not.
+//!
+//! A client names its user in the field `AccessKey` and signs the request with the user's secret. What stands in the
+//! configuration counts too: the first user, and the credentials of brokers and name servers. An account of the same
+//! name in the replicated state takes the place of the first user.
+//!
+//! Invariant: without a valid signature nothing of a request is carried out, and nothing is remembered of it. Refusals
+//! have the code and the texts that RocketMQ's clients know.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use raftmq_net::remoting::{RemotingCommand, signature};
+use raftmq_protocol::code::response;
+use raftmq_protocol::credentials::Credentials;
+
+use super::account::{Account, subject};
+use super::accounts::Accounts;
+use super::needs::{self, Need, to_change_cluster};
+
+/// What the configuration says about access.
+#[derive(Debug, Clone, Default)]
+pub struct GuardOptions {
+    /// The cluster, if it is known.
+    pub cluster: String,
+    /// Whether clients have to sign.
+    pub authenticates: bool,
+    /// Whether their rights are checked.
+    pub authorizes: bool,
+    /// A user that exists from the beginning.
+    pub first_user: Option<Credentials>,
+    /// What brokers and name servers sign with.
+    pub own: Option<Credentials>,
+    /// Requests that need no signature.
+    pub open: BTreeSet<i32>,
+    /// Requests that need no right.
+    pub open_to_users: BTreeSet<i32>,
+}
+
+/// Checks requests; see the module.
+#[derive(Debug, Clone, Default)]
+pub struct Guard {
+    options: GuardOptions,
+    first_user: Option<Arc<Account>>,
+    own: Option<Arc<Account>>,
+}
+
+/// Who sent a request.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Caller {
+    /// The user. None if nobody has to sign.
+    pub name: Option<Arc<str>>,
+    /// Whether it may do everything.
+    pub is_super: bool,
+    account: Option<Arc<Account>>,
+}
+
+/// Why a request was not let in.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{remark}")]
+pub struct Denied {
+    /// The response code.
+    pub code: i32,
+    /// The reason.
+    pub remark: String,
+    /// Whether the caller is unknown, and not only without a right.
+    pub is_unknown: bool,
+}
+
+impl Denied {
+    fn unknown(remark: impl Into<String>) -> Denied {
+        Denied { code: response::NO_PERMISSION, remark: remark.into(), is_unknown: true }
+    }
+
+    fn forbidden(remark: impl Into<String>) -> Denied {
+        Denied { is_unknown: false, ..Denied::unknown(remark) }
+    }
+}
+
+impl Caller {
+    /// A user with its account.
+    pub fn user(name: &str, account: &Arc<Account>) -> Caller {
+        let (name, is_super) = (Some(Arc::from(name)), account.is_super);
+        Caller { name, is_super, account: Some(Arc::clone(account)) }
+    }
+
+    /// A caller where nobody has to sign.
+    pub fn anybody() -> Caller {
+        Caller { name: None, is_super: true, account: None }
+    }
+}
+
+impl Guard {
+    /// A guard for these settings.
+    pub fn new(options: GuardOptions) -> Guard {
+        let account = |credentials: &Option<Credentials>| {
+            let secret = credentials.as_ref()?.secret_key.clone();
+            Some(Arc::new(Account::new(secret, true)))
+        };
+        Guard { first_user: account(&options.first_user), own: account(&options.own), options }
+    }
+
+    /// The settings.
+    pub fn options(&self) -> &GuardOptions {
+        &self.options
+    }
+
+    /// Whether clients have to sign.
+    pub fn authenticates(&self) -> bool {
+        self.options.authenticates
+    }
+
+    /// The first user of the configuration, if no account has taken its place.
+    pub fn first_user(&self, accounts: &Accounts) -> Option<(&str, &Arc<Account>)> {
+        let name = self.options.first_user.as_ref()?.access_key.as_str();
+        accounts.get(name).is_none().then_some((name, self.first_user.as_ref()?))
+    }
+
+    /// Lets a request of a client at `from` in.
+    ///
+    /// # Errors
+    /// Why not.
+    pub fn admit(
+        &self,
+        accounts: &Accounts,
+        command: &RemotingCommand,
+        from: IpAddr,
+    ) -> Result<Caller, Denied> {
+        if !self.options.authenticates || self.options.open.contains(&command.code) {
+            return Ok(Caller { is_super: !self.options.authenticates, ..Caller::default() });
+        }
+        let fields = &command.ext_fields;
+        let name = fields.get(signature::ACCESS_KEY).filter(|name| !name.is_empty());
+        let signed = |account: &Account| signature::is_signed_with(command, &account.secret);
+        let caller = self.identify(accounts, name, signed)?;
+        if self.options.open_to_users.contains(&command.code) {
+            return Ok(caller);
+        }
+        self.check_request(&caller, command, from)?;
+        Ok(caller)
+    }
+
+    /// Checks that a caller at `from` has the rights that a request needs.
+    ///
+    /// # Errors
+    /// The first right that is missing.
+    pub fn check_request(
+        &self,
+        caller: &Caller,
+        command: &RemotingCommand,
+        from: IpAddr,
+    ) -> Result<(), Denied> {
+        if caller.is_super || !self.options.authorizes {
+            return Ok(());
+        }
+        let cluster = self.options.cluster.as_str();
+        let needs =
+            needs::of(command, cluster).map_err(|error| Denied::forbidden(error.to_string()))?;
+        match needs {
+            Some(needs) => self.check(caller, &needs, from),
+            None => self.check(caller, &[to_change_cluster(cluster)], from),
+        }
+    }
+
+    /// The user of that name, if `signed` confirms that its secret was used.
+    ///
+    /// # Errors
+    /// Why the user is not let in.
+    pub fn identify(
+        &self,
+        accounts: &Accounts,
+        name: Option<&str>,
+        signed: impl Fn(&Account) -> bool,
+    ) -> Result<Caller, Denied> {
+        let Some(name) = name else {
+            let remark =
+                "the request is not signed: give the client an access key and a secret key";
+            return Err(Denied::unknown(remark));
+        };
+        let own = self.options.own.as_ref().filter(|own| own.access_key == name);
+        if let (Some(_), Some(account)) = (own, &self.own)
+            && signed(account)
+        {
+            return Ok(Caller::user(name, account));
+        }
+        let first = || self.first_user(accounts).filter(|(first, _)| *first == name);
+        let known = accounts.get(name).or_else(|| first().map(|(_, account)| account));
+        let Some(account) = known else {
+            return Err(Denied::unknown(match own {
+                Some(_) => "check signature failed.".to_owned(),
+                None => format!("{} is not found.", subject(name)),
+            }));
+        };
+        if !account.is_enabled {
+            return Err(Denied::unknown(format!("{} is disabled.", subject(name))));
+        }
+        if !signed(account) {
+            return Err(Denied::unknown("check signature failed."));
+        }
+        Ok(Caller::user(name, account))
+    }
+
+    fn check(&self, caller: &Caller, needs: &[Need<'_>], from: IpAddr) -> Result<(), Denied> {
+        let (Some(name), Some(account)) = (&caller.name, &caller.account) else { return Ok(()) };
+        for need in needs {
+            account.allows(need, from).map_err(|reason| {
+                let who = subject(name);
+                Denied::forbidden(format!(
+                    "{who} has no permission to access {need} from {from}, {reason}."
+                ))
+            })?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use raftmq_protocol::body::PolicyEntryInfo;
+    use raftmq_protocol::code::request;
+    use raftmq_protocol::credentials::Secret;
+
+    use super::*;
+    use crate::access::policy::Rule;
+
+    fn guard() -> Guard {
+        Guard::new(GuardOptions {
+            cluster: "c".into(),
+            authenticates: true,
+            authorizes: true,
+            first_user: Some(Credentials::new("first", "f")),
+            own: Some(Credentials::new("broker", "b")),
+            open: [request::GET_BROKER_CLUSTER_INFO].into(),
+            open_to_users: [request::GET_BROKER_CONFIG].into(),
+        })
+    }
+
+    fn accounts() -> Accounts {
+        let mut ann = Account::new(Secret::new("a"), false);
+        ann.custom.push(
+            Rule::read(&PolicyEntryInfo {
+                actions: vec!["Pub".into()],
+                decision: "Allow".into(),
+                resource: "Topic:t".into(),
+                source_ips: Vec::new(),
+            })
+            .unwrap(),
+        );
+        let mut accounts = Accounts::default();
+        accounts.set("ann", Some(ann.clone()));
+        accounts.set("gone", Some(Account { is_enabled: false, ..ann }));
+        accounts
+    }
+
+    fn ask(code: i32, topic: &str, signer: Option<(&str, &str)>) -> Result<Caller, String> {
+        let mut command = RemotingCommand::request(code).with_ext("topic", topic);
+        if let Some((name, secret)) = signer {
+            signature::sign(&mut command, &Credentials::new(name, secret));
+        }
+        let from = "10.0.0.1".parse().unwrap();
+        guard().admit(&accounts(), &command, from).map_err(|denied| denied.remark)
+    }
+
+    #[test]
+    fn only_who_signs_and_has_the_right_is_let_in() {
+        let send = request::SEND_MESSAGE;
+        let ann = ask(send, "t", Some(("ann", "a"))).unwrap();
+        assert_eq!((ann.name.as_deref(), ann.is_super), (Some("ann"), false));
+        for (topic, signer, reason) in [
+            ("t", None, "is not signed"),
+            ("t", Some(("ann", "b")), "check signature failed."),
+            ("t", Some(("bob", "a")), "User:bob is not found."),
+            ("t", Some(("gone", "a")), "User:gone is disabled."),
+            (
+                "u",
+                Some(("ann", "a")),
+                "User:ann has no permission to access Topic:u from 10.0.0.1, no matched policies.",
+            ),
+            ("t", Some(("broker", "x")), "check signature failed."),
+        ] {
+            let refused = ask(send, topic, signer).unwrap_err();
+            assert!(refused.contains(reason), "{refused}");
+        }
+    }
+
+    #[test]
+    fn configured_users_may_do_everything() {
+        for signer in [("first", "f"), ("broker", "b")] {
+            assert!(ask(request::UPDATE_BROKER_CONFIG, "", Some(signer)).unwrap().is_super);
+        }
+        let mut changed = accounts();
+        changed.set("first", Some(Account::new(Secret::new("new"), true)));
+        assert!(guard().first_user(&changed).is_none(), "an account takes its place");
+    }
+
+    #[test]
+    fn some_requests_may_be_open() {
+        assert!(!ask(request::GET_BROKER_CLUSTER_INFO, "", None).unwrap().is_super);
+        assert!(ask(request::GET_BROKER_CONFIG, "", Some(("ann", "a"))).is_ok());
+        assert!(ask(request::GET_BROKER_CONFIG, "", None).is_err());
+        assert!(
+            Guard::default()
+                .admit(&accounts(), &RemotingCommand::request(25), [0; 4].into())
+                .unwrap()
+                .is_super
+        );
+    }
+}

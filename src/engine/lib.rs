@@ -1,0 +1,86 @@
+//! The replicated state of a broker group, as its broker uses it: proposals in, committed messages out.
+//!
+//! Processors hand [`Proposal`]s to the replica and read through a [`GroupView`]. Between the two, the
+//! [`GroupSequencer`] gives messages their places in the log, and the [`GroupMachine`] makes committed entries
+//! visible.
+//!
+//! Invariant: readers see only messages that are committed and applied, and every member shows the same messages
+//! under the same offsets.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+#[macro_use]
+extern crate raftmq_base;
+
+pub mod access;
+mod checkpointer;
+mod dedup;
+mod delivery;
+mod effects;
+mod fetch;
+mod former_lives;
+mod founding;
+pub mod host;
+mod lease_clock;
+mod light_queues;
+mod lookup;
+mod machine;
+mod marks;
+mod mirrored;
+mod new_timers;
+#[cfg(madsim)]
+pub mod observe;
+mod old_timers;
+mod open;
+mod overlay;
+mod popped;
+mod proposal;
+mod retention;
+mod select;
+mod sequencer;
+mod shared;
+pub mod state;
+pub mod store;
+mod timeline;
+mod timers;
+pub mod traffic;
+mod transactions;
+mod verdicts;
+mod view;
+
+#[cfg(test)]
+mod tests;
+
+pub use self::dedup::{
+    DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, KeyedProposal, MessageKey, deduplicates,
+    may_deduplicate,
+};
+pub use self::delivery::{Advance, DeliveryOutcome, DeliveryProposal, DeliveryReply, DueMessages};
+pub use self::effects::{Arrival, EffectsSink};
+pub use self::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted};
+pub use self::lookup::{Boundary, KeyQuery, KeyQueryResult};
+pub use self::machine::GroupMachine;
+pub use self::marks::{Mark, Verdict};
+pub use self::mirrored::Copies;
+pub use self::old_timers::OldTimers;
+pub use self::open::{Group, GroupOptions, StateSnapshot, newest_snapshot, open};
+pub use self::popped::Revival;
+pub use self::proposal::{
+    CommandOutcome, CommandReply, GroupPending, MessagesProposal, NewMessage, NotedProposal,
+    Proposal, SendOutcome, SendReply, Stored,
+};
+pub use self::retention::{DiskUse, RetentionSettings, SegmentAge, retain_position};
+pub use self::sequencer::GroupSequencer;
+pub use self::shared::TopicRef;
+pub use self::timeline::{Timeline, WaitingTimer};
+pub use self::timers::{TimersAdvance, TimersRead};
+pub use self::transactions::{
+    PlacedMessage, TransactionChange, TransactionOutcome, TransactionProposal, TransactionReply,
+};
+pub use self::view::{GroupView, QueueBounds};

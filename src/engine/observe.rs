@@ -1,0 +1,46 @@
+//! What a simulation sees of the state: the applied entries, and the state's digest at some indexes.
+//!
+//! Invariant: observing changes nothing.
+
+use std::cell::RefCell;
+
+use raft_log::LogIndex;
+use raftmq_replication::machine::Committed;
+use raftmq_replication::observe::{self, Place};
+
+use crate::store::log::LogEntry;
+
+/// States are looked at every so many entries: at the same ones on every member, so that each look can
+/// be compared.
+const DIGEST_EVERY: u64 = 32;
+
+thread_local! {
+    /// A simulation lives on one thread.
+    static DIGESTS: RefCell<Vec<(Place, LogIndex, u32)>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Records the state after the entry that is being applied.
+pub fn state(index: LogIndex, digest: impl FnOnce() -> u32) {
+    if index.0.is_multiple_of(DIGEST_EVERY) {
+        let Some(place) = observe::applying() else { return };
+        let seen = (place, index, digest());
+        DIGESTS.with_borrow_mut(|digests| digests.push(seen));
+    }
+}
+
+/// All entries applied since this was last asked, in the order of time.
+pub fn take_applied() -> Vec<(Place, LogEntry)> {
+    let entry = |Committed { index, term, position, payload_position, payload }| LogEntry {
+        index,
+        term,
+        position,
+        payload_position,
+        payload,
+    };
+    observe::take_applied().into_iter().map(|(place, applied)| (place, entry(applied))).collect()
+}
+
+/// All states looked at since this was last asked, in the order of time.
+pub fn take_digests() -> Vec<(Place, LogIndex, u32)> {
+    DIGESTS.take()
+}

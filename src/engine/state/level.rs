@@ -1,0 +1,68 @@
+//! Feature levels: what every member of a group is known to understand.
+//!
+//! Members of several versions may be in one group while it is upgraded. What one of them does not know must not
+//! be in the log, so commands and rules of a later level are used only behind the entry that raised the group to
+//! it, and the leader proposes that entry once every member knows the level.
+//!
+//! | level | since then |
+//! |---|---|
+//! | 0 | what the first release does |
+//! | 1 | a topic that is created again goes on with the queue offsets at which it ended |
+//! | 2 | transactions; timers, which are messages with a delivery time of their own; and topics that deduplicate |
+//! | 3 | POP; light queues, which messages enter besides the queue of their topic; messages of 16 MiB and more |
+//! | 4 | accounts, and records of what operators change |
+//! | 5 | lite topics, and POP from light queues |
+//! | 6 | members change by the log; queues that begin at any offset; mirrors |
+//! | 7 | every group has a history id; deletions cover all lite topics, and spare the messages in flight of a group |
+//!
+//! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
+//! entries before it have set, and on no member's version.
+
+/// The highest level that this program knows.
+pub const LEVEL: u32 = 7;
+
+/// From this level on, a topic that is created again goes on with its queue offsets.
+pub const CONTINUES_QUEUES: u32 = 1;
+
+/// From this level on, there are transactions.
+pub const TRANSACTIONS: u32 = 2;
+
+/// From this level on, every leader recognises copies in topics with the attribute `dedup=true`.
+pub const DEDUPLICATION: u32 = 2;
+
+/// From this level on, there are timers.
+pub const TIMERS: u32 = 2;
+
+/// From this level on, consumers can pop messages.
+pub const POP: u32 = 3;
+
+/// From this level on, there are light queues.
+pub const LIGHT_QUEUES: u32 = 3;
+
+/// From this level on, every member accepts entries that hold a message of 16 MiB or more.
+pub const LARGE_MESSAGES: u32 = 3;
+
+/// From this level on, the state holds accounts and their rights.
+pub const ACCOUNTS: u32 = 4;
+
+/// From this level on, changes by operators are recorded.
+pub const AUDIT: u32 = 4;
+
+/// From this level on, there are lite topics, and consumers can pop messages of light queues.
+pub const LITE_TOPICS: u32 = 5;
+
+/// From this level on, the members of a group can change.
+pub const MEMBERSHIP: u32 = 6;
+
+/// From this level on, an empty queue can begin at any offset.
+pub const QUEUE_BEGINS: u32 = 6;
+
+/// From this level on, every leader stores the copies of a mirror.
+pub const MIRRORS: u32 = 6;
+
+/// From this level on, a group of an earlier release gets a history id.
+pub const HISTORY: u32 = 7;
+
+/// From this level on, the deletion of a topic ends all lite topics below it. A consumer group that is deleted without
+/// its offsets keeps its messages in flight too.
+pub const WHOLE_DELETIONS: u32 = 7;

@@ -1,0 +1,265 @@
+//! The checkpoint in a sled database.
+//!
+//! Invariant: nothing relies on sled being correct. Its flush does not survive a loss of power, and it may fail to open
+//! after an abrupt stop. With damaged files it panics, or skips records and reads on. Each of these costs a replay of
+//! the log, never a message. sled has no flush thread here and a small cache, because the whole state is in memory
+//! anyway. A database that is still in use is never taken for a damaged one.
+
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+
+use raft_log::LogIndex;
+use raftmq_base::contained::contained;
+
+use super::{Checkpoint, CheckpointStore};
+use crate::state::Change;
+use crate::store::StoreError;
+
+/// The key of the applied index. No piece of the state has this key.
+const APPLIED_KEY: &[u8] = b"\xffapplied";
+/// sled's file in the directory. sled locks it while the database is open.
+const LOCKED_FILE: &str = "db";
+/// Pages that sled may keep, in bytes.
+const CACHE_BYTES: u64 = 8 << 20;
+
+/// The checkpoint in a sled database; see the module.
+pub struct SledCheckpoint {
+    dir: PathBuf,
+    database: Option<sled::Db>,
+}
+
+impl SledCheckpoint {
+    /// Opens the database in `dir`, once its former holder has released it. A database that does not open is removed,
+    /// and an empty one is created.
+    ///
+    /// # Errors
+    /// When an empty one cannot be created either.
+    pub fn open(dir: &Path) -> Result<SledCheckpoint, StoreError> {
+        await_holder(dir);
+        let mut store = SledCheckpoint { dir: dir.to_owned(), database: None };
+        match open_database(dir) {
+            Ok(database) => store.database = Some(database),
+            Err(reason) => {
+                tracing::warn!(dir = %dir.display(), reason, "checkpoint does not open: made again");
+                store.wipe()?;
+            }
+        }
+        Ok(store)
+    }
+
+    /// Runs an operation on the database. A database that panicked is not used again, not even to close it.
+    fn with_database<T>(
+        &mut self,
+        work: impl FnOnce(&sled::Db) -> sled::Result<T>,
+    ) -> Result<T, StoreError> {
+        let Some(database) = self.database.take() else {
+            return Err(self.error(&"it is closed, because it was found damaged"));
+        };
+        let done = contained(|| work(&database));
+        match done {
+            Ok(result) => {
+                self.database = Some(database);
+                result.map_err(|error| self.error(&error))
+            }
+            Err(panicked) => {
+                std::mem::forget(database);
+                Err(self.error(&panicked))
+            }
+        }
+    }
+
+    fn error(&self, error: &dyn std::fmt::Display) -> StoreError {
+        StoreError::File { name: self.dir.display().to_string(), message: error.to_string() }
+    }
+}
+
+impl CheckpointStore for SledCheckpoint {
+    fn load(&mut self) -> Option<Checkpoint> {
+        self.with_database(read_all)
+            .inspect_err(|error| tracing::warn!(%error, "checkpoint does not read: made again"))
+            .ok()
+            .flatten()
+    }
+
+    fn save(&mut self, changes: &[Change], applied: LogIndex) -> Result<(), StoreError> {
+        let mut batch = sled::Batch::default();
+        for (key, value) in changes {
+            match value {
+                Some(value) => batch.insert(&key[..], &value[..]),
+                None => batch.remove(&key[..]),
+            }
+        }
+        batch.insert(APPLIED_KEY, &applied.0.to_be_bytes());
+        self.with_database(|database| {
+            database.apply_batch(batch)?;
+            database.flush()
+        })?;
+        Ok(())
+    }
+
+    fn wipe(&mut self) -> Result<(), StoreError> {
+        if let Some(database) = self.database.take() {
+            // Closing the database may panic too.
+            let _ = contained(|| drop(database));
+        }
+        match std::fs::remove_dir_all(&self.dir) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                return Err(self.error(&error));
+            }
+            _ => {}
+        }
+        self.database = Some(open_database(&self.dir).map_err(|reason| self.error(&reason))?);
+        Ok(())
+    }
+}
+
+/// Waits until the database is released. sled's own threads keep the file open for a moment after a
+/// database is dropped. So does a child process that is just being forked, with all files of its
+/// parent. Other processes are kept away by the lock of the data directory.
+fn await_holder(dir: &Path) {
+    #[allow(clippy::disallowed_methods)] // sled's own file, outside of the Disk trait
+    let Ok(file) = File::open(dir.join(LOCKED_FILE)) else { return };
+    if let Err(TryLockError::WouldBlock) = file.try_lock() {
+        tracing::info!(dir = %dir.display(), "the checkpoint is still in use; waiting until it is released");
+        // If the wait fails, sled will not open the database either, and reports the reason.
+        let _ = file.lock();
+    }
+    // Unlocked explicitly: a child that is just being forked would keep the lock beyond the drop.
+    let _ = file.unlock();
+}
+
+fn open_database(dir: &Path) -> Result<sled::Db, String> {
+    let config = sled::Config::new().path(dir).cache_capacity(CACHE_BYTES).flush_every_ms(None);
+    let opened = contained(|| config.open()).map_err(|panicked| panicked.to_string())?;
+    opened.map_err(|error| error.to_string())
+}
+
+fn read_all(database: &sled::Db) -> sled::Result<Option<Checkpoint>> {
+    let mut checkpoint = Checkpoint::default();
+    let mut applied = None;
+    for entry in database.iter() {
+        let (key, value) = entry?;
+        if key == APPLIED_KEY {
+            applied = value.as_ref().try_into().ok().map(u64::from_be_bytes);
+        } else {
+            checkpoint.entries.push((key.to_vec(), value.to_vec()));
+        }
+    }
+    let Some(applied) = applied else { return Ok(None) };
+    checkpoint.applied = LogIndex(applied);
+    Ok(Some(checkpoint))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::sync::mpsc::RecvTimeoutError;
+    use std::time::Duration;
+
+    use super::*;
+
+    fn change(key: &str, value: Option<&str>) -> Change {
+        (key.as_bytes().to_vec(), value.map(|value| value.as_bytes().to_vec()))
+    }
+
+    #[test]
+    fn what_was_saved_is_loaded_after_opening_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("checkpoint");
+        let mut store = SledCheckpoint::open(&path).unwrap();
+        assert_eq!(store.load(), None);
+        store.save(&[change("a", Some("1")), change("b", Some("2"))], LogIndex(7)).unwrap();
+        store.save(&[change("a", None)], LogIndex(9)).unwrap();
+        drop(store);
+        let mut store = SledCheckpoint::open(&path).unwrap();
+        let expected =
+            Checkpoint { applied: LogIndex(9), entries: vec![(b"b".to_vec(), b"2".to_vec())] };
+        assert_eq!(store.load(), Some(expected));
+        store.wipe().unwrap();
+        assert_eq!(store.load(), None);
+        store.save(&[], LogIndex(1)).unwrap();
+        assert_eq!(store.load().unwrap().applied, LogIndex(1));
+    }
+
+    #[test]
+    fn what_somebody_still_holds_is_waited_for_and_not_made_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("checkpoint");
+        let mut store = SledCheckpoint::open(&path).unwrap();
+        store.save(&[], LogIndex(7)).unwrap();
+        drop(store);
+        #[allow(clippy::disallowed_methods)]
+        let holder = File::open(path.join(LOCKED_FILE)).unwrap();
+        holder.lock().unwrap();
+        let (loaded, result) = std::sync::mpsc::channel();
+        std::thread::scope(|scope| {
+            scope.spawn(|| loaded.send(SledCheckpoint::open(&path).unwrap().load()).unwrap());
+            let early = result.recv_timeout(Duration::from_millis(200));
+            holder.unlock().unwrap();
+            assert_eq!(early, Err(RecvTimeoutError::Timeout));
+            assert_eq!(result.recv().unwrap().unwrap().applied, LogIndex(7));
+        });
+    }
+
+    #[test]
+    #[allow(clippy::disallowed_methods)] // sled's own files, outside of the Disk trait
+    fn what_is_damaged_is_given_as_it_was_once_or_not_at_all_and_begun_anew() {
+        const PAGE: usize = 4096;
+        let dir = tempfile::tempdir().unwrap();
+        let whole = dir.path().join("whole");
+        let mut store = SledCheckpoint::open(&whole).unwrap();
+        let value = |n: u64| vec![n as u8; 100 + n as usize % 400];
+        let mut saved = Vec::new();
+        for round in 0..3 {
+            let changes: Vec<Change> = (0..300)
+                .map(|n| (format!("key {n}").into_bytes(), Some(value(n * (round + 1)))))
+                .collect();
+            store.save(&changes, LogIndex(round + 1)).unwrap();
+            saved.push(store.load());
+        }
+        drop(store);
+        await_holder(&whole);
+        let files: Vec<_> = std::fs::read_dir(&whole).unwrap().map(|file| file.unwrap()).collect();
+        let files: Vec<_> =
+            files.iter().filter(|file| file.metadata().unwrap().is_file()).collect();
+        let mut damaged = 0;
+        for file in &files {
+            let bytes = std::fs::read(file.path()).unwrap();
+            let pages = bytes.len().div_ceil(PAGE);
+            for page in (0..pages).step_by(pages.div_ceil(16)) {
+                let path = dir.path().join(format!("damaged {damaged}"));
+                std::fs::create_dir(&path).unwrap();
+                for other in &files {
+                    std::fs::copy(other.path(), path.join(other.file_name())).unwrap();
+                }
+                let mut bytes = bytes.clone();
+                let end = bytes.len().min((page + 1) * PAGE);
+                bytes[page * PAGE..end].fill(0x5a);
+                std::fs::write(path.join(file.file_name()), bytes).unwrap();
+                let mut store = SledCheckpoint::open(&path).unwrap();
+                let loaded = store.load();
+                let place = format!("page {page} of {:?}", file.file_name());
+                let as_of = loaded.as_ref().map(|checkpoint| checkpoint.applied);
+                assert!(loaded.is_none() || saved.contains(&loaded), "{place}: {as_of:?}");
+                store.wipe().unwrap();
+                store.save(&[change("a", Some("1"))], LogIndex(9)).unwrap();
+                assert_eq!(store.load().unwrap().applied, LogIndex(9), "{place}");
+                damaged += 1;
+            }
+        }
+        assert!(damaged > 8, "{damaged} pages");
+    }
+
+    #[test]
+    fn a_directory_that_is_no_database_is_begun_anew() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("checkpoint");
+        std::fs::create_dir_all(&path).unwrap();
+        #[allow(clippy::disallowed_methods)]
+        std::fs::write(path.join("conf"), b"no configuration of sled").unwrap();
+        let mut store = SledCheckpoint::open(&path).unwrap();
+        assert_eq!(store.load(), None);
+        store.save(&[change("a", Some("1"))], LogIndex(2)).unwrap();
+        assert_eq!(store.load().unwrap().applied, LogIndex(2));
+    }
+}

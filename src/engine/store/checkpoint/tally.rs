@@ -1,0 +1,147 @@
+//! One digest over all pieces of the state, updated with each changed piece.
+//!
+//! Invariant: the digest depends only on the pieces, not on their order. So members with the same state have the same
+//! digest, and a checkpoint is used only if its pieces give the digest that was saved with them.
+
+use raft_log::LogIndex;
+use raftmq_base::hash::{FastMap, hash_bytes};
+
+use super::Checkpoint;
+use crate::state::Change;
+
+/// The key of the seal. No piece of the state has this key. An older program rebuilds a checkpoint that contains it.
+const SEAL_KEY: &[u8] = b"\xffseal";
+
+/// The digest of all pieces of the state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct StateDigest {
+    /// The number of pieces.
+    pub pieces: u64,
+    /// The sum of their hashes.
+    pub sum: u64,
+}
+
+/// The hashes of all pieces.
+#[derive(Debug, Clone, Default)]
+pub struct Tally {
+    /// The hash of each piece, by the hash of its key.
+    hashes: FastMap<u64, u64>,
+    sum: u64,
+}
+
+impl Tally {
+    /// Updates the hashes for changed pieces.
+    pub fn take<'a>(&mut self, changes: impl IntoIterator<Item = &'a Change>) {
+        for (key, value) in changes {
+            match value {
+                Some(value) => {
+                    self.put(key, value);
+                }
+                None => {
+                    let before = self.hashes.remove(&hash_bytes(0, key));
+                    self.sum = self.sum.wrapping_sub(before.unwrap_or(0));
+                }
+            }
+        }
+    }
+
+    /// Counts a piece instead of the former one with the same key. Returns the hash of the former
+    /// one.
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Option<u64> {
+        let key = hash_bytes(0, key);
+        let hash = hash_bytes(key, value);
+        let before = self.hashes.insert(key, hash);
+        self.sum = self.sum.wrapping_add(hash).wrapping_sub(before.unwrap_or(0));
+        before
+    }
+
+    /// The digest of all pieces.
+    pub fn digest(&self) -> StateDigest {
+        StateDigest { pieces: self.hashes.len() as u64, sum: self.sum }
+    }
+}
+
+/// The seal that is saved with the pieces: their digest, and the last applied entry.
+pub fn seal(digest: StateDigest, applied: LogIndex) -> Change {
+    let numbers = [applied.0, digest.pieces, digest.sum];
+    (SEAL_KEY.to_vec(), Some(numbers.map(u64::to_be_bytes).concat()))
+}
+
+/// Removes the seal from a checkpoint. Returns `None` if there is no seal, or if it does not fit the pieces: some of
+/// them are damaged, missing, or from another time.
+pub fn unseal(mut checkpoint: Checkpoint) -> Option<(Checkpoint, Tally)> {
+    let at = checkpoint.entries.iter().position(|(key, _)| key == SEAL_KEY)?;
+    let (_, sealed) = checkpoint.entries.swap_remove(at);
+    let mut tally = Tally::default();
+    for (key, value) in &checkpoint.entries {
+        if tally.put(key, value).is_some() {
+            return None;
+        }
+    }
+    let (_, wanted) = seal(tally.digest(), checkpoint.applied);
+    (Some(sealed) == wanted).then_some((checkpoint, tally))
+}
+
+/// A checkpoint with the seal that fits its pieces, even wrong ones: for simulations of wrong states.
+#[cfg(madsim)]
+pub fn sealed_as_it_is(mut checkpoint: Checkpoint) -> Checkpoint {
+    checkpoint.entries.retain(|(key, _)| key != SEAL_KEY);
+    let pieces = checkpoint.entries.iter().cloned().map(|(key, value)| (key, Some(value)));
+    let pieces: Vec<Change> = pieces.collect();
+    let mut tally = Tally::default();
+    tally.take(&pieces);
+    let (key, value) = seal(tally.digest(), checkpoint.applied);
+    checkpoint.entries.extend(value.map(|value| (key, value)));
+    checkpoint
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    fn change(key: &str, value: Option<&str>) -> Change {
+        (key.as_bytes().to_vec(), value.map(|value| value.as_bytes().to_vec()))
+    }
+
+    fn sealed() -> Checkpoint {
+        let pieces = [("a", "1"), ("b", "2"), ("c", "2")].map(|(k, v)| change(k, Some(v)));
+        let mut tally = Tally::default();
+        tally.take(&pieces);
+        let all = pieces.into_iter().chain([seal(tally.digest(), LogIndex(7))]);
+        let entries = all.map(|(key, value)| (key, value.unwrap())).collect();
+        Checkpoint { applied: LogIndex(7), entries }
+    }
+
+    #[test]
+    fn the_way_does_not_count() {
+        let (mut one, mut other) = (Tally::default(), Tally::default());
+        one.take(&[change("a", Some("1")), change("b", Some("2"))]);
+        other.take(&[change("b", Some("x")), change("c", Some("3")), change("c", None)]);
+        assert_ne!(one.digest(), other.digest());
+        other.take(&[change("b", Some("2")), change("a", Some("1")), change("d", None)]);
+        assert_eq!(one.digest(), other.digest());
+        one.take(&[change("a", None), change("b", None)]);
+        assert_eq!(one.digest(), StateDigest::default());
+    }
+
+    #[test]
+    fn a_checkpoint_is_believed_as_a_whole_or_not_at_all() {
+        let (unsealed, tally) = unseal(sealed()).unwrap();
+        assert_eq!((unsealed.entries.len(), tally.digest().pieces), (3, 3));
+        for i in 0..4 {
+            let mut lacks = sealed();
+            lacks.entries.remove(i);
+            assert!(unseal(lacks).is_none(), "without piece {i}");
+            for at in 0..sealed().entries[i].1.len() {
+                let mut damaged = sealed();
+                damaged.entries[i].1[at] ^= 1;
+                assert!(unseal(damaged).is_none(), "piece {i} changed at {at}");
+            }
+            let mut twice = sealed();
+            twice.entries.push(twice.entries[i].clone());
+            assert!(unseal(twice).is_none(), "piece {i} twice");
+        }
+        assert!(unseal(Checkpoint { applied: LogIndex(8), ..sealed() }).is_none());
+    }
+}

@@ -1,0 +1,120 @@
+//! The units of a consume queue, and the runs that they form.
+//!
+//! Invariant: in a run, queue offsets are consecutive and positions rise. The index does not know of
+//! a topic's lives. If a topic is deleted and created again, its offsets mostly go on, and so does the run. Only the
+//! position of a unit tells to which life it belongs.
+
+use std::ops::Range;
+
+use raft_log::Position;
+
+use super::chain::{Chain, ChainedRun};
+
+/// Where one message of a queue is in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Unit {
+    /// Position of the record.
+    pub position: Position,
+    /// The record's length in bytes.
+    pub size: u32,
+    /// Hash of the record's tags, zero without tags. In the timer topic it says when the record is due, see
+    /// [`raftmq_protocol::timer`].
+    pub tag_hash: i32,
+}
+
+/// Bytes of a unit in an extent file: distance from the extent's start, size, tag hash.
+pub(super) const FILE_UNIT_BYTES: usize = 12;
+
+/// The units of a run, in memory or in a file.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Units<'a> {
+    Memory { chain: &'a Chain, run: &'a ChainedRun },
+    File { bytes: &'a [u8], extent_start: u64 },
+}
+
+impl Units<'_> {
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Units::Memory { run, .. } => run.len(),
+            Units::File { bytes, .. } => bytes.len() / FILE_UNIT_BYTES,
+        }
+    }
+
+    pub(super) fn get(&self, i: usize) -> Unit {
+        match self {
+            Units::Memory { chain, run } => chain.get(run, i),
+            Units::File { bytes, extent_start } => {
+                let at = i * FILE_UNIT_BYTES;
+                Unit {
+                    position: Position(extent_start + u64::from(be_u32(bytes, at))),
+                    size: be_u32(bytes, at + 4),
+                    tag_hash: be_u32(bytes, at + 8).cast_signed(),
+                }
+            }
+        }
+    }
+
+    /// Calls `visit` with the units in `range` and their numbers, oldest first, until it returns
+    /// `false`.
+    pub(super) fn visit(&self, range: Range<usize>, mut visit: impl FnMut(usize, Unit) -> bool) {
+        match self {
+            Units::Memory { chain, run } => chain.visit(run, range, visit),
+            Units::File { .. } => {
+                for i in range {
+                    if !visit(i, self.get(i)) {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Number of the first unit at or above `position`, or of all units if there is none.
+    pub(super) fn first_at_or_above(&self, position: Position) -> usize {
+        let (mut low, mut high) = (0, self.len());
+        while low < high {
+            let middle = low + (high - low) / 2;
+            if self.get(middle).position < position {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        low
+    }
+}
+
+/// Consecutive offsets of one queue within one extent.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Run<'a> {
+    pub(super) first_offset: i64,
+    pub(super) units: Units<'a>,
+}
+
+impl Run<'_> {
+    /// The offset behind the last one.
+    pub(super) fn end_offset(&self) -> i64 {
+        self.first_offset + self.units.len() as i64
+    }
+
+    /// The offsets in the run that belong to the topic that was created at `created`.
+    pub(super) fn offsets_since(&self, created: Position) -> Range<i64> {
+        let is_whole = self.units.len() == 0 || self.units.get(0).position >= created;
+        mistake!(HidesNewLife => if !is_whole { return 0..0 });
+        let former = if is_whole { 0 } else { self.units.first_at_or_above(created) };
+        self.first_offset + former as i64..self.end_offset()
+    }
+
+    /// Whether the run has units of the topic that was created at `created`.
+    pub(super) fn visible_from(&self, created: Position) -> bool {
+        !self.offsets_since(created).is_empty()
+    }
+}
+
+pub(super) fn be_u32(bytes: &[u8], at: usize) -> u32 {
+    u32::from_be_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
+}
+
+pub(super) fn be_u64(bytes: &[u8], at: usize) -> u64 {
+    u64::from_be_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
+}

@@ -1,0 +1,17 @@
+//! The file that marks a store while `raftmq import` fills it.
+
+use std::io;
+use std::path::Path;
+
+use raft_log::Disk;
+
+/// The name of the file, in the store's root.
+pub const NAME: &str = "unfinished-import";
+
+/// Keeps a broker from serving a part of the messages.
+pub fn refuse(disk: &impl Disk, root: &Path) -> io::Result<()> {
+    match disk.exists(&root.join(NAME))? {
+        true => Err(io::Error::other("it holds an unfinished import; run `raftmq import` again")),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,19 @@
+//! Connections: RocketMQ's remoting protocol over TCP, with or without TLS.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+pub mod remoting;
+pub mod spare_port;
+#[cfg(not(madsim))]
+pub mod tls;
+// The simulated network has only plain text.
+#[cfg(madsim)]
+#[path = "tls/absent.rs"]
+pub mod tls;
+pub mod tls_settings;

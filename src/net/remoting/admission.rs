@@ -1,0 +1,105 @@
+//! Refuses clients for which a server has no room, and tells the operator.
+//!
+//! Invariant: a refused client gets a reset at once, so that it turns to another broker. The log has one line for many
+//! refused clients.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use raftmq_base::open_files::{self, OpenFiles};
+use tokio::net::TcpStream;
+use tokio::time::{Duration, Instant};
+
+use super::socket;
+
+/// Shortest time between two log lines about refused clients.
+const REPEAT_LOG: Duration = Duration::from_secs(60);
+
+/// Counts the clients that were refused.
+#[derive(Debug, Default)]
+pub struct Admission {
+    refused: AtomicU64,
+    times: Mutex<Times>,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Times {
+    last_refused: Option<Instant>,
+    last_logged: Option<Instant>,
+}
+
+impl Admission {
+    /// Clients refused since the start.
+    pub fn refused(&self) -> u64 {
+        self.refused.load(Ordering::Relaxed)
+    }
+
+    /// How long ago the last client was refused, if any was.
+    pub fn last_refused(&self) -> Option<Duration> {
+        self.times.lock().last_refused.map(|at| at.elapsed())
+    }
+
+    /// Returns the connection if there is room for one more beside `connections`.
+    pub(super) fn admit(
+        &self,
+        stream: TcpStream,
+        connections: usize,
+        connections_max: usize,
+    ) -> Option<TcpStream> {
+        let files = OpenFiles::now();
+        let has_file = files.has_room_for_client(open_files::number_of(&stream));
+        if has_file && connections < connections_max {
+            return Some(stream);
+        }
+        socket::reset(stream.into());
+        let refused = self.refused.fetch_add(1, Ordering::Relaxed) + 1;
+        if self.is_to_be_told() {
+            let (open_files_max, kept_for_the_log) = (files.limit(), files.kept());
+            tracing::warn!(
+                connections,
+                connections_max,
+                open_files_max,
+                kept_for_the_log,
+                refused,
+                "there is no room for more clients; new connections are refused"
+            );
+        }
+        None
+    }
+
+    /// Records that the system could not accept a connection.
+    pub(super) fn cannot_accept(&self, error: &std::io::Error) {
+        if self.is_to_be_told() {
+            tracing::warn!(%error, "connections cannot be accepted for now");
+        }
+    }
+
+    fn is_to_be_told(&self) -> bool {
+        let mut times = self.times.lock();
+        let now = Instant::now();
+        times.last_refused = Some(now);
+        let is_due = times.last_logged.is_none_or(|at| now - at >= REPEAT_LOG);
+        if is_due {
+            times.last_logged = Some(now);
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn many_refusals_are_one_line() {
+        let admission = Admission::default();
+        assert_eq!(admission.last_refused(), None);
+        assert!(admission.is_to_be_told());
+        tokio::time::advance(REPEAT_LOG / 2).await;
+        assert!(!admission.is_to_be_told());
+        assert_eq!(admission.last_refused(), Some(Duration::ZERO));
+        tokio::time::advance(REPEAT_LOG / 2).await;
+        assert_eq!(admission.last_refused(), Some(REPEAT_LOG / 2));
+        assert!(admission.is_to_be_told());
+    }
+}

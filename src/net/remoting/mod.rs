@@ -1,0 +1,44 @@
+//! RocketMQ's remoting protocol over TCP: frames, headers, the server and the client.
+//!
+//! Invariant: no bytes from a peer cause a panic, or an allocation larger than the bytes received. Answers that peers
+//! do not read stay within a bound for each connection, and within one for all connections of a server.
+
+mod admission;
+mod backlog;
+pub mod binary_header;
+pub mod client;
+pub mod command;
+pub mod connection;
+pub mod encode;
+pub mod ext_fields;
+pub mod frame;
+pub mod header;
+pub mod json_header;
+pub mod limits;
+mod outbound;
+mod pending;
+pub mod responder;
+mod seats;
+pub mod server;
+mod shortcut;
+pub mod signature;
+mod socket;
+#[cfg(test)]
+mod tests;
+
+pub use admission::Admission;
+pub use client::{ClientOptions, RemotingClient, RequestTemplate, Security};
+pub use command::{Language, RemotingCommand, SerializeType};
+pub use connection::{Connection, InvokeError, Request, RequestHandler};
+pub use encode::{ExtValue, ExtWriter};
+pub use ext_fields::{ExtFields, FieldError};
+pub use frame::{FrameError, FrameLimits};
+pub use responder::Responder;
+pub use server::{RemotingServer, ServerOptions, ServerSecurity};
+pub use shortcut::Shortcut;
+// The front end and the load generator use these, which a simulation does not have.
+#[cfg(not(madsim))]
+pub use seats::Seats;
+#[cfg(not(madsim))]
+pub use socket::connect;
+pub use socket::listen_if_free;

@@ -1,0 +1,82 @@
+//! Opens sockets with the options that a broker needs.
+//!
+//! Invariant: Nagle's algorithm is off on every connection. The address of a listening socket can
+//! be used again at once after a restart.
+
+use std::io;
+use std::net::SocketAddr;
+
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::spare_port;
+#[cfg(not(madsim))]
+use crate::tls;
+use crate::tls::{Dialer, Stream};
+
+/// Listens on a configured address. Port zero selects a free port.
+pub(super) async fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    spare_port::listen(addr.port(), || listen_if_free(addr)).await
+}
+
+/// Listens on an address, unless another socket already does.
+///
+/// # Errors
+/// When the address cannot be used.
+#[cfg(not(madsim))]
+pub async fn listen_if_free(addr: SocketAddr) -> io::Result<TcpListener> {
+    use tokio::net::TcpSocket;
+    let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(addr)?;
+    socket.listen(super::limits::LISTEN_BACKLOG)
+}
+
+/// Listens on an address. The simulated network has no socket options.
+///
+/// # Errors
+/// When the address cannot be used.
+#[cfg(madsim)]
+pub async fn listen_if_free(addr: SocketAddr) -> io::Result<TcpListener> {
+    TcpListener::bind(addr).await
+}
+
+/// Connects to `host:port`, with TLS if there is a dialer for it.
+pub async fn connect(addr: &str, tls: Option<&Dialer>) -> io::Result<Stream> {
+    let stream = TcpStream::connect(addr).await?;
+    stream.set_nodelay(true)?;
+    match tls {
+        Some(tls) => tls.secure(addr, stream).await,
+        None => Ok(stream.into()),
+    }
+}
+
+/// Prepares a connection that a client has opened. Bytes that the client does not read stay in this process, where one
+/// bound covers all clients. Otherwise the system would buffer megabytes for each client. When it runs short of memory
+/// for connections, all connections of the machine stall, including those between members.
+#[cfg(not(madsim))]
+pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    socket2::SockRef::from(stream).set_tcp_notsent_lowat(super::limits::KERNEL_UNSENT_BYTES_MAX)
+}
+
+/// Prepares a connection that a client has opened.
+#[cfg(madsim)]
+pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)
+}
+
+/// Closes the connection with a reset. After an orderly end, clients that wait for answers would
+/// not fail at once.
+#[cfg(not(madsim))]
+pub(super) fn reset(stream: Stream) {
+    let zero = Some(std::time::Duration::ZERO);
+    if let Err(error) = socket2::SockRef::from(tls::socket(&stream)).set_linger(zero) {
+        tracing::debug!(%error, "cannot close a connection with a reset");
+    }
+}
+
+/// Closes the connection. The simulated network decides how.
+#[cfg(madsim)]
+pub(super) fn reset(stream: Stream) {
+    drop(stream);
+}

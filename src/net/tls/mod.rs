@@ -1,0 +1,33 @@
+//! TLS, for every port and for every connection that this program opens.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`certificate`], [`private_key`] | certificates and keys from files |
+//! | [`authority`] | whether the certificates of others are valid |
+//! | [`renewed`] | reads them again when their files change |
+//! | [`port`] | tells plain text and TLS apart on a new connection, and completes the handshake |
+//! | [`dialer`] | opens connections with TLS |
+//! | [`members`] | connections between the members of a group |
+//! | [`stream`] | a connection of either kind |
+//!
+//! A simulation has no TLS: there, `absent.rs` stands in for this file.
+//!
+//! Invariant: a configured certificate is used or refused, but never replaced by one that was made here. A connection
+//! is not ended because a certificate changes.
+
+mod authority;
+mod certificate;
+mod dialer;
+mod members;
+mod port;
+mod private_key;
+mod renewed;
+#[cfg(test)]
+mod sample_keys;
+mod stream;
+
+pub use self::certificate::{CertificateError, TlsError, ends_at_ms};
+pub use self::dialer::Dialer;
+pub use self::members::Members;
+pub use self::port::Port;
+pub use self::stream::{Stream, socket};

@@ -1,0 +1,43 @@
+//! RocketMQ's data formats: codes, stored records, properties, names, and the JSON of bodies.
+//!
+//! Invariant: everything here is a pure function of its input: no I/O, no clock, and no iteration
+//! order that differs between two runs. Bytes from the network are checked against their bounds,
+//! and never cause a panic.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+pub mod batch;
+pub mod body;
+pub mod code;
+pub mod compression;
+pub mod credentials;
+pub mod data_version;
+pub mod fastjson;
+pub mod filter;
+pub mod group;
+pub mod heartbeat;
+pub mod history;
+mod lenient;
+pub mod light_queue;
+pub mod lite_topic;
+pub mod message_id;
+pub mod mirror;
+pub mod names;
+pub mod outline;
+pub mod pop;
+pub mod properties;
+pub mod queue;
+pub mod recall_handle;
+pub mod record;
+pub mod route;
+pub mod sysflag;
+pub mod tags;
+pub mod timer;
+pub mod topic;
+pub mod version;

@@ -1,0 +1,278 @@
+//! The paths that the release 53e8eb0 exported besides the client, each led to the place of its item today.
+//!
+//! Invariant: nothing is added here and nothing is removed. `tests/api` shows that programs of that release compile.
+
+pub mod access {
+    pub use raftmq_engine::access::{
+        Account, Accounts, Action, Caller, Decision, Denied, Guard, Need, Needs, Resource,
+        ResourceKind, Rule,
+    };
+
+    pub mod account {
+        pub use raftmq_engine::access::account::{Account, AccountError, subject, user_of};
+    }
+
+    pub mod accounts {
+        pub use raftmq_engine::access::accounts::Accounts;
+    }
+
+    pub mod changes {
+        pub use raftmq_engine::access::changes::{
+            ChangeError, NAME_BYTES_MAX, USERS_MAX, add_rules, create_user, remove_rules,
+            update_user,
+        };
+    }
+
+    pub mod guard {
+        pub use raftmq_engine::access::guard::{Caller, Denied, Guard, GuardOptions};
+    }
+
+    pub mod needs {
+        pub use raftmq_engine::access::needs::{Need, Needs, of, to_change_cluster};
+    }
+
+    pub mod policy {
+        pub use raftmq_engine::access::policy::{
+            Action, Decision, Resource, ResourceKind, Rule, RuleError, decide,
+        };
+    }
+
+    pub mod quota {
+        pub use raftmq_engine::access::quota::{ASKED_BY, Allowance, Quotas};
+    }
+}
+
+#[cfg(not(madsim))]
+pub mod admin {
+    pub use raftmq_tools::admin::{
+        AdminArgs, AdminCommand, BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG, run,
+    };
+}
+
+#[cfg(not(madsim))]
+pub mod bench {
+    pub use raftmq_tools::bench::{BenchArgs, BenchCommand, run};
+}
+
+pub mod broker {
+    pub use super::engine as group;
+    #[cfg(not(madsim))]
+    pub use raftmq_server::broker::run;
+    pub use raftmq_server::broker::{
+        Broker, BrokerError, DiskSpace, Distrust, Host, ThisMachine, keep,
+    };
+}
+
+pub mod clock {
+    pub use raftmq_base::clock::now_ms;
+}
+
+pub mod config {
+    pub use raftmq_server::config::{
+        Allowed, BrokerConfig, CertificateFiles, ClientAuth, ConfigError, Configuration,
+        DelayLevels, DialSettings, Environment, Finding, FlushDiskType, Hours, IMPORTANT_KEYS,
+        KeyPassword, KeyPasswords, KeySpec, LOCKED_KEYS, MEMBER_KEYS, MemberIds, MemberTls,
+        MemoryShares, MetricsExporterType, NamesrvConfig, PeerAddress, Problem, Properties,
+        PropertiesError, ProxyConfig, RESTART_KEYS, ROLE_FACTS, Remark, Setting, TlsMode,
+        TlsProtocols, TlsRules, TlsSettings, check_together, effective, reference, replace_line,
+        split_host_port,
+    };
+}
+
+#[cfg(not(madsim))]
+pub mod console {
+    pub use raftmq_tools::console::{ConsoleArgs, run};
+}
+
+pub mod contained {
+    pub use raftmq_base::contained::{Panicked, contained, end_on_panic};
+}
+
+pub mod engine {
+    pub use raftmq_engine::{
+        Advance, Arrival, Boundary, CommandOutcome, CommandReply, DEDUP_ATTRIBUTE, DedupFigures,
+        DedupLimits, DeliveryOutcome, DeliveryProposal, DeliveryReply, DiskUse, DueMessages,
+        EffectsSink, FetchLimits, FetchResult, FetchStatus, Group, GroupMachine, GroupOptions,
+        GroupPending, GroupSequencer, GroupView, KeyQuery, KeyQueryResult, KeyedProposal, Mark,
+        MessageKey, MessagesProposal, NewMessage, NotedProposal, OldTimers, PlacedMessage,
+        Proposal, QueueBounds, RetentionSettings, Revival, SegmentAge, SendOutcome, SendReply,
+        StateSnapshot, Stored, Timeline, TimersAdvance, TimersRead, TopicRef, TransactionChange,
+        TransactionOutcome, TransactionProposal, TransactionReply, Verdict, WaitingTimer, Wanted,
+        deduplicates, may_deduplicate, newest_snapshot, open, retain_position,
+    };
+}
+
+#[cfg(not(madsim))]
+pub mod front;
+
+#[cfg(not(madsim))]
+pub mod import {
+    pub use raftmq_tools::import::{ImportArgs, run};
+}
+
+#[cfg(not(madsim))]
+pub mod logging {
+    pub use raftmq_server::daemon::logging::{LogError, Logging};
+}
+
+pub mod metrics {
+
+    pub mod histogram {
+        pub use raftmq_base::metrics::histogram::{Histogram, Snapshot, snapshot};
+    }
+
+    pub mod history {
+        pub use raftmq_base::metrics::history::{
+            Flow, SAMPLE_PERIOD, SAMPLE_PERIOD_MS, Span, Totals, Window,
+        };
+    }
+
+    #[cfg(not(madsim))]
+    pub mod http {
+        pub use raftmq_server::monitoring::{Answer, Site, serve};
+    }
+
+    pub mod text {
+        pub use raftmq_base::metrics::text::{CONTENT_TYPE, Family, Kind, Labels, Page};
+    }
+
+    pub mod traffic {
+        pub use raftmq_engine::traffic::{
+            Gathered, GroupTraffic, SIZE_BOUNDS, TopicTraffic, Traffic,
+        };
+    }
+}
+
+#[cfg(not(madsim))]
+pub mod mirror {
+    pub use raftmq_tools::mirror::{MirrorArgs, run};
+}
+
+pub mod namesrv {
+    pub use raftmq_server::namesrv::{
+        ConnectionId, Departure, KvError, NameServer, NamesrvError, ORDER_TOPIC_CONFIG, Outcome,
+        RAFT_TERM, Registration, RouteTable, UnitTopics,
+    };
+}
+
+pub mod open_files {
+    pub use raftmq_base::open_files::OpenFiles;
+    #[cfg(not(madsim))]
+    pub use raftmq_base::open_files::{number_of, raise_limit};
+}
+
+pub mod output {
+    pub use raftmq_base::output::{Unwritten, announce, answer, has_colours, line, remark};
+}
+
+pub mod process {
+    #[cfg(not(madsim))]
+    pub use raftmq_base::process::number;
+}
+
+pub mod protocol;
+
+#[cfg(not(madsim))]
+pub mod quickstart {
+    pub use raftmq_tools::quickstart::{OWNED_FLAG, QuickstartArgs, run};
+}
+
+pub mod remoting;
+
+pub mod replication {
+    pub use raftmq_replication::{
+        ChangeError, FatalHandler, FlushMode, GroupDisks, Listen, MemberChange, MemberName,
+        MendedLog, PeerState, PeerStatus, Replica, ReplicaFigures, ReplicaHandle, ReplicaOptions,
+        ReplicaStatus, Role, ScrubPace, StartError, exit, handover_limit, mend_log, open_log,
+    };
+
+    pub mod machine {
+        pub use raftmq_replication::machine::{
+            ApplyOutcome, Committed, Machine, Refusal, Sequencer, Slot, Urgency, name_of,
+        };
+    }
+}
+
+#[cfg(not(madsim))]
+pub mod sign_in {
+    pub use raftmq_tools::sign_in::{SignInError, credentials};
+}
+
+#[cfg(not(madsim))]
+pub mod spare_thread {
+    pub use raftmq_server::daemon::spare_thread::keep;
+}
+
+pub mod state;
+
+#[cfg(not(madsim))]
+pub mod stop {
+    pub use raftmq_server::daemon::stop::StopRequest;
+}
+
+pub mod store {
+    pub use raftmq_engine::store::StoreError;
+
+    pub mod checkpoint {
+        pub use raftmq_engine::store::checkpoint::{
+            Checkpoint, CheckpointStore, MemoryCheckpoint, SledCheckpoint, StateDigest, Tally,
+            seal, unseal,
+        };
+    }
+
+    pub mod extent {
+        pub use raftmq_engine::store::extent::{
+            EntryMark, ExtentFile, Extents, ExtentsOptions, FileFault, OpenExtent, QueueKey,
+            RecordFacts, RecordSink, Unit, encode, forget_files, key_hash, store_timestamp_ms,
+            topic_seed,
+        };
+    }
+
+    pub mod files {
+        pub use raftmq_engine::store::files::{DerivedFiles, DirectoryFiles};
+    }
+
+    pub mod hash {
+        pub use raftmq_base::hash::{FastHasher, FastMap, hash_bytes};
+    }
+
+    pub mod log {
+        pub use raftmq_engine::store::log::{CommittedLog, LogEntry, entry_at_or_below};
+    }
+
+    pub mod void {
+        pub use raftmq_engine::store::void::VoidingLog;
+    }
+
+    pub mod worker {
+        pub use raftmq_engine::store::worker::Worker;
+    }
+}
+
+pub mod tls {
+    #[cfg(not(madsim))]
+    pub use raftmq_net::tls::CertificateError;
+    pub use raftmq_net::tls::{Dialer, Members, Port, Stream, TlsError, ends_at_ms, socket};
+    #[cfg(not(madsim))]
+    pub use raftmq_tools::tls_flags::TlsArgs;
+}
+
+#[cfg(not(madsim))]
+pub mod watchdog {
+    pub use raftmq_server::daemon::watchdog::{SUBCOMMAND, run, start};
+}
+
+#[cfg(not(madsim))]
+pub mod hooks {}
+
+#[cfg(madsim)]
+pub mod hooks {
+    pub use raftmq_base::hooks::{buggify, mistake};
+    pub use raftmq_replication::mischief;
+
+    pub mod observe {
+        pub use raftmq_engine::observe::{take_applied, take_digests};
+        pub use raftmq_replication::observe::{Held, Place, take_held};
+        pub use raftmq_server::namesrv::observe::{Mastery, take_masteries};
+    }
+}

@@ -1,0 +1,203 @@
+//! Limits how fast consumers that are far behind are served while messages are sent.
+//!
+//! The messages for such a consumer are no longer in memory. Without a limit, reading them takes so much of the disk
+//! and the processor that sends take several times as long. So while messages are sent, all these consumers together
+//! share a limit for reads. The limit grows with the rate of sends, so that the consumers do catch up.
+//!
+//! Invariant: no pull or pop waits longer than [`WAIT_MAX`], and none waits while no messages are sent.
+
+use std::cell::Cell;
+
+use parking_lot::Mutex;
+use raftmq_base::metrics::history::Totals;
+use raftmq_engine::store::StoreError;
+use raftmq_engine::{FetchLimits, FetchResult};
+use tokio::time::{Duration, Instant};
+
+use super::filter::Filter;
+use crate::broker::core::Core;
+
+/// The interval at which the rate of sends is measured.
+const WINDOW: Duration = Duration::from_millis(100);
+/// The longest wait. It is shorter than any client's time limit.
+pub const WAIT_MAX: Duration = Duration::from_secs(5);
+/// Reads may always have this many times the rate of sends, even if the configured limit is lower.
+const TIMES_SENT: u64 = 4;
+
+/// What a pull or pop does if its messages are in files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reader {
+    /// It waits for its turn.
+    Waits,
+    /// It has waited, so this is its turn.
+    HasWaited,
+    /// It has other messages for its client. So it reads only if it need not wait.
+    CannotWait,
+}
+
+/// Fetches messages of a queue, or returns the time of the reader's turn to read them from files. Then they are being
+/// read ahead meanwhile.
+///
+/// # Errors
+/// When an index or the log is damaged.
+pub fn fetch(
+    core: &Core,
+    (topic, queue_id, offset): (&str, i32, i64),
+    limits: FetchLimits,
+    filter: &Filter,
+    reader: Reader,
+) -> Result<Result<FetchResult, Instant>, StoreError> {
+    let turn = Cell::new(None);
+    let may_read = |bytes| {
+        if reader != Reader::HasWaited {
+            let (now, sent) = (Instant::now(), core.view.traffic().put.totals());
+            let waits = reader == Reader::Waits;
+            turn.set(core.consuming.catch_up.turn(now, sent, bytes, waits));
+        }
+        turn.get().is_none()
+    };
+    let fetched = filter.select(|wanted| {
+        core.view.fetch_in_turn(topic, queue_id, offset, limits, wanted, &may_read)
+    })?;
+    Ok(turn.get().map_or(Ok(fetched), Err))
+}
+
+/// Gives readers their turns to read from files; see the module.
+pub struct CatchUp {
+    bytes_per_second: u64,
+    turns: Mutex<Turns>,
+}
+
+struct Turns {
+    window_began: Instant,
+    sent_before: Totals,
+    /// The present limit; none while no messages are sent.
+    bytes_per_second: Option<u64>,
+    /// The time from which the next reader may read.
+    next: Instant,
+}
+
+impl CatchUp {
+    /// Uses the limit `bytes_per_second` while messages are sent.
+    pub fn new(bytes_per_second: u64, now: Instant) -> CatchUp {
+        let turns = Turns {
+            window_began: now,
+            sent_before: Totals::default(),
+            bytes_per_second: None,
+            next: now,
+        };
+        CatchUp { bytes_per_second, turns: Mutex::new(turns) }
+    }
+
+    /// The time at which a reader may read that many bytes; none if it may read at once. A reader that does not wait
+    /// until then has no turn, and others go on without it.
+    fn turn(&self, now: Instant, sent: Totals, bytes: usize, waits: bool) -> Option<Instant> {
+        let mut turns = self.turns.lock();
+        let passed = now.saturating_duration_since(turns.window_began);
+        if passed >= WINDOW {
+            turns.bytes_per_second = self.bound(turns.sent_before, sent, passed);
+            (turns.window_began, turns.sent_before) = (now, sent);
+        }
+        let Some(bytes_per_second) = turns.bytes_per_second else {
+            turns.next = now;
+            return None;
+        };
+        let turn = turns.next.clamp(now, now + WAIT_MAX);
+        if turn > now && !waits {
+            return Some(turn);
+        }
+        #[allow(clippy::cast_precision_loss)] // of far more bytes than one answer has
+        let takes = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
+        turns.next = turn + takes;
+        (turn > now).then_some(turn)
+    }
+
+    fn bound(&self, before: Totals, sent: Totals, passed: Duration) -> Option<u64> {
+        if sent.messages == before.messages {
+            return None;
+        }
+        let bytes = u128::from(sent.bytes.saturating_sub(before.bytes));
+        let sent_per_second = bytes * 1_000 / passed.as_millis().max(1);
+        let sent_per_second = u64::try_from(sent_per_second).unwrap_or(u64::MAX);
+        Some(self.bytes_per_second.max(sent_per_second.saturating_mul(TIMES_SENT)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+    const ANSWER_BYTES: usize = 256 << 10;
+
+    /// Measures how many bytes readers without pauses get in the second second, while sends have a constant rate.
+    fn read_beside(catch_up: &CatchUp, began: Instant, sent_per_second: Totals) -> u64 {
+        let (mut passed, mut bytes) = (Duration::ZERO, 0);
+        while passed < Duration::from_secs(2) {
+            if passed >= Duration::from_secs(1) {
+                bytes += ANSWER_BYTES as u64;
+            }
+            let so_far = |count: u64| count * passed.as_millis() as u64 / 1_000;
+            let Totals { messages, bytes, times } = sent_per_second;
+            let sent =
+                Totals { messages: so_far(messages), bytes: so_far(bytes), times: so_far(times) };
+            let turn = catch_up.turn(began + passed, sent, ANSWER_BYTES, true);
+            passed = turn.map_or(passed + Duration::from_micros(200), |turn| turn - began);
+        }
+        bytes
+    }
+
+    fn catch_up(bytes_per_second: u64) -> (CatchUp, Instant) {
+        let now = Instant::now();
+        (CatchUp::new(bytes_per_second, now), now)
+    }
+
+    #[test]
+    fn nobody_waits_while_nothing_is_sent() {
+        let (catch_up, now) = catch_up(MIB);
+        assert!(read_beside(&catch_up, now, Totals::default()) > 1_000 * MIB);
+    }
+
+    #[test]
+    fn while_messages_are_sent_all_together_keep_to_the_bound() {
+        let (catch_up, now) = catch_up(80 * MIB);
+        let read =
+            read_beside(&catch_up, now, Totals { messages: 1_000, bytes: MIB, times: 1_000 });
+        assert!((75 * MIB..=85 * MIB).contains(&read), "{} MiB", read / MIB);
+    }
+
+    #[test]
+    fn who_reads_gains_on_who_sends() {
+        let (catch_up, now) = catch_up(80 * MIB);
+        let much = Totals { messages: 200_000, bytes: 200 * MIB, times: 10_000 };
+        let read = read_beside(&catch_up, now, much);
+        assert!(read > 600 * MIB, "{} MiB", read / MIB);
+    }
+
+    #[test]
+    fn nobody_waits_for_ever() {
+        let now = Instant::now();
+        let catch_up = CatchUp::new(1, now);
+        let later = now + WINDOW;
+        for messages in 1..100 {
+            let sent = Totals { messages, ..Totals::default() };
+            let turn = catch_up.turn(later, sent, ANSWER_BYTES, true);
+            assert!(turn.is_none_or(|turn| turn <= later + WAIT_MAX), "{turn:?}");
+        }
+    }
+
+    #[test]
+    fn who_does_not_wait_delays_nobody() {
+        let (catch_up, now) = catch_up(MIB);
+        let later = now + WINDOW;
+        let turn = |waits| {
+            let sent = Totals { messages: 1, ..Totals::default() };
+            catch_up.turn(later, sent, ANSWER_BYTES, waits)
+        };
+        assert_eq!(turn(false), None, "nobody reads");
+        let next = turn(false);
+        assert!(next.is_some());
+        assert_eq!((turn(false), turn(true)), (next, next));
+        assert!(turn(true) > next);
+    }
+}

@@ -1,0 +1,99 @@
+//! Serves consumers: pulls, pops, offsets, and the locks of queues that are consumed in order.
+
+use std::sync::Arc;
+
+use raftmq_engine::host::Host;
+use raftmq_replication::machine::Refusal;
+use tokio::sync::Semaphore;
+use tokio::time::{Duration, Instant};
+
+use self::catch_up::CatchUp;
+use self::commits::OffsetCommits;
+use self::long_polling::LongPolling;
+use self::parked_pull::Pull;
+use self::pop::Popping;
+use self::pop::lite::subscriptions::LiteSubscriptions;
+use self::pop::waiting::WaitingPops;
+use self::reset_news::ResetNews;
+use crate::config::BrokerConfig;
+
+pub mod assignment;
+pub mod catch_up;
+pub mod commits;
+pub mod filter;
+pub mod flush;
+pub mod long_polling;
+pub mod offsets;
+pub mod parked_pull;
+pub mod pop;
+pub mod pull;
+pub mod queue_locks;
+pub mod reset_news;
+
+/// The most offset commits that wait to be written to the log.
+const COMMITS_MAX: usize = 100_000;
+/// The most backward commits that wait at a time for news of their connection.
+const COMMITS_BACK_MAX: usize = 10_000;
+/// The default limit for reads of consumers that are far behind, per second and core.
+const CATCH_UP_BYTES_PER_CORE: u64 = 40 << 20;
+/// The percentage of physical memory that is assumed to hold the newest part of the log, as in RocketMQ.
+const MEMORY_REACH_PERCENT: u64 = 40;
+
+/// The shared parts for serving consumers only.
+pub struct Consuming {
+    /// Pulls that wait for messages.
+    pub long_polling: Arc<LongPolling<Pull>>,
+    /// Offset commits that wait to be written to the log.
+    pub commits: OffsetCommits,
+    /// The parts for POP.
+    pub popping: Popping,
+    /// Which consumers know of an operator's resets.
+    pub reset_news: ResetNews,
+    /// Limits the reads of consumers that are far behind.
+    catch_up: CatchUp,
+    /// Permits for backward commits, which wait for a moment.
+    commits_back: Arc<Semaphore>,
+    /// A message within this distance of the log's end counts as recent, because memory is assumed to hold it.
+    memory_reach_bytes: u64,
+}
+
+impl Consuming {
+    /// The parts of a broker with these settings on this machine.
+    pub fn new<H: Host>(
+        config: &BrokerConfig,
+        host: &H,
+        long_polling: Arc<LongPolling<Pull>>,
+        waiting_pops: Arc<WaitingPops>,
+        lite: Arc<LiteSubscriptions>,
+    ) -> Consuming {
+        let period = Duration::from_millis(config.consumer_offset_propose_interval_ms);
+        let catch_up_bytes_per_second = match config.catch_up_bytes_per_second {
+            0 => CATCH_UP_BYTES_PER_CORE * host.cores(),
+            bytes_per_second => bytes_per_second,
+        };
+        Consuming {
+            long_polling,
+            commits: OffsetCommits::new(period, COMMITS_MAX),
+            popping: Popping::new(waiting_pops, lite),
+            reset_news: ResetNews::default(),
+            catch_up: CatchUp::new(catch_up_bytes_per_second, Instant::now()),
+            commits_back: Arc::new(Semaphore::new(COMMITS_BACK_MAX)),
+            memory_reach_bytes: host.memory_bytes() / 100 * MEMORY_REACH_PERCENT,
+        }
+    }
+
+    /// Ends the service as leader. Waiting commits are refused, because the next leader has to take them, and
+    /// waiting pulls are answered.
+    pub fn leads_no_more(&self, refusal: &Refusal) {
+        self.commits.abandon(refusal);
+        self.reset_news.clear();
+        self.release_waiting();
+    }
+
+    /// Has all waiting pulls and pops answered with what is there.
+    pub fn release_waiting(&self) {
+        self.long_polling.release_all();
+        self.popping.waiting.release_all();
+        self.popping.lite.release_all();
+    }
+}

@@ -1,0 +1,41 @@
+//! A pull between its checks and its answer. It is kept small, because it may wait for long.
+
+use std::sync::Arc;
+
+use raftmq_engine::FetchLimits;
+use raftmq_engine::traffic::GroupTraffic;
+use raftmq_net::remoting::Responder;
+use tokio::time::Instant;
+
+use super::catch_up::Reader;
+use super::commits::OffsetKey;
+use super::filter::Filter;
+
+/// A pull that has passed all checks and is not answered yet.
+pub struct Pull {
+    /// Only the responder is kept: the whole request would keep the read buffer in which it arrived.
+    pub(super) responder: Responder,
+    pub(super) connection_id: u64,
+    pub(super) topic: String,
+    pub(super) queue_id: i32,
+    /// The offset at which the next search begins, behind messages that were examined and not wanted.
+    pub(super) offset: i64,
+    /// The offset that the client requested.
+    pub(super) requested_offset: i64,
+    pub(super) limits: FetchLimits,
+    pub(super) filter: Filter,
+    /// The time until which the pull may wait; none if it may not wait.
+    pub(super) deadline: Option<Instant>,
+    pub(super) topic_sys_flag: i32,
+    pub(super) group_sys_flag: i32,
+    pub(super) traffic: Arc<GroupTraffic>,
+    /// What the pull does if its messages are in files.
+    pub(super) reader: Reader,
+}
+
+impl Pull {
+    pub(super) fn key(&self) -> OffsetKey {
+        let (group, topic) = (&self.traffic.group, &self.topic);
+        OffsetKey { group: group.to_string(), topic: topic.to_string(), queue_id: self.queue_id }
+    }
+}

@@ -1,0 +1,141 @@
+//! Takes acknowledgements of popped messages.
+//!
+//! Invariant: success means that no later leader delivers the message again, unless it was visible again already. As in
+//! RocketMQ, such a late acknowledgement succeeds too and changes nothing.
+
+use raftmq_engine::state::{AckedBatch, Command, POP_MESSAGES_MAX, State};
+use raftmq_net::remoting::header::AckHeader;
+use raftmq_protocol::body::{BatchAck, BatchAckBody};
+use raftmq_protocol::code::response;
+use raftmq_protocol::names;
+use raftmq_protocol::pop::{PoppedTopic, ReceiptHandle};
+
+use super::check_level;
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+
+/// The most pops whose messages one request acknowledges.
+const BATCHES_MAX: usize = 10_000;
+
+/// A message, as a request names it.
+pub struct NamedMessage<'a> {
+    /// The consumer group.
+    pub group: &'a str,
+    /// The topic in which it lies.
+    pub topic: &'a str,
+    /// Its queue.
+    pub queue_id: i32,
+    /// Its offset.
+    pub offset: i64,
+    /// Its receipt handle.
+    pub extra_info: &'a str,
+}
+
+impl NamedMessage<'_> {
+    /// Checks the names, and returns the message's place among those in flight.
+    pub fn place(&self, core: &Core) -> Result<AckedBatch, Failure> {
+        let NamedMessage { group, topic, queue_id, offset, extra_info } = *self;
+        let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
+        let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+        let read_queues = known.config.read_queue_nums;
+        if !(0..read_queues).contains(&queue_id) {
+            let remark =
+                format!("queueId[{queue_id}] is illegal, topic [{topic}] has {read_queues} queues");
+            return Err(illegal(remark));
+        }
+        let handle =
+            ReceiptHandle::parse(extra_info).map_err(|error| illegal(error.to_string()))?;
+        let bounds = core.view.bounds(topic, queue_id)?;
+        if !(bounds.min..=bounds.max).contains(&offset) {
+            let (min, max) = (bounds.min, bounds.max);
+            let remark = format!(
+                "offset is illegal, key:{topic}@{queue_id}, commit:{offset}, store:{min}~{max}"
+            );
+            return Err(Failure::new(response::NO_MESSAGE, remark));
+        }
+        let distance = offset.checked_sub(handle.start_offset);
+        let distance = distance.and_then(|distance| u32::try_from(distance).ok());
+        Ok(AckedBatch {
+            group: group.to_owned(),
+            topic: topic.to_owned(),
+            queue_id,
+            pop_time_ms: handle.pop_time_ms,
+            start_offset: handle.start_offset,
+            distances: distance.into_iter().collect(),
+        })
+    }
+}
+
+/// Acknowledges one message.
+pub async fn one(core: &Core, asked: &AckHeader) -> Result<(), Failure> {
+    check_level(core)?;
+    let named = NamedMessage {
+        group: &asked.consumer_group,
+        topic: &asked.topic,
+        queue_id: asked.queue_id,
+        offset: asked.offset,
+        extra_info: &asked.extra_info,
+    };
+    acknowledge(core, vec![named.place(core)?]).await
+}
+
+/// Acknowledges many messages. Those that cannot be in flight are left out.
+pub async fn many(core: &Core, body: &BatchAckBody) -> Result<(), Failure> {
+    check_level(core)?;
+    if body.acks.is_empty() {
+        return Err(Failure::new(response::NO_MESSAGE, "the request names no message"));
+    }
+    if body.acks.len() > BATCHES_MAX {
+        let count = body.acks.len();
+        let remark = format!("the request has {count} acks, but at most {BATCHES_MAX} are allowed");
+        return Err(Failure::invalid(remark));
+    }
+    let batches = body.acks.iter().map(|ack| place(core, ack)).collect::<Result<Vec<_>, _>>()?;
+    acknowledge(core, batches.into_iter().flatten().collect()).await
+}
+
+fn place(core: &Core, ack: &BatchAck) -> Result<Option<AckedBatch>, Failure> {
+    let topic = match PoppedTopic::from_digit(&ack.retry) {
+        Some(PoppedTopic::Normal) => ack.topic.clone(),
+        Some(PoppedTopic::Retry) => names::pop_retry_topic(&ack.consumer_group, &ack.topic),
+        None => return Err(Failure::invalid(format!("r is {:?}, but must be 0 or 1", ack.retry))),
+    };
+    let distances = ack
+        .distances(POP_MESSAGES_MAX)
+        .ok_or_else(|| Failure::invalid("b is not a set of bits in Base64"))?;
+    let topic = names::kept_topic(topic);
+    let exists = core.view.topic(&topic).is_some() && !distances.is_empty();
+    Ok(exists.then(|| AckedBatch {
+        group: ack.consumer_group.clone(),
+        topic,
+        queue_id: ack.queue_id,
+        pop_time_ms: ack.pop_time_ms,
+        start_offset: ack.start_offset,
+        distances,
+    }))
+}
+
+async fn acknowledge(core: &Core, batches: Vec<AckedBatch>) -> Result<(), Failure> {
+    if batches.is_empty() {
+        return Ok(());
+    }
+    // Groups that get no messages of a queue because of those in flight.
+    let is_blocked = |state: &State, batch: &AckedBatch| {
+        let AckedBatch { group, topic, queue_id, .. } = batch;
+        let popped = state.popped();
+        popped.in_order(group, topic, *queue_id).is_some()
+            || popped.message_count(group, topic, *queue_id) >= core.config.pop_in_flight_max
+    };
+    let blocked: Vec<_> = core.view.with_state(|state| {
+        let blocked = batches.iter().filter(|batch| is_blocked(state, batch));
+        blocked.map(|batch| (batch.group.clone(), batch.topic.clone())).collect()
+    });
+    // This member may not know yet that another one leads. So even a message that is not in flight here is proposed.
+    let proposed = core.propose(Command::ack_messages(batches));
+    mistake!(AnswersAckEarly => return Ok(()));
+    proposed.await?;
+    for (group, topic) in blocked {
+        core.consuming.popping.wake(&group, &topic);
+    }
+    Ok(())
+}

@@ -1,0 +1,428 @@
+//! Hands messages out to a consumer that pops.
+//!
+//! A pop looks at the queues in turn, and then at those with messages whose earlier attempt failed, or the other way
+//! round. What it finds is handed out with one entry.
+//!
+//! Invariant: the messages in an answer are in flight under the receipt handles that the answer contains.
+
+use std::future::Future;
+use std::pin::pin;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::future::join_all;
+use raftmq_engine::state::{BatchId, Kind, PopMessages, State};
+use raftmq_engine::{FetchLimits, FetchStatus};
+use raftmq_net::remoting::header::PopHeader;
+use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
+use raftmq_protocol::pop::{PoppedOffsets, PoppedTopic, ReceiptHandle};
+use raftmq_protocol::properties::{self, POP_CK};
+use raftmq_protocol::record::{self, records};
+use raftmq_protocol::{light_queue, lite_topic};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::claims::Claim;
+use super::target::{Target, message_count};
+use super::waiting::hold;
+use crate::broker::answer::Failure;
+use crate::broker::consume::catch_up::{self, Reader};
+use crate::broker::consume::commits::OffsetKey;
+use crate::broker::consume::filter::{Filter, check_allowed};
+use crate::broker::consume::offsets::young_queue;
+use crate::broker::core::Core;
+
+/// The `initMode` of a group that begins at the end.
+pub(super) const INIT_AT_END: i32 = 1;
+
+/// Messages that were handed out.
+pub struct Popped {
+    /// When.
+    pub pop_time_ms: i64,
+    /// How long they are invisible.
+    pub invisible_ms: i64,
+    /// How many messages the group has not been given yet.
+    pub rest: i64,
+    /// The messages of each queue.
+    pub queues: Vec<PoppedOffsets>,
+    /// The records of each queue.
+    pub records: Vec<Bytes>,
+    /// Whether the messages are consumed in order.
+    pub in_order: bool,
+    /// There are none, and too many pops wait already, so this one did not.
+    pub is_full: bool,
+}
+
+/// A pop that has passed all checks.
+pub(super) struct Wish<'a> {
+    pub(super) asked: &'a PopHeader,
+    pub(super) filter: &'a Filter,
+    pub(super) pop_time_ms: i64,
+    pub(super) reader: Reader,
+}
+
+/// What a pop is to do after it has looked for messages.
+pub(super) enum Next {
+    /// It answers with what it has found, or waits for messages.
+    Settled,
+    /// It looks again, because there may be other messages: those that it found were not wanted, or the group was moved
+    /// meanwhile.
+    LookAgain,
+    /// The messages are in files, and others read first.
+    NotBefore(Instant),
+}
+
+/// A queue on which a pop works.
+struct Taken<'a> {
+    claim: Claim<'a>,
+    pop: PopMessages,
+    offsets: PoppedOffsets,
+    records: Bytes,
+    /// The queue has messages behind these.
+    has_more: bool,
+}
+
+/// Hands out messages. If there are none, it waits for as long as the consumer asks, or until the consumer is `gone`.
+pub async fn pop(
+    core: &Core,
+    asked: &PopHeader,
+    gone: impl Future<Output = ()>,
+) -> Result<Popped, Failure> {
+    let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
+    let target = Target { group, topic, queue_id, in_order: asked.order };
+    target.check(core).await?;
+    if core.view.is_light_queue(topic) {
+        let remark = format!(
+            "{topic} is a light queue: messages can only be pulled from it, or popped as a lite topic"
+        );
+        return Err(Failure::invalid(remark));
+    }
+    let (filter, count) = (check(core, asked)?, message_count(asked.max_msg_nums)?);
+    let (waiting_pops, deadline) =
+        (&core.consuming.popping.waiting, Instant::now() + hold(asked.poll_ms));
+    let (mut gone, mut reader) = (pin!(gone), Reader::Waits);
+    loop {
+        let waiting = waiting_pops.enter(target.wish());
+        let wish = Wish { asked, filter: &filter, pop_time_ms: core.replica.now_ms(), reader };
+        let (mut popped, next) = look(core, target, &wish, count).await?;
+        let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
+        match next {
+            Next::NotBefore(turn) if !core.is_stopping() => {
+                // Whatever arrives meanwhile is for another pop.
+                drop(waiting);
+                tokio::select! {
+                    biased;
+                    () = &mut gone => return Ok(popped),
+                    () = sleep_until(turn) => {}
+                }
+                reader = Reader::HasWaited;
+                continue;
+            }
+            Next::LookAgain if !is_over => {
+                // The topic or the group may be gone.
+                target.check(core).await?;
+                continue;
+            }
+            _ => {}
+        }
+        if !popped.queues.is_empty() || is_over {
+            if popped.rest > 0 && !popped.queues.is_empty() {
+                waiting_pops.wake_one(target.group, target.topic);
+            }
+            return Ok(popped);
+        }
+        let Some(waiting) = waiting else {
+            popped.is_full = true;
+            return Ok(popped);
+        };
+        tokio::select! {
+            biased;
+            () = &mut gone => return Ok(popped),
+            // Whether it was woken or not, the loop looks once more.
+            _ = timeout(target.patience(core, deadline), waiting.woken()) => {}
+        }
+    }
+}
+
+/// Hands out messages that are there now. There may be none.
+async fn look(
+    core: &Core,
+    target: Target<'_>,
+    wish: &Wish<'_>,
+    left: usize,
+) -> Result<(Popped, Next), Failure> {
+    let queues = target.queues_in_turn(core);
+    let queues = queues.iter().map(|(kind, topic, queue_id)| {
+        let (group, topic) = (target.group.to_owned(), topic.to_owned());
+        (kind, OffsetKey { group, topic, queue_id })
+    });
+    let (handed_out, mut next) = take_from(core, wish, queues, left).await?;
+    let (queues, records) = handed_out.into_iter().unzip();
+    let popped = Popped {
+        pop_time_ms: wish.pop_time_ms,
+        invisible_ms: wish.asked.invisible_ms,
+        rest: target.rest(core),
+        queues,
+        records,
+        in_order: target.in_order,
+        is_full: false,
+    };
+    if matches!(next, Next::LookAgain) && popped.rest == 0 {
+        next = Next::Settled;
+    }
+    Ok((popped, next))
+}
+
+/// Hands out messages of these queues, in this order, that are there now.
+pub(super) async fn take_from(
+    core: &Core,
+    wish: &Wish<'_>,
+    queues: impl Iterator<Item = (PoppedTopic, OffsetKey)>,
+    mut left: usize,
+) -> Result<(Vec<(PoppedOffsets, Bytes)>, Next), Failure> {
+    let (mut taken, mut bytes_left) = (Vec::new(), core.config.max_transfer_bytes);
+    let (mut next, mut damage) = (Next::Settled, None);
+    for (kind, key) in queues {
+        if left == 0 || bytes_left == 0 {
+            break;
+        }
+        let limits = FetchLimits::of_pull(left, bytes_left);
+        let reader = if taken.is_empty() { wish.reader } else { Reader::CannotWait };
+        let found = match take(core, wish, kind, key, limits, reader).await {
+            // The other queues do not wait for the repair.
+            Err(failure) if failure.awaits_repair => {
+                damage = Some(failure);
+                continue;
+            }
+            found => found?,
+        };
+        match found {
+            Ok(None) => {}
+            Ok(Some(queue)) => {
+                left -= queue.offsets.offsets.len();
+                bytes_left = bytes_left.saturating_sub(queue.records.len());
+                taken.push(queue);
+            }
+            Err(turn) => {
+                // With messages in hand, it leaves these to the next pop.
+                if taken.is_empty() {
+                    next = Next::NotBefore(turn);
+                }
+                break;
+            }
+        }
+    }
+    let has_proposed = !taken.is_empty();
+    if let Some(failure) = damage.filter(|_| !has_proposed && matches!(next, Next::Settled)) {
+        return Err(failure);
+    }
+    let handed_out = hand_out(core, taken).await?;
+    if has_proposed && handed_out.is_empty() {
+        next = Next::LookAgain;
+    }
+    Ok((handed_out, next))
+}
+
+/// Checks what only a pop has, and returns its filter.
+fn check(core: &Core, asked: &PopHeader) -> Result<Filter, Failure> {
+    if asked.invisible_ms < 0 {
+        let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
+        return Err(Failure::invalid(remark));
+    }
+    let expression = asked.expression.as_deref().filter(|text| !text.is_empty());
+    let kind = asked.expression_type.as_deref().filter(|text| !text.is_empty());
+    let kind = kind.filter(|_| expression.is_some()).unwrap_or(EXPRESSION_TAG);
+    check_allowed(&core.config, kind)?;
+    Ok(Filter::parse(kind, expression.unwrap_or(SUBSCRIBE_ALL))?)
+}
+
+/// Looks which messages of a queue are next. None if there is nothing to do, or another pop works on the queue. If the
+/// messages are in files, and others read first, returns the time of this pop's turn.
+async fn take<'a>(
+    core: &'a Core,
+    wish: &Wish<'_>,
+    kind: PoppedTopic,
+    key: OffsetKey,
+    limits: FetchLimits,
+    reader: Reader,
+) -> Result<Result<Option<Taken<'a>>, Instant>, Failure> {
+    let claimed = core.consuming.popping.claims.claim(key);
+    let Some((claim, forecast)) = claimed else { return Ok(Ok(None)) };
+    let OffsetKey { group, topic, queue_id } = &claim.key;
+    if core.consuming.commits.unsettled(&claim.key) {
+        // The group has just pulled.
+        core.consuming.commits.settled(Some(&claim.key)).await;
+    }
+    let attempt_id = wish.asked.order.then(|| wish.asked.attempt_id.clone().unwrap_or_default());
+    let standing = |state: &State| {
+        let offset = state.offsets().get(group, topic, *queue_id);
+        let in_order = state.popped().in_order(group, topic, *queue_id);
+        let is_blocked = in_order.is_some_and(|popped| {
+            let is_repeated = attempt_id.as_ref().is_some_and(|id| popped.is_repeated_by(id));
+            popped.visible_at_ms() > wish.pop_time_ms && !is_repeated
+        });
+        let proposed = forecast.map_or(0, |forecast| forecast.messages);
+        let in_flight = state.popped().message_count(group, topic, *queue_id) + proposed;
+        (offset, is_blocked || in_flight >= core.config.pop_in_flight_max)
+    };
+    let (applied, is_blocked) = core.view.with_state(standing);
+    if is_blocked {
+        return Ok(Ok(None));
+    }
+    let committed = forecast.map(|forecast| forecast.offset).or(applied);
+    let bounds = core.view.bounds(topic, *queue_id)?;
+    let begin = match committed {
+        Some(offset) => offset.clamp(bounds.min, bounds.max),
+        None if kind == PoppedTopic::Retry || wish.asked.init_mode != INIT_AT_END => bounds.min,
+        None => young_queue(core, &claim.key)?.unwrap_or(bounds.max),
+    };
+    let place = (&**topic, *queue_id, begin);
+    let fetched = match catch_up::fetch(core, place, limits, wish.filter, reader)? {
+        Ok(fetched) => fetched,
+        Err(turn) => return Ok(Err(turn)),
+    };
+    let (records, until) = match fetched.status {
+        FetchStatus::Found => (fetched.records, fetched.next_begin_offset),
+        FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),
+        _ => (Bytes::new(), begin),
+    };
+    if is_leaving(core, &records) {
+        return Ok(Ok(None));
+    }
+    let offsets = offsets(&records, topic);
+    if committed == Some(until) && offsets.is_empty() {
+        return Ok(Ok(None));
+    }
+    let start_offset = offsets.first().copied().unwrap_or(until);
+    let distance = |offset: &i64| u32::try_from(offset - start_offset).unwrap_or(u32::MAX);
+    let pop = PopMessages {
+        group: group.clone(),
+        topic: topic.clone(),
+        queue_id: *queue_id,
+        from: committed,
+        // In order, the group moves on with the acknowledgements.
+        until: if wish.asked.order { start_offset } else { until },
+        pop_time_ms: wish.pop_time_ms,
+        invisible_ms: wish.asked.invisible_ms,
+        start_offset,
+        distances: offsets.iter().map(distance).collect(),
+        attempt_id,
+    };
+    let (queue_id, attempts) = (*queue_id, Vec::new());
+    let offsets = PoppedOffsets { topic: kind, queue_id, start_offset, offsets, attempts };
+    let records = match kind {
+        PoppedTopic::Normal => records,
+        PoppedTopic::Retry => renamed(core, &records, &wish.asked.topic, &pop),
+    };
+    Ok(Ok(Some(Taken { claim, pop, offsets, records, has_more: until < bounds.max })))
+}
+
+/// Whether retention is about to remove the first of these records. It waits for messages in flight, and a consumer
+/// that lags so far behind would let it wait until the disk is full.
+fn is_leaving(core: &Core, stored: &[u8]) -> bool {
+    let below = core.disk.leaving_below().0;
+    let first = || records(stored).next().and_then(Result::ok);
+    below > 0 && first().is_some_and(|record| record.physical_offset.cast_unsigned() < below)
+}
+
+/// The offset of each record in a queue of `topic`.
+fn offsets(mut stored: &[u8], topic: &str) -> Vec<i64> {
+    if light_queue::is_light(topic) {
+        // A record has its place in the queue of its own topic. Its properties say the other ones.
+        let records = records(stored).map_while(Result::ok);
+        return records.filter_map(|one| light_queue::offset_in(one.properties, topic)).collect();
+    }
+    let mut offsets = Vec::new();
+    while let Some((_, offset, bytes)) = record::place_of(stored).filter(|place| place.2 > 0) {
+        offsets.push(offset);
+        stored = stored.get(bytes..).unwrap_or_default();
+    }
+    offsets
+}
+
+/// Messages for a further attempt, as consumers get them: under the topic that they named. Only the receipt handle says
+/// where the message lies.
+fn renamed(core: &Core, stored: &Bytes, topic: &str, pop: &PopMessages) -> Bytes {
+    let mut out = BytesMut::with_capacity(stored.len() + stored.len() / 4);
+    for record in records(stored).map_while(Result::ok) {
+        let handle = ReceiptHandle {
+            start_offset: pop.start_offset,
+            pop_time_ms: pop.pop_time_ms,
+            invisible_ms: pop.invisible_ms,
+            revive_queue_id: 0,
+            topic: PoppedTopic::Retry,
+            broker_name: core.config.broker_name.clone(),
+            queue_id: pop.queue_id,
+            queue_offset: Some(record.queue_offset),
+        };
+        let properties = properties::with(record.properties, POP_CK, &handle.to_string());
+        let mut parts = record.parts();
+        (parts.topic, parts.properties) = (topic, &properties);
+        match parts.check() {
+            Ok(()) => parts.encode(&mut out),
+            // There is no room for the handle. Clients put it together from the name of the topic.
+            Err(_) => out.extend_from_slice(record.bytes),
+        }
+    }
+    out.freeze()
+}
+
+/// Writes to the log what is handed out. Returns the messages that are in flight since.
+async fn hand_out(
+    core: &Core,
+    mut taken: Vec<Taken<'_>>,
+) -> Result<Vec<(PoppedOffsets, Bytes)>, Failure> {
+    // All commands are proposed together, so that they share one entry.
+    let proposed: Vec<_> = taken
+        .iter_mut()
+        .map(|Taken { claim, pop, has_more, .. }| {
+            let outcome = core.propose(Kind::PopMessages(pop.clone()).into());
+            // Whether a consumer in order may go on is known when the entry is applied.
+            if pop.attempt_id.is_none() {
+                claim.proposed(pop.until, pop.distances.len());
+                // The next pop can share the entry too. After the commit, each pop would take a sync of its own.
+                if *has_more {
+                    core.consuming.popping.waiting.wake_one(&pop.group, &pop.topic);
+                }
+            }
+            outcome
+        })
+        .collect();
+    let mut refused = None;
+    let mut out = Vec::new();
+    for (outcome, Taken { claim, pop, mut offsets, records, .. }) in
+        join_all(proposed).await.into_iter().zip(taken)
+    {
+        if let Err(refusal) = outcome {
+            claim.failed();
+            refused = Some(refusal);
+            continue;
+        }
+        let OffsetKey { group, topic, queue_id } = &claim.key;
+        let id = BatchId { pop_time_ms: pop.pop_time_ms, start_offset: pop.start_offset };
+        // A consumer that pulls, or an operator, may have moved the group meanwhile.
+        let is_in_flight = core.view.with_state(|state| {
+            let in_order = state.popped().in_order(group, topic, *queue_id);
+            if let Some(popped) = in_order.filter(|popped| popped.id == id) {
+                offsets.attempts = popped.attempts().map(|(_, attempts)| attempts).collect();
+                return true;
+            }
+            state.popped().batch(group, topic, *queue_id, id).is_some()
+        });
+        if offsets.offsets.is_empty() {
+            continue;
+        }
+        if is_in_flight {
+            let traffic = core.view.traffic();
+            let (messages, bytes) = (offsets.offsets.len(), records.len());
+            let counted_topic = lite_topic::parts(topic).map_or(&**topic, |(parent, _)| parent);
+            traffic.handed_out(&traffic.of_group(group, counted_topic), messages, bytes);
+            out.push((offsets, records));
+        } else {
+            claim.failed();
+        }
+    }
+    match refused {
+        // Messages whose fate is unknown become visible again by themselves.
+        Some(refusal) if out.is_empty() => Err(refusal.into()),
+        _ => Ok(out),
+    }
+}

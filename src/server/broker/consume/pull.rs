@@ -1,0 +1,549 @@
+//! Handles pulls: returns the messages of a queue, now or when new ones arrive.
+//!
+//! Every member serves pulls from its applied entries. If only the leader can decide, a follower does not guess. It
+//! asks the leader about a topic or group that it does not know. Only the leader answers that an offset beyond the
+//! end has "moved", after it has made sure that it still leads. A follower that is behind holds such a pull, and
+//! then answers that there are no messages.
+//!
+//! Invariant: every answer contains the queue's bounds and a next offset that is safe to commit. A successful answer
+//! always contains messages.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use raftmq_engine::traffic::GroupTraffic;
+use raftmq_engine::{FetchLimits, FetchResult, FetchStatus};
+use raftmq_net::remoting::Request;
+use raftmq_net::remoting::header::PullHeader;
+use raftmq_protocol::code::response;
+use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
+use raftmq_protocol::light_queue;
+use raftmq_protocol::topic::permission;
+use tokio::time::{Duration, Instant, sleep_until};
+
+use super::catch_up::{self, Reader};
+use super::commits::OffsetKey;
+use super::filter::{Filter, check_allowed};
+use super::long_polling::{Parked, Reason, Woken};
+use super::offsets::{self, check_queue};
+use super::parked_pull::Pull;
+use crate::broker::answer::{Failure, refuse, respond};
+use crate::broker::clients::manager::SubscriptionLookup;
+use crate::broker::core::Core;
+use crate::broker::forward::{forward_pull, no_leader};
+use crate::broker::{long_names, repair_wait};
+
+/// The longest time for which a pull is held, whatever its client asks. The client's own time limit is thirty
+/// seconds.
+const HOLD_MAX: Duration = Duration::from_secs(20);
+
+/// The most messages whose properties one pull examines. To ask again costs as much as to examine some hundred of them,
+/// so they are more than the messages whose tags one pull examines.
+const EXAMINED_MAX: usize = 3_200;
+
+const FLAG_COMMIT_OFFSET: i32 = 1;
+const FLAG_SUSPEND: i32 = 2;
+const FLAG_SUBSCRIPTION: i32 = 4;
+
+/// The values of `forbiddenType`: which setting forbids a pull.
+const FORBIDDEN_BY_BROKER: i32 = 1;
+const FORBIDDEN_BY_GROUP: i32 = 2;
+const FORBIDDEN_BY_TOPIC: i32 = 3;
+const FORBIDDEN_BROADCAST: i32 = 4;
+
+/// What to do with a pull after its queue was searched.
+enum Verdict {
+    Answer(i32, FetchResult),
+    /// There are no messages, or none up to the end is wanted.
+    Wait(FetchResult),
+    /// The offset is beyond the end.
+    Beyond(FetchResult),
+    /// The messages are in files, and other pulls read first.
+    NotBefore(Instant),
+    Fail(Failure),
+}
+
+/// Handles a pull request.
+pub fn handle(core: &Arc<Core>, request: Request) {
+    let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
+    match header.and_then(|header| check(core, &header)) {
+        // Only the leader notes that the group has learned of its reset.
+        Ok(Checked { reset: Some(_), .. }) if !core.serving() => {
+            refused(core, request, no_leader());
+        }
+        // A removed member gets no more messages, and clients may keep its address for half a minute.
+        Ok(_) if !core.serving() && !core.is_member() => refused(core, request, no_leader()),
+        Ok(mut checked) => {
+            let connection_id = request.connection.id();
+            let reset = checked.reset.take();
+            let put = match &reset {
+                Some((key, offset)) => {
+                    core.consuming.reset_news.heard(key, connection_id, *offset);
+                    Some(*offset)
+                }
+                None => missed_reset(core, &checked, connection_id),
+            };
+            if put.is_some() {
+                checked.commit = None;
+            }
+            let pull = checked.into_pull(core, request);
+            match (put, reset) {
+                (None, _) => first_look(core, pull),
+                (Some(offset), Some((key, _))) if offset == pull.requested_offset => {
+                    core.consuming.commits.take_reset(key, offset);
+                    first_look(core, pull);
+                }
+                (Some(offset), _) => go_there(core, pull, offset),
+            }
+        }
+        Err(failure) => refused(core, request, failure),
+    }
+}
+
+/// The present offset of a group that was reset, if this consumer may not know of the reset.
+fn missed_reset(core: &Core, checked: &Checked, connection_id: u64) -> Option<i64> {
+    if core.consuming.reset_news.is_empty() || !core.serving() {
+        return None;
+    }
+    let (group, topic) = (checked.traffic.group.to_string(), checked.topic.clone());
+    let key = OffsetKey { group, topic, queue_id: checked.queue_id };
+    let committed = offsets::missed_reset(core, &key, connection_id, checked.offset);
+    core.consuming.reset_news.heard(&key, connection_id, committed.unwrap_or(checked.offset));
+    committed
+}
+
+/// Handles a refused pull. The leader may know the topic or group, or the group has to be created first.
+fn refused(core: &Arc<Core>, request: Request, failure: Failure) {
+    let unknown_here = matches!(
+        failure.code,
+        response::TOPIC_NOT_EXIST
+            | response::SUBSCRIPTION_GROUP_NOT_EXIST
+            | response::SUBSCRIPTION_NOT_EXIST
+            | response::SUBSCRIPTION_NOT_LATEST
+            | response::INVALID_PARAMETER
+            | response::SERVICE_NOT_AVAILABLE
+    );
+    if !core.serving() && unknown_here && !crate::broker::forward::is_forwarded(&request.command) {
+        let core = core.clone();
+        // The request may be held for long, so it must not keep the connection's read buffer.
+        let request = Request { command: request.command.detached(), ..request };
+        tokio::spawn(async move {
+            let peer = request.connection.peer_addr();
+            match forward_pull(&core, &request.command, peer).await {
+                Some(outcome) => respond(request.responder, outcome),
+                None => handle(&core, request),
+            }
+        });
+        return;
+    }
+    let group = request.command.ext_fields.get("consumerGroup").unwrap_or_default();
+    let missing = failure.code == response::SUBSCRIPTION_GROUP_NOT_EXIST;
+    if missing && core.serving() && core.accepts_group(group) {
+        let core = core.clone();
+        tokio::spawn(async move {
+            let group = request.command.ext_fields.get("consumerGroup").unwrap_or_default();
+            match core.group_or_create(group).await {
+                Ok(_) => handle(&core, request),
+                Err(failure) => refuse(request.responder, &failure),
+            }
+        });
+        return;
+    }
+    refuse(request.responder, &failure);
+}
+
+/// The results of the checks.
+struct Checked {
+    topic: String,
+    queue_id: i32,
+    offset: i64,
+    limits: FetchLimits,
+    filter: Filter,
+    hold: Option<Duration>,
+    commit: Option<(OffsetKey, i64)>,
+    topic_sys_flag: i32,
+    group_sys_flag: i32,
+    traffic: Arc<GroupTraffic>,
+    /// The offset to which an operator reset the group, if the group has not taken the reset up yet.
+    reset: Option<(OffsetKey, i64)>,
+}
+
+impl Checked {
+    fn into_pull(self, core: &Core, request: Request) -> Pull {
+        if let Some((key, offset)) = self.commit
+            && core.serving()
+        {
+            let known = |key: &OffsetKey| core.view.offset(&key.group, &key.topic, key.queue_id);
+            core.consuming.commits.commit_by_pull(key, offset, known);
+        }
+        Pull {
+            responder: request.responder,
+            connection_id: request.connection.id(),
+            topic: self.topic,
+            queue_id: self.queue_id,
+            offset: self.offset,
+            requested_offset: self.offset,
+            limits: self.limits,
+            filter: self.filter,
+            deadline: self.hold.map(|hold| Instant::now() + hold),
+            topic_sys_flag: self.topic_sys_flag,
+            group_sys_flag: self.group_sys_flag,
+            traffic: self.traffic,
+            reader: Reader::Waits,
+        }
+    }
+}
+
+fn forbidden(by: i32, remark: String) -> Failure {
+    Failure { forbidden_type: Some(by), ..Failure::new(response::NO_PERMISSION, remark) }
+}
+
+fn check(core: &Core, header: &PullHeader<'_>) -> Result<Checked, Failure> {
+    let PullHeader { consumer_group: group, topic, queue_id, sys_flag, .. } = *header;
+    if !permission::is_readable(core.live.broker_permission()) {
+        let remark =
+            format!("the broker[{}] pulling message is forbidden", core.identity.told_address);
+        return Err(forbidden(FORBIDDEN_BY_BROKER, remark));
+    }
+    let (group_config, reset) =
+        core.view.group_in_queue(group, topic, queue_id).ok_or_else(|| Failure::no_group(group))?;
+    if !group_config.consume_enable {
+        let remark = format!("subscription group no permission, {group}");
+        return Err(forbidden(FORBIDDEN_BY_GROUP, remark));
+    }
+    let topic_ref = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let topic_config = &topic_ref.config;
+    if !permission::is_readable(topic_config.perm) {
+        let remark = format!("the topic[{topic}] pulling message is forbidden");
+        return Err(forbidden(FORBIDDEN_BY_TOPIC, remark));
+    }
+    check_queue(queue_id, topic_config.read_queue_nums, topic)?;
+    let broadcast_enable = group_config.consume_broadcast_enable;
+    let filter = filter(core, header, broadcast_enable)?;
+    let commits = sys_flag & FLAG_COMMIT_OFFSET != 0 && header.commit_offset >= 0;
+    let key = || OffsetKey { group: group.to_owned(), topic: topic.to_owned(), queue_id };
+    // There may be very many light queues, so they share their counters.
+    let is_light = core.view.is_light_queue(topic);
+    let counted_topic = if is_light { light_queue::PREFIX } else { topic };
+    Ok(Checked {
+        topic: topic.to_owned(),
+        queue_id,
+        offset: header.queue_offset,
+        limits: limits(core, header.max_msg_nums, header.max_msg_bytes),
+        filter,
+        hold: hold(core, header),
+        commit: commits.then(|| (key(), header.commit_offset)),
+        topic_sys_flag: topic_config.topic_sys_flag,
+        group_sys_flag: group_config.group_sys_flag,
+        traffic: core.view.traffic().of_group(group, counted_topic),
+        reset: reset.and_then(|_| {
+            let key = key();
+            offsets::standing_reset(core, &key).map(|offset| (key, offset))
+        }),
+    })
+}
+
+fn limits(core: &Core, messages: i32, bytes: Option<i32>) -> FetchLimits {
+    let messages = usize::try_from(messages).unwrap_or(0).clamp(1, core.config.max_transfer_count);
+    let asked = bytes.and_then(|bytes| usize::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
+    let bytes_max = core.config.max_transfer_bytes;
+    FetchLimits::of_pull(messages, asked.unwrap_or(bytes_max).min(bytes_max))
+}
+
+fn hold(core: &Core, header: &PullHeader<'_>) -> Option<Duration> {
+    if header.sys_flag & FLAG_SUSPEND == 0 {
+        return None;
+    }
+    Some(if core.live.long_polling_enable() {
+        let asked_ms = u64::try_from(header.suspend_timeout_ms).unwrap_or(0);
+        Duration::from_millis(asked_ms).min(HOLD_MAX)
+    } else {
+        Duration::from_millis(core.config.short_polling_time_ms)
+    })
+}
+
+fn filter(core: &Core, header: &PullHeader<'_>, broadcast_enable: bool) -> Result<Filter, Failure> {
+    let PullHeader { consumer_group: group, topic, expression_type, .. } = *header;
+    if header.sys_flag & FLAG_SUBSCRIPTION != 0 {
+        check_allowed(&core.config, expression_type)?;
+        let expression = header.subscription.unwrap_or(SUBSCRIBE_ALL);
+        return Ok(Filter::parse(expression_type, expression)?);
+    }
+    // After its start or election, a member may not know the group's clients yet, and any member may lack their
+    // newest subscription. RocketMQ would answer SUBSCRIPTION_NOT_LATEST until the next heartbeat, which may take
+    // half a minute. Clients check tags themselves, so they can get all messages meanwhile. They do not check
+    // properties.
+    let by_tag = expression_type == EXPRESSION_TAG;
+    match core.clients.subscription(group, topic) {
+        SubscriptionLookup::Found { subscription, broadcasting } => {
+            if broadcasting && !broadcast_enable {
+                let remark =
+                    format!("the consumer group[{group}] can not consume by broadcast way");
+                return Err(forbidden(FORBIDDEN_BROADCAST, remark));
+            }
+            check_allowed(&core.config, &subscription.data.expression_type)?;
+            let is_latest = subscription.data.sub_version >= header.sub_version;
+            match is_latest {
+                true => Ok(subscription.filter.clone()?),
+                false if by_tag => Ok(Filter::All),
+                false => {
+                    let remark =
+                        format!("the consumer's subscription not latest: {group} to {topic}");
+                    Err(Failure::new(response::SUBSCRIPTION_NOT_LATEST, remark))
+                }
+            }
+        }
+        SubscriptionLookup::Unknown if by_tag => Ok(Filter::All),
+        SubscriptionLookup::Unknown | SubscriptionLookup::NotSubscribed => {
+            let remark = format!("the consumer's subscription not exist: {group} to {topic}");
+            Err(Failure::new(response::SUBSCRIPTION_NOT_EXIST, remark))
+        }
+    }
+}
+
+/// Searches for messages of up to `bytes_max` bytes, but returns at least one message.
+fn look(core: &Core, pull: &Pull, bytes_max: usize) -> Verdict {
+    let Pull { topic, queue_id, offset, limits, .. } = pull;
+    let scanned = match &pull.filter {
+        Filter::Properties(_) => EXAMINED_MAX,
+        Filter::All | Filter::Tags(_) => limits.scanned,
+    };
+    let limits = FetchLimits { bytes: limits.bytes.min(bytes_max), scanned, ..*limits };
+    let place = (&**topic, *queue_id, *offset);
+    let fetched = match catch_up::fetch(core, place, limits, &pull.filter, pull.reader) {
+        Ok(Ok(fetched)) => fetched,
+        Ok(Err(turn)) => return Verdict::NotBefore(turn),
+        Err(error) => return Verdict::Fail(Failure::from(error)),
+    };
+    match fetched.status {
+        FetchStatus::Found => Verdict::Answer(response::SUCCESS, fetched),
+        FetchStatus::NoMatchedMessage if fetched.next_begin_offset == fetched.max_offset => {
+            Verdict::Wait(fetched)
+        }
+        FetchStatus::NoMatchedMessage | FetchStatus::MessageWasRemoving | FetchStatus::NotYet => {
+            Verdict::Answer(response::PULL_RETRY_IMMEDIATELY, fetched)
+        }
+        FetchStatus::OffsetTooSmall | FetchStatus::OffsetReset => {
+            Verdict::Answer(response::PULL_OFFSET_MOVED, fetched)
+        }
+        FetchStatus::OffsetOverflowOne => Verdict::Wait(fetched),
+        FetchStatus::OffsetOverflowBadly => Verdict::Beyond(fetched),
+        FetchStatus::NoMatchedLogicQueue | FetchStatus::NoMessageInQueue => match pull.offset {
+            0 => Verdict::Wait(fetched),
+            offset if offset < 0 => Verdict::Answer(response::PULL_OFFSET_MOVED, fetched),
+            _ => Verdict::Beyond(fetched),
+        },
+    }
+}
+
+fn first_look(core: &Arc<Core>, pull: Pull) {
+    if pull.responder.is_congested() {
+        return ask_again(core, pull);
+    }
+    match pull.responder.room() {
+        Some(bytes) => answer_or_wait(core, pull, bytes),
+        None => look_when_there_is_room(core, pull),
+    }
+}
+
+/// Memory for answers is short because other clients read too slowly. This pull waits until there is room for its
+/// messages.
+fn look_when_there_is_room(core: &Arc<Core>, pull: Pull) {
+    let core = core.clone();
+    tokio::spawn(async move {
+        match pull.responder.until_room().await {
+            Some(bytes) if !was_reset(&core, &pull) => answer_or_wait(&core, pull, bytes),
+            _ => ask_again(&core, pull),
+        }
+    });
+}
+
+fn answer_or_wait(core: &Arc<Core>, pull: Pull, bytes_max: usize) {
+    match look(core, &pull, bytes_max) {
+        Verdict::Fail(failure) if failure.awaits_repair => look_after_repair(core, pull),
+        verdict => follow(core, pull, verdict),
+    }
+}
+
+/// The pull's first message is in an entry that is being repaired.
+fn look_after_repair(core: &Arc<Core>, mut pull: Pull) {
+    pull.reader = Reader::HasWaited;
+    let core = core.clone();
+    tokio::spawn(async move {
+        // Only a probe: how much room there is for the answer is known after the wait.
+        let probe = || match look(&core, &pull, usize::MAX) {
+            Verdict::Fail(failure) => ready(Err(failure)),
+            _ => ready(Ok(())),
+        };
+        match repair_wait::carry_out(probe).await {
+            Err(failure) => fail(pull, &failure),
+            Ok(()) if was_reset(&core, &pull) => ask_again(&core, pull),
+            Ok(()) => first_look(&core, pull),
+        }
+    });
+}
+
+fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
+    match verdict {
+        Verdict::Answer(code, fetched) => answer(core, pull, code, &fetched),
+        Verdict::Fail(failure) => fail(pull, &failure),
+        Verdict::NotBefore(turn) => look_again(core, pull, turn),
+        Verdict::Wait(fetched) => {
+            // Messages that were examined and not wanted are not examined again.
+            pull.offset = pull.offset.max(fetched.next_begin_offset);
+            match pull.deadline {
+                Some(deadline) if !core.is_stopping() => park(core, pull, deadline),
+                _ => nothing_there(core, pull, fetched),
+            }
+        }
+        Verdict::Beyond(_) if core.serving() => confirm_beyond(core, pull),
+        Verdict::Beyond(fetched) => match pull.deadline {
+            Some(deadline) if !core.is_stopping() => park(core, pull, deadline),
+            _ => nothing_there(core, pull, fetched),
+        },
+    }
+}
+
+/// Answers with a few bytes. So a client that parks many pulls and does not read the answers gets no more messages
+/// queued.
+fn ask_again(core: &Core, pull: Pull) {
+    let later = without_messages(core, &pull, FetchStatus::NoMatchedMessage, pull.offset);
+    answer(core, pull, response::PULL_RETRY_IMMEDIATELY, &later);
+}
+
+/// The answer to a pull whose queue was not searched.
+fn without_messages(core: &Core, pull: &Pull, status: FetchStatus, next: i64) -> FetchResult {
+    FetchResult {
+        status,
+        records: bytes::Bytes::new(),
+        message_count: 0,
+        next_begin_offset: next,
+        min_offset: core.view.min_offset(&pull.topic, pull.queue_id).unwrap_or(0),
+        max_offset: core.view.max_offset(&pull.topic, pull.queue_id),
+    }
+}
+
+/// Sends a consumer to the offset to which an operator reset its group.
+fn go_there(core: &Core, pull: Pull, offset: i64) {
+    let moved = without_messages(core, &pull, FetchStatus::OffsetReset, offset);
+    answer(core, pull, response::PULL_OFFSET_MOVED, &moved);
+}
+
+/// Makes sure that this member still leads before it answers that an offset is beyond the end.
+fn confirm_beyond(core: &Arc<Core>, mut pull: Pull) {
+    let core = core.clone();
+    tokio::spawn(async move {
+        let confirmed = core.read_barrier().await.is_ok();
+        match look(&core, &pull, usize::MAX) {
+            Verdict::Beyond(fetched) if confirmed => {
+                answer(&core, pull, response::PULL_OFFSET_MOVED, &fetched);
+            }
+            Verdict::Beyond(fetched) => nothing_there(&core, pull, fetched),
+            Verdict::Wait(fetched) => {
+                pull.offset = pull.offset.max(fetched.next_begin_offset);
+                nothing_there(&core, pull, fetched);
+            }
+            Verdict::Answer(code, fetched) => answer(&core, pull, code, &fetched),
+            Verdict::Fail(failure) => fail(pull, &failure),
+            Verdict::NotBefore(turn) => look_again(&core, pull, turn),
+        }
+    });
+}
+
+/// Searches again when it is the pull's turn to read from files. Meanwhile the messages are read ahead, and the pull
+/// keeps none of them in memory.
+fn look_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
+    pull.reader = Reader::HasWaited;
+    let core = core.clone();
+    tokio::spawn(async move {
+        sleep_until(turn).await;
+        match was_reset(&core, &pull) {
+            // The client learns the new offset with its next pull.
+            true => ask_again(&core, pull),
+            false => first_look(&core, pull),
+        }
+    });
+}
+
+/// Whether an operator has reset the group since the pull arrived.
+fn was_reset(core: &Core, pull: &Pull) -> bool {
+    let reset = offsets::standing_reset(core, &pull.key());
+    reset.is_some_and(|offset| offset != pull.requested_offset)
+}
+
+fn park(core: &Arc<Core>, pull: Pull, deadline: Instant) {
+    let (topic, queue_id, offset) = (pull.topic.clone(), pull.queue_id, pull.offset);
+    let connection_id = pull.connection_id;
+    let parked = Parked { topic: topic.clone(), queue_id, offset, deadline, connection_id, pull };
+    match core.consuming.long_polling.park(parked) {
+        // A message may have arrived before the pull was parked, without waking it.
+        Ok(()) => {
+            let max_offset = core.view.max_offset(&topic, queue_id);
+            if max_offset > offset {
+                core.consuming.long_polling.arrived(&topic, queue_id, max_offset);
+            }
+        }
+        Err(parked) => last_look(core, parked.pull),
+    }
+}
+
+/// Answers or parks again the pulls that have left the table.
+pub async fn answer_woken(core: Arc<Core>) {
+    loop {
+        for Woken { parked, reason } in core.consuming.long_polling.woken().await {
+            match reason {
+                Reason::Arrived => first_look(&core, parked.pull),
+                Reason::Deadline | Reason::Released => last_look(&core, parked.pull),
+            }
+        }
+    }
+}
+
+/// Answers a pull that may not wait any longer.
+pub fn last_look(core: &Arc<Core>, mut pull: Pull) {
+    pull.deadline = None;
+    if core.view.topic(&pull.topic).is_none() && core.serving() {
+        let failure = Failure::no_topic(&pull.topic);
+        return fail(pull, &failure);
+    }
+    first_look(core, pull);
+}
+
+fn nothing_there(core: &Core, pull: Pull, mut fetched: FetchResult) {
+    // On a member that is behind, only the client's own offset is sure not to be a step back. After messages that
+    // were not wanted, the client continues behind them.
+    fetched.next_begin_offset = pull.offset;
+    let code = if pull.offset > pull.requested_offset {
+        response::PULL_RETRY_IMMEDIATELY
+    } else {
+        response::PULL_NOT_FOUND
+    };
+    answer(core, pull, code, &fetched);
+}
+
+fn answer(core: &Core, pull: Pull, code: i32, fetched: &FetchResult) {
+    let stats = &core.stats;
+    let records;
+    let bodies = if code == response::SUCCESS {
+        stats.get_found.count(1, 0);
+        let (messages, bytes) = (fetched.message_count, fetched.records.len());
+        core.view.traffic().handed_out(&pull.traffic, messages, bytes);
+        records = long_names::retried(&pull.topic, &fetched.records);
+        std::slice::from_ref(&records)
+    } else {
+        stats.get_missed.count(1, 0);
+        &[]
+    };
+    pull.responder.respond_parts(code, Some(fetched.status.name()), bodies, |fields| {
+        fields.put("suggestWhichBrokerId", 0);
+        fields.put("nextBeginOffset", fetched.next_begin_offset);
+        fields.put("minOffset", fetched.min_offset);
+        fields.put("maxOffset", fetched.max_offset);
+        fields.put("topicSysFlag", pull.topic_sys_flag);
+        fields.put("groupSysFlag", pull.group_sys_flag);
+    });
+}
+
+fn fail(pull: Pull, failure: &Failure) {
+    refuse(pull.responder, failure);
+}

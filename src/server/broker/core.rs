@@ -1,0 +1,259 @@
+//! The parts of a broker that all request processors share.
+//!
+//! Invariant: nothing here is state that must survive a restart. Such state is read through [`Core::view`] and
+//! changes only through [`Core::replica`].
+
+use std::future::Future;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use raft_log::Term;
+use raftmq_engine::access::Guard;
+use raftmq_engine::access::quota::Quotas;
+use raftmq_engine::state::Command;
+use raftmq_engine::{CommandOutcome, GroupView, NotedProposal, Proposal};
+use raftmq_net::remoting::{Admission, RemotingClient};
+use raftmq_protocol::code::response;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::names;
+use raftmq_protocol::topic::permission;
+use raftmq_replication::machine::Refusal;
+use raftmq_replication::{GroupDisks, ReplicaHandle, ReplicaStatus};
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+use super::answer::Failure;
+use super::audit;
+use super::clients::front_ends::FrontEnds;
+use super::clients::known_lists::KnownLists;
+use super::clients::manager::ClientManager;
+use super::consume::Consuming;
+use super::disk::LogDisk;
+use super::entrance::{DeniedLog, SeenUsers};
+use super::figures::counters::BrokerStats;
+use super::lead::agreement::Agreement;
+use super::lead::registrar::Registrar;
+use super::live::LiveSettings;
+use super::produce::Producing;
+use crate::config::BrokerConfig;
+
+/// The addresses and the start time of a broker.
+pub struct Identity {
+    /// This member's address, as it stands in messages and their ids.
+    pub address: SocketAddr,
+    /// The address that clients are told: the same one, or one with a host name.
+    pub told_address: String,
+    /// The address of the metrics, if they are exported.
+    pub metrics_address: Option<SocketAddr>,
+    /// The wall-clock time at which this broker started.
+    pub started_at_ms: i64,
+    /// The monotonic time at which this broker started.
+    pub started_at: Instant,
+}
+
+/// The shared parts of one broker.
+pub struct Core {
+    /// The settings from the configuration file.
+    pub config: BrokerConfig,
+    /// The present values of the settings that can be changed at run time.
+    pub live: LiveSettings,
+    /// Checks who sends requests.
+    pub guard: Guard,
+    /// Limits how much one client may ask for.
+    pub quotas: Quotas,
+    /// The users who have signed a request.
+    pub seen_users: SeenUsers,
+    /// Limits the lines in the log about refused requests.
+    pub denied_log: DeniedLog,
+    /// The addresses and the start time of this broker.
+    pub identity: Identity,
+    /// The applied state of the group.
+    pub view: GroupView,
+    /// Proposes entries for the log.
+    pub replica: ReplicaHandle<Proposal>,
+    /// Whether this member's state agrees with that of the other members.
+    pub agreement: Agreement,
+    /// This member's role. `serving` is true only after its state was confirmed.
+    pub status: watch::Receiver<ReplicaStatus>,
+    /// Connected clients.
+    pub clients: ClientManager,
+    /// The clients of front ends for other protocols.
+    pub front_ends: FrontEnds,
+    /// The client lists of large groups, while other members are asked for them too.
+    pub known_lists: KnownLists,
+    /// Counts the clients that were refused for lack of room.
+    pub admission: Arc<Admission>,
+    /// The shared parts for storing messages.
+    pub producing: Producing,
+    /// The shared parts for serving consumers.
+    pub consuming: Consuming,
+    /// The disk that holds the log.
+    pub disk: LogDisk,
+    /// How full the disks are that the group needs, while this member leads.
+    pub disks: watch::Receiver<GroupDisks>,
+    /// Connections to other members and to the name servers.
+    pub client: RemotingClient,
+    /// Registration with the name servers.
+    pub registrar: Arc<Registrar>,
+    /// Counters.
+    pub stats: BrokerStats,
+    /// True while the broker is stopping.
+    pub stopping: watch::Sender<bool>,
+}
+
+impl Core {
+    /// Whether this member leads and may act for the group.
+    pub fn serving(&self) -> bool {
+        self.status.borrow().serving
+    }
+
+    /// Whether this member still serves as leader in a term, so that the duties of that term go on.
+    pub fn leads_in(&self, term: Term) -> bool {
+        let status = self.status.borrow();
+        status.serving && status.term == term && !self.is_stopping()
+    }
+
+    /// Whether the broker is stopping.
+    pub fn is_stopping(&self) -> bool {
+        *self.stopping.borrow()
+    }
+
+    /// The client address of the leader, if another member leads.
+    pub fn leader_elsewhere(&self) -> Option<String> {
+        {
+            let status = self.status.borrow();
+            if status.leader? == status.member {
+                return None;
+            }
+        }
+        self.replica.leader_client_addr()
+    }
+
+    /// The group's members, as far as this member knows.
+    pub fn members(&self) -> Arc<raft_log::Membership> {
+        Arc::clone(&self.replica.members().borrow())
+    }
+
+    /// False before this broker is added to its group, and after it was removed or fenced.
+    pub fn is_member(&self) -> bool {
+        self.members().is_member(self.config.raft_id()) && !self.replica.lineage().is_fenced()
+    }
+
+    /// The client addresses of the other members, as far as they are known.
+    pub fn members_elsewhere(&self) -> Vec<String> {
+        let status = self.status.borrow();
+        status.peers.iter().filter_map(|peer| peer.client_addr.clone()).collect()
+    }
+
+    /// Proposes at once and returns a future of the outcome. `refused` turns a refusal into an outcome.
+    pub fn ask<O, F>(
+        &self,
+        proposal: F,
+        refused: fn(Refusal) -> O,
+    ) -> impl Future<Output = O> + use<O, F>
+    where
+        O: Send + 'static,
+        F: FnOnce(Box<dyn FnOnce(O) + Send>) -> Proposal,
+    {
+        let (tell, told) = oneshot::channel();
+        let reply = Box::new(move |outcome| {
+            // The send fails if the caller no longer waits.
+            let _ = tell.send(outcome);
+        });
+        let rejected = self.replica.propose(proposal(reply)).err();
+        async move {
+            match rejected {
+                Some((_, refusal)) => refused(refusal),
+                // The sender is dropped without an outcome only when the replica ends.
+                None => told.await.unwrap_or_else(|_| refused(Refusal::Unknown)),
+            }
+        }
+    }
+
+    /// Proposes a command and waits until it is applied.
+    pub fn propose(&self, command: Command) -> impl Future<Output = Result<(), Refusal>> + use<> {
+        let note = audit::record(&self.view, &command);
+        let proposal = |reply| match note {
+            Some(note) => Proposal::Noted(Box::new(NotedProposal { command, note, reply })),
+            None => Proposal::Command { command, reply },
+        };
+        let asked = self.ask(proposal, CommandOutcome::Refused);
+        async move {
+            match asked.await {
+                CommandOutcome::Applied { .. } => Ok(()),
+                CommandOutcome::Refused(refusal) => Err(refusal),
+            }
+        }
+    }
+
+    /// Waits until this member's state contains everything that was acknowledged before the call.
+    pub async fn read_barrier(&self) -> Result<(), Failure> {
+        self.replica.read_index().await.map(|_| ()).map_err(Failure::from)
+    }
+
+    /// Refuses a message if the settings forbid sends to this broker, or its disk is full.
+    pub fn check_accepts_messages(&self) -> Result<(), Failure> {
+        if !permission::is_writable(self.live.broker_permission()) {
+            let remark =
+                format!("the broker[{}] sending message is forbidden", self.identity.told_address);
+            return Err(Failure::new(response::NO_PERMISSION, remark));
+        }
+        self.check_room()
+    }
+
+    /// Refuses a message if the disks are full that the group needs to store it.
+    pub fn check_room(&self) -> Result<(), Failure> {
+        let disks = *self.disks.borrow();
+        if disks.lacks_own_room || self.disk.is_full() {
+            let remark = "the broker's disk is full; free space or add brokers";
+            return Err(Failure::unavailable(remark));
+        }
+        if disks.lacks_majority {
+            let remark = "the disks of the other members are full, so no majority can store a message; free \
+                          space there (`raftmq admin doctor` names them) or add brokers";
+            return Err(Failure::unavailable(remark));
+        }
+        Ok(())
+    }
+
+    /// Why a proposal was refused. When disks are full, a leader refuses as if it were overloaded.
+    pub fn why_refused(&self, refusal: Refusal) -> Failure {
+        match (&refusal, self.check_room()) {
+            (Refusal::Overloaded, Err(full)) => full,
+            _ => refusal.into(),
+        }
+    }
+
+    /// Whether a consumer group exists or may be created by its first use.
+    pub fn accepts_group(&self, group: &str) -> bool {
+        self.view.group(group).is_some()
+            || (names::validate_group(group).is_ok()
+                && (self.live.auto_create_subscription_group() || names::is_system_group(group)))
+    }
+
+    /// The settings of a consumer group. Creates the group if that is allowed and this member leads.
+    pub async fn group_or_create(
+        &self,
+        group: &str,
+    ) -> Result<Arc<SubscriptionGroupConfig>, Failure> {
+        if let Some(config) = self.view.group(group) {
+            return Ok(config);
+        }
+        if !self.accepts_group(group) {
+            return Err(Failure::no_group(group));
+        }
+        let config = SubscriptionGroupConfig::new(group);
+        self.propose(Command::create_group_if_absent(&config)).await?;
+        self.view.group(group).ok_or_else(|| Failure::no_group(group))
+    }
+
+    /// The store time of a message, if it is still kept.
+    pub fn store_time_ms(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        offset: i64,
+    ) -> Result<Option<i64>, Failure> {
+        Ok(self.view.store_time(topic, queue_id, offset)?)
+    }
+}

@@ -1,0 +1,413 @@
+//! Finds the operation for a request's code.
+//!
+//! Sends, pulls, commits and heartbeats run on the task that reads the connection, because they only look something
+//! up and submit something. All other requests, and everything that has to wait, run on tasks of their own.
+//!
+//! Invariant: every request is answered exactly once, and one-way requests never. A request with an unknown code is
+//! refused with an answer.
+
+use std::sync::Arc;
+
+use raftmq_net::remoting::header::{
+    AllConsumeStatsHeader, ConsumerGroupHeader, GroupHeader, ProducerGroupHeader, TopicHeader,
+};
+use raftmq_net::remoting::{Connection, RemotingCommand, Request, RequestHandler};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use tokio::time::Instant;
+
+use super::answer::{Failure, Outcome, refuse, respond, success, success_with};
+use super::audit::{self, Operator};
+use super::core::Core;
+use super::entrance;
+use super::fields::{body, header};
+use super::forward::lead_or_forward;
+use super::{
+    clients, consume, figures, follower_read, lead, long_names, operate, produce, repair_wait,
+};
+
+/// Handles the requests of clients, tools and other members to one broker.
+pub struct Dispatcher {
+    core: Arc<Core>,
+}
+
+impl Dispatcher {
+    /// A dispatcher for one broker.
+    pub fn new(core: Arc<Core>) -> Self {
+        Dispatcher { core }
+    }
+}
+
+impl RequestHandler for Dispatcher {
+    fn handle(&self, mut request: Request) {
+        let core = &self.core;
+        let caller = match entrance::admit(core, &mut request) {
+            Ok(caller) => caller,
+            Err(failure) => return refuse(request.responder, &failure),
+        };
+        long_names::shorten(&mut request.command);
+        match request.command.code {
+            request::SEND_MESSAGE | request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE => {
+                produce::send::handle(core, request);
+            }
+            request::PULL_MESSAGE | request::LITE_PULL_MESSAGE => {
+                consume::pull::handle(core, request)
+            }
+            request::UPDATE_CONSUMER_OFFSET => consume::offsets::commit(core, request),
+            request::HEART_BEAT => clients::heartbeat::heartbeat(core, request),
+            request::TELL_FRONT_END_CLIENTS => clients::heartbeat::front_end(core, request),
+            code => match Duty::of(code) {
+                Some(duty) => {
+                    entrance::sent_by(&mut request.command, &caller);
+                    spawn(core, request, duty);
+                }
+                None => {
+                    let remark = format!(" request type {code} not supported");
+                    let code = response::REQUEST_CODE_NOT_SUPPORTED;
+                    refuse(request.responder, &Failure::new(code, remark));
+                }
+            },
+        }
+    }
+
+    fn connection_closed(&self, connection: &Arc<Connection>) {
+        let departures = self.core.clients.connection_closed(connection.id());
+        self.core.front_ends.connection_closed(connection.id());
+        consume::queue_locks::left(&self.core, departures, true);
+        self.core.consuming.long_polling.connection_closed(connection.id());
+    }
+}
+
+/// Which member carries out a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Duty {
+    /// The member that received it.
+    Anyone,
+    /// The member that received it. A follower catches up before it refuses.
+    AnyoneCurrent,
+    /// The leader. Other members forward the request.
+    Leader,
+}
+
+impl Duty {
+    fn of(code: i32) -> Option<Duty> {
+        match code {
+            request::QUERY_CONSUMER_OFFSET
+            | request::CONSUMER_SEND_MSG_BACK
+            | request::END_TRANSACTION
+            | request::RESUME_CHECK_HALF_MESSAGE
+            | request::RECALL_MESSAGE
+            | request::STORE_COPIES
+            | request::GET_MIRROR_PROGRESS
+            | request::GET_ALL_CONSUMER_OFFSET
+            | request::SEARCH_OFFSET_BY_TIMESTAMP
+            | request::GET_MAX_OFFSET
+            | request::GET_MIN_OFFSET
+            | request::GET_EARLIEST_MSG_STORETIME
+            | request::UPDATE_AND_CREATE_TOPIC
+            | request::UPDATE_AND_CREATE_TOPIC_LIST
+            | request::DELETE_TOPIC_IN_BROKER
+            | request::GET_TOPIC_STATS_INFO
+            | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
+            | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
+            | request::DELETE_SUBSCRIPTIONGROUP
+            | request::GET_CONSUME_STATS
+            | request::GET_BROKER_CONSUME_STATS
+            | request::QUERY_CONSUME_TIME_SPAN
+            | request::INVOKE_BROKER_TO_RESET_OFFSET
+            | request::CLONE_GROUP_OFFSET
+            | request::LOCK_BATCH_MQ
+            | request::UNLOCK_BATCH_MQ
+            | request::DELETE_EXPIRED_COMMITLOG
+            | request::TRANSFER_LEADER
+            | request::QUERY_ASSIGNMENT
+            | request::SET_MESSAGE_REQUEST_MODE
+            | request::POP_MESSAGE
+            | request::POP_LITE_MESSAGE
+            | request::PEEK_MESSAGE
+            | request::NOTIFICATION
+            | request::POLLING_INFO
+            | request::ACK_MESSAGE
+            | request::BATCH_ACK_MESSAGE
+            | request::CHANGE_MESSAGE_INVISIBLETIME
+            | request::RAISE_FEATURE_LEVEL
+            | request::CHANGE_MEMBERS
+            | request::GET_READ_INDEX
+            | request::AUTH_CREATE_USER
+            | request::AUTH_UPDATE_USER
+            | request::AUTH_DELETE_USER
+            | request::AUTH_GET_USER
+            | request::AUTH_LIST_USER
+            | request::AUTH_CREATE_ACL
+            | request::AUTH_UPDATE_ACL
+            | request::AUTH_DELETE_ACL
+            | request::AUTH_GET_ACL
+            | request::AUTH_LIST_ACL
+            | request::GET_AUDIT_LOG
+            | request::NOTE_CHANGE => Some(Duty::Leader),
+            request::QUERY_MESSAGE
+            | request::VIEW_MESSAGE_BY_ID
+            | request::QUERY_CONSUME_QUEUE
+            | request::GET_TOPIC_CONFIG
+            | request::GET_SUBSCRIPTIONGROUP_CONFIG
+            | request::LITE_SUBSCRIPTION_CTL => Some(Duty::AnyoneCurrent),
+            request::UNREGISTER_CLIENT
+            | request::CHECK_CLIENT_CONFIG
+            | request::GET_CONSUMER_LIST_BY_GROUP
+            | request::GET_CONSUMER_CONNECTION_LIST
+            | request::GET_PRODUCER_CONNECTION_LIST
+            | request::GET_ALL_PRODUCER_INFO
+            | request::GET_CONSUMER_RUNNING_INFO
+            | request::CONSUME_MESSAGE_DIRECTLY
+            | request::INVOKE_BROKER_TO_GET_CONSUMER_STATUS
+            | request::QUERY_SUBSCRIPTION_BY_CONSUMER
+            | request::QUERY_TOPICS_BY_CONSUMER
+            | request::GET_ALL_TOPIC_CONFIG
+            | request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER
+            | request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG
+            | request::QUERY_TOPIC_CONSUME_BY_WHO
+            | request::GET_BROKER_CONFIG
+            | request::UPDATE_BROKER_CONFIG
+            | request::GET_BROKER_RUNTIME_INFO
+            | request::VIEW_BROKER_STATS_DATA
+            | request::GET_BROKER_HA_STATUS
+            | request::GET_BROKER_EPOCH_CACHE
+            | request::CLEAN_EXPIRED_CONSUMEQUEUE
+            | request::CLEAN_UNUSED_TOPIC
+            | request::SEND_REPLY_MESSAGE
+            | request::SEND_REPLY_MESSAGE_V2
+            | request::CHECK_TRANSACTION_STATE
+            | request::COMPARE_STATE
+            | request::CHECK_ACCESS
+            | request::RAFT_STATUS => Some(Duty::Anyone),
+            _ => None,
+        }
+    }
+}
+
+fn spawn(core: &Arc<Core>, request: Request, duty: Duty) {
+    let (core, began) = (core.clone(), Instant::now());
+    let Request { mut command, connection, responder } = request;
+    if command.code == request::END_TRANSACTION {
+        // Clients do not wait for an answer to this request. The broker needs one nevertheless, to repeat the
+        // request if the leader changes.
+        command = command.with_answer();
+    }
+    if consume::pop::waiting::may_wait(command.code) {
+        // The request may be held for long, so it must not keep the connection's read buffer.
+        command = command.detached();
+    }
+    tokio::spawn(async move {
+        let outcome = match duty {
+            Duty::Anyone => process(&core, &command, &connection).await,
+            Duty::AnyoneCurrent => {
+                follower_read::carry_out(&core, || process(&core, &command, &connection)).await
+            }
+            Duty::Leader => {
+                let peer = connection.peer_addr();
+                let run = || process(&core, &command, &connection);
+                lead_or_forward(&core, &command, peer, began, run).await
+            }
+        };
+        respond(responder, outcome);
+    });
+}
+
+async fn process(
+    core: &Arc<Core>,
+    command: &RemotingCommand,
+    connection: &Arc<Connection>,
+) -> Outcome {
+    let operator = Operator::of(command, connection.peer_addr());
+    let carried_out = repair_wait::carry_out(|| carry_out(core, command, connection));
+    audit::on_behalf(operator, carried_out).await
+}
+
+async fn carry_out(
+    core: &Arc<Core>,
+    command: &RemotingCommand,
+    connection: &Arc<Connection>,
+) -> Outcome {
+    use consume::{assignment, offsets, pop, queue_locks};
+    use operate::{access, broker, group, message, offset, replication, settings, topic, upkeep};
+    match command.code {
+        request::CONSUMER_SEND_MSG_BACK => {
+            produce::send_back::take(core, &header(command)?, command.version).await?;
+            Ok(success())
+        }
+        request::SEND_REPLY_MESSAGE | request::SEND_REPLY_MESSAGE_V2 => {
+            produce::reply::take(core, command, connection.peer_addr()).await
+        }
+        request::END_TRANSACTION => {
+            produce::transactions::end(core, &header(command)?).await?;
+            Ok(success())
+        }
+        request::RESUME_CHECK_HALF_MESSAGE => {
+            produce::transactions::resume(core, &header(command)?).await?;
+            Ok(success())
+        }
+        request::RECALL_MESSAGE => {
+            let id = produce::recall::recall(core, &header(command)?).await?;
+            Ok(success().with_ext("msgId", id))
+        }
+        request::CHECK_TRANSACTION_STATE => lead::transactions::pass_on(core, command),
+        request::STORE_COPIES => produce::mirrored::store(core, command).await,
+        request::GET_MIRROR_PROGRESS => produce::mirrored::progress(core, command).await,
+        request::GET_ALL_CONSUMER_OFFSET => Ok(success_with(offsets::all(core).await?.encode())),
+        request::QUERY_CONSUMER_OFFSET => {
+            at_offset(offsets::query(core, header(command)?, connection.id()).await)
+        }
+        request::SEARCH_OFFSET_BY_TIMESTAMP => {
+            at_offset(offsets::search_by_time(core, &header(command)?).await)
+        }
+        request::GET_MAX_OFFSET => at_offset(offsets::max(core, &header(command)?).await),
+        request::GET_MIN_OFFSET => at_offset(offsets::min(core, &header(command)?).await),
+        request::GET_EARLIEST_MSG_STORETIME => {
+            let timestamp_ms = offsets::earliest_time_ms(core, &header(command)?).await?;
+            Ok(success().with_ext("timestamp", timestamp_ms))
+        }
+        request::QUERY_ASSIGNMENT => {
+            Ok(success_with(assignment::query(core, &body(command)?).await.encode()))
+        }
+        request::SET_MESSAGE_REQUEST_MODE => assignment::set_mode(core, &body(command)?).await,
+        request::LOCK_BATCH_MQ => {
+            Ok(success_with(queue_locks::lock(core, body(command)?).await?.encode()))
+        }
+        request::UNLOCK_BATCH_MQ => {
+            queue_locks::unlock(core, body(command)?).await?;
+            Ok(success())
+        }
+        request::POP_MESSAGE => {
+            let gone = connection.closing();
+            Ok(pop::remoting::popped(&pop::receive::pop(core, &header(command)?, gone).await?))
+        }
+        request::POP_LITE_MESSAGE => {
+            let gone = connection.closing();
+            let popped = pop::lite::receive::pop(core, &header(command)?, gone).await?;
+            Ok(pop::remoting::popped_lite(&popped))
+        }
+        request::LITE_SUBSCRIPTION_CTL => {
+            let channel = Arc::clone(connection) as _;
+            pop::lite::subscribe::change(core, &body(command)?, channel).await?;
+            Ok(success())
+        }
+        request::NOTIFICATION => {
+            let gone = connection.closing();
+            Ok(pop::remoting::notice(
+                &pop::notification::wait(core, &header(command)?, gone).await?,
+            ))
+        }
+        request::PEEK_MESSAGE => {
+            Ok(pop::remoting::peeked(&pop::notification::peek(core, &header(command)?).await?))
+        }
+        request::POLLING_INFO => {
+            let count = pop::notification::polling(core, &header(command)?).await?;
+            Ok(success().with_ext("pollingNum", count as u64))
+        }
+        request::ACK_MESSAGE => {
+            pop::ack::one(core, &header(command)?).await?;
+            Ok(success())
+        }
+        request::BATCH_ACK_MESSAGE => {
+            pop::ack::many(core, &body(command)?).await?;
+            Ok(success())
+        }
+        request::CHANGE_MESSAGE_INVISIBLETIME => {
+            let changed = pop::invisible_time::change(core, &header(command)?).await?;
+            Ok(pop::remoting::changed(&changed))
+        }
+        request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?).await,
+        request::UPDATE_AND_CREATE_TOPIC_LIST => topic::update_all(core, body(command)?).await,
+        request::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
+        request::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,
+        request::GET_ALL_TOPIC_CONFIG => topic::all(core),
+        request::GET_TOPIC_CONFIG => topic::one(core, &named_topic(command)?),
+        request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER => topic::system_topics(core),
+        request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => group::update(core, body(command)?).await,
+        request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
+            group::update_all(core, body(command)?).await
+        }
+        request::DELETE_SUBSCRIPTIONGROUP => group::delete(core, &header(command)?).await,
+        request::GET_CONSUME_STATS => group::consume_stats(core, &header(command)?).await,
+        request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG => group::all(core),
+        request::GET_SUBSCRIPTIONGROUP_CONFIG => group::one(core, &named_group(command)?),
+        request::QUERY_TOPIC_CONSUME_BY_WHO => group::groups_of_topic(core, &named_topic(command)?),
+        request::GET_BROKER_CONSUME_STATS => {
+            let AllConsumeStatsHeader { is_order } = header(command)?;
+            group::all_consume_stats(core, is_order).await
+        }
+        request::QUERY_CONSUME_TIME_SPAN => group::time_spans(core, &header(command)?).await,
+        request::QUERY_SUBSCRIPTION_BY_CONSUMER => group::subscription(core, header(command)?),
+        request::INVOKE_BROKER_TO_RESET_OFFSET => offset::reset(core, &header(command)?).await,
+        request::CLONE_GROUP_OFFSET => offset::clone_offsets(core, &header(command)?).await,
+        request::QUERY_TOPICS_BY_CONSUMER => offset::topics_of_group(core, &named_group(command)?),
+        request::GET_CONSUMER_RUNNING_INFO => clients::asked::running_info(core, command).await,
+        request::INVOKE_BROKER_TO_GET_CONSUMER_STATUS => {
+            clients::asked::consumer_status(core, &header(command)?).await
+        }
+        request::CONSUME_MESSAGE_DIRECTLY => clients::asked::consume_directly(core, command).await,
+        request::UNREGISTER_CLIENT => {
+            clients::heartbeat::unregister(core, &header(command)?, connection)
+        }
+        request::CHECK_CLIENT_CONFIG => {
+            consume::filter::check_client(&core.config, &body(command)?)
+        }
+        request::GET_CONSUMER_LIST_BY_GROUP => clients::ids::list(core, command).await,
+        request::GET_CONSUMER_CONNECTION_LIST => {
+            let ConsumerGroupHeader { consumer_group } = header(command)?;
+            clients::heartbeat::consumers(core, &consumer_group)
+        }
+        request::GET_PRODUCER_CONNECTION_LIST => {
+            let ProducerGroupHeader { producer_group } = header(command)?;
+            clients::heartbeat::producers(core, &producer_group)
+        }
+        request::GET_ALL_PRODUCER_INFO => clients::heartbeat::all_producers(core),
+        request::TRANSFER_LEADER => broker::transfer_leader(core, &header(command)?).await,
+        request::GET_READ_INDEX => follower_read::read_index(core).await,
+        request::RAFT_STATUS => broker::raft_status(core),
+        request::COMPARE_STATE => lead::comparison::answer(core, command).await,
+        request::RAISE_FEATURE_LEVEL => lead::feature_level::raise_on_request(core).await,
+        request::CHANGE_MEMBERS => lead::members::change_on_request(core, command).await,
+        request::GET_BROKER_CONFIG => broker::config(core),
+        request::UPDATE_BROKER_CONFIG => settings::update(core, &command.body).await,
+        request::AUTH_CREATE_USER
+        | request::AUTH_UPDATE_USER
+        | request::AUTH_DELETE_USER
+        | request::AUTH_CREATE_ACL
+        | request::AUTH_UPDATE_ACL
+        | request::AUTH_DELETE_ACL => access::change(core, command).await,
+        request::AUTH_GET_USER
+        | request::AUTH_LIST_USER
+        | request::AUTH_GET_ACL
+        | request::AUTH_LIST_ACL => access::read(core, command).await,
+        request::GET_AUDIT_LOG => access::audit_log(core, command).await,
+        request::NOTE_CHANGE => audit::take(core, command).await,
+        request::CHECK_ACCESS => entrance::check(core, command),
+        request::GET_BROKER_RUNTIME_INFO => broker::runtime_info(core).await,
+        request::VIEW_BROKER_STATS_DATA => figures::named::view(core, &header(command)?),
+        request::GET_BROKER_HA_STATUS => replication::ha_status(core),
+        request::GET_BROKER_EPOCH_CACHE => replication::epochs(core),
+        request::CLEAN_EXPIRED_CONSUMEQUEUE => upkeep::clean_expired_queues(),
+        request::CLEAN_UNUSED_TOPIC => upkeep::clean_unused_topics(),
+        request::DELETE_EXPIRED_COMMITLOG => upkeep::delete_expired(core),
+        request::QUERY_CONSUME_QUEUE => upkeep::queue_units(core, &header(command)?),
+        request::QUERY_MESSAGE => message::by_key(core, &header(command)?),
+        request::VIEW_MESSAGE_BY_ID => message::by_id(core, &header(command)?),
+        code => Err(Failure::new(
+            response::REQUEST_CODE_NOT_SUPPORTED,
+            format!(" request type {code} not supported"),
+        )),
+    }
+}
+
+fn named_topic(command: &RemotingCommand) -> Result<String, Failure> {
+    header(command).map(|TopicHeader { topic }| topic)
+}
+
+fn named_group(command: &RemotingCommand) -> Result<String, Failure> {
+    header(command).map(|GroupHeader { group }| group)
+}
+
+fn at_offset(found: Result<i64, Failure>) -> Outcome {
+    found.map(|offset| success().with_ext("offset", offset))
+}

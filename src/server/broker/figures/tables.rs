@@ -1,0 +1,94 @@
+//! Tables for the console, which are asked for like counters (315). One request answers for all topics or groups,
+//! where RocketMQ's requests take one for each.
+//!
+//! Invariant: a table is computed from memory when it is asked for. Rows are arrays, to keep 10,000 of them small; new
+//! columns go to the end, because a console may be older than its brokers.
+
+use raftmq_protocol::body::ClientConnection;
+use raftmq_protocol::{names, version};
+use serde::Serialize;
+
+use crate::broker::answer::{Outcome, success_json};
+use crate::broker::clients::heartbeat::client_connection;
+use crate::broker::core::Core;
+
+/// The table of this name, if there is one.
+pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
+    Some(match name {
+        "TOPIC_TABLE" => success_json(&topics(core)),
+        "GROUP_TABLE" => success_json(&groups(core)),
+        "CLIENT_TABLE" => success_json(&clients(core)),
+        "TIMELINE" => {
+            let points = core.stats.timeline.lock().since(key.parse().unwrap_or(0));
+            success_json(&points)
+        }
+        "GROUP_TIMELINE" => success_json(&core.stats.timeline.lock().of_group(key)),
+        _ => return None,
+    })
+}
+
+/// Name, whether it is the broker's own, queues, permission, messages since its creation, messages a second.
+fn topics(core: &Core) -> Vec<impl Serialize> {
+    let mut rows = Vec::new();
+    for topic in core.view.topics().0 {
+        let (name, config) = (&*topic.name, &topic.config);
+        let is_internal = core.is_system_topic(name)
+            || names::is_retry_topic(name)
+            || names::is_dead_letter_topic(name);
+        let whole = core.whole_topic(name).into_owned();
+        let (queues, stored) = (config.queue_nums(), stored(core, name));
+        rows.push((whole, is_internal, queues, config.perm, stored, core.put_tps(name)));
+    }
+    rows
+}
+
+/// Name, whether it is the broker's own, consumers, lag, messages a second, dead letters since its creation.
+fn groups(core: &Core) -> Vec<impl Serialize> {
+    let mut rows = Vec::new();
+    for (name, _) in core.view.groups().0 {
+        let topics = core.view.topics_of_group(&name);
+        let rate: f64 = topics.iter().map(|topic| core.get_tps(&name, topic)).sum();
+        let dead = stored(core, &names::kept_topic(names::dead_letter_topic(&name)));
+        let (is_internal, members) = (names::is_system_group(&name), consumers(core, &name).len());
+        rows.push((name.to_string(), is_internal, members, core.lag_of(&name), rate, dead));
+    }
+    rows
+}
+
+/// Client id, `consumer` or `producer`, group, address, language, version.
+fn clients(core: &Core) -> Vec<impl Serialize> {
+    let mut rows = Vec::new();
+    let mut add = |kind: &'static str, group: &str, clients: Vec<ClientConnection>| {
+        for ClientConnection { client_addr, client_id, language, version } in clients {
+            let version = version::description(version);
+            rows.push((client_id, kind, group.to_owned(), client_addr, language, version));
+        }
+    };
+    for (group, _) in core.view.groups().0 {
+        add("consumer", &group, consumers(core, &group));
+    }
+    for (group, members) in core.clients.all_producers() {
+        let own = members.iter().filter(|member| !core.front_ends.has(member.channel.id()));
+        add("producer", &group, own.map(client_connection).collect());
+    }
+    for group in core.front_ends.producer_groups() {
+        add("producer", &group, core.front_ends.producers(&group));
+    }
+    rows
+}
+
+fn consumers(core: &Core, group: &str) -> Vec<ClientConnection> {
+    let own = core.clients.describe_consumers(group).into_iter().flat_map(|found| found.members);
+    let others =
+        core.front_ends.consumers(group).into_iter().flat_map(|found| found.connection_set);
+    own.map(|member| client_connection(&member)).chain(others).collect()
+}
+
+/// The messages that a topic has got. How many of them retention has removed is known only to the indexes on disk.
+fn stored(core: &Core, topic: &str) -> i64 {
+    core.view.with_state(|state| {
+        let Some(topic) = state.topics().get(topic) else { return 0 };
+        let in_queue = |id| topic.queues.next(id).saturating_sub(topic.first_offset(id)).max(0);
+        (0..topic.config.queue_nums()).map(in_queue).fold(0, i64::saturating_add)
+    })
+}

@@ -1,0 +1,219 @@
+//! A member's last six hours, for the console's charts. They are in memory, and begin with the process.
+//!
+//! Invariant: the size is bounded, however many consumer groups there are. A lag that was not kept is unknown, not
+//! zero.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use raftmq_base::metrics::histogram::Snapshot;
+use raftmq_base::metrics::history::SAMPLE_PERIOD_MS;
+use serde::Serialize;
+
+use crate::broker::core::Core;
+
+const SPAN_MS: i64 = 6 * 3_600_000;
+const POINTS_MAX: usize = (SPAN_MS / SAMPLE_PERIOD_MS) as usize;
+/// Lags take a look at every queue of every group, so they are sampled only with every so many points.
+const POINTS_PER_LAGS: usize = 3;
+/// The groups with the largest lags that one sample keeps. All samples then take at most 3.5 MB.
+const LAGGING_GROUPS_MAX: usize = 200;
+
+/// The samples of one member.
+#[derive(Default)]
+pub(super) struct Timeline {
+    points: VecDeque<Point>,
+    lags: VecDeque<Lags>,
+    last: Option<Reading>,
+    readings: usize,
+}
+
+/// The counters at one moment.
+struct Reading {
+    at_ms: i64,
+    stored: u64,
+    pulled: u64,
+    commit_us: Snapshot,
+    term: u64,
+    leader: Option<u64>,
+    is_leader: bool,
+}
+
+/// What happened between two readings.
+#[derive(Debug, Clone, Copy, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Point {
+    at_ms: i64,
+    in_tps: f32,
+    out_tps: f32,
+    commit_p99_us: Option<u64>,
+    /// Of all consumer groups together.
+    lag: i64,
+    term: u64,
+    leader: Option<u64>,
+    is_leader: bool,
+}
+
+struct Lags {
+    at_ms: i64,
+    total: i64,
+    largest: Box<[(Arc<str>, i64)]>,
+    /// Whether all other groups had no lag.
+    is_complete: bool,
+}
+
+impl Core {
+    /// Adds the present to the timeline; called every [`SAMPLE_PERIOD_MS`].
+    pub fn sample_timeline(&self, now_ms: i64) {
+        let timeline = &self.stats.timeline;
+        if timeline.lock().readings.is_multiple_of(POINTS_PER_LAGS) {
+            let groups = self.view.groups().0.into_iter();
+            let lags = groups.map(|(group, _)| (Arc::clone(&group), self.lag_of(&group))).collect();
+            timeline.lock().add_lags(now_ms, lags);
+        }
+        let (traffic, status) = (self.view.traffic(), self.status.borrow().clone());
+        timeline.lock().add(Reading {
+            at_ms: now_ms,
+            stored: traffic.put.totals().messages,
+            pulled: traffic.get.totals().messages,
+            commit_us: self.replica.figures().commit_us.snapshot(),
+            term: status.term.0,
+            leader: status.leader,
+            is_leader: self.serving(),
+        });
+    }
+
+    /// The messages that a group has not consumed. The state is locked for one group at a time, so that entries are
+    /// applied in between.
+    pub(super) fn lag_of(&self, group: &str) -> i64 {
+        self.view.with_state(|state| {
+            let in_topic = |name: &Arc<str>| {
+                let topic = state.topics().get(name)?;
+                let progress = state.offsets().progress(group, name)?;
+                let in_queue = |queue_id| {
+                    let consumed = progress.get(&queue_id).copied().unwrap_or(0).max(0);
+                    (topic.queues.next(queue_id) - consumed).max(0)
+                };
+                Some((0..topic.config.read_queue_nums).map(in_queue).fold(0, i64::saturating_add))
+            };
+            state.offsets().topics_of(group).filter_map(in_topic).fold(0, i64::saturating_add)
+        })
+    }
+}
+
+impl Timeline {
+    /// The points from a time on.
+    pub fn since(&self, begin_ms: i64) -> Vec<Point> {
+        self.points.iter().filter(|point| point.at_ms >= begin_ms).copied().collect()
+    }
+
+    /// Times, each with the lag of a group if that is known.
+    pub fn of_group(&self, group: &str) -> Vec<(i64, Option<i64>)> {
+        let at = |lags: &Lags| {
+            let kept = lags.largest.iter().find(|(name, _)| **name == *group);
+            (lags.at_ms, kept.map(|(_, lag)| *lag).or(lags.is_complete.then_some(0)))
+        };
+        self.lags.iter().map(at).collect()
+    }
+
+    fn add(&mut self, now: Reading) {
+        self.readings += 1;
+        // A clock that was set back gives no rate.
+        if let Some(last) = self.last.as_ref().filter(|last| last.at_ms < now.at_ms) {
+            let per_second = |count: u64| count as f32 * 1000.0 / (now.at_ms - last.at_ms) as f32;
+            let point = Point {
+                at_ms: now.at_ms,
+                in_tps: per_second(now.stored.saturating_sub(last.stored)),
+                out_tps: per_second(now.pulled.saturating_sub(last.pulled)),
+                commit_p99_us: p99_between(&last.commit_us, &now.commit_us),
+                lag: self.lags.back().map_or(0, |lags| lags.total),
+                term: now.term,
+                leader: now.leader,
+                is_leader: now.is_leader,
+            };
+            push(&mut self.points, point, POINTS_MAX);
+        }
+        self.last = Some(now);
+    }
+
+    fn add_lags(&mut self, at_ms: i64, mut lags: Vec<(Arc<str>, i64)>) {
+        lags.retain(|(_, lag)| *lag > 0);
+        let total = lags.iter().map(|(_, lag)| *lag).fold(0, i64::saturating_add);
+        let is_complete = lags.len() <= LAGGING_GROUPS_MAX;
+        if !is_complete {
+            lags.select_nth_unstable_by_key(LAGGING_GROUPS_MAX, |(_, lag)| Reverse(*lag));
+            lags.truncate(LAGGING_GROUPS_MAX);
+        }
+        let lags = Lags { at_ms, total, largest: lags.into(), is_complete };
+        push(&mut self.lags, lags, POINTS_MAX / POINTS_PER_LAGS);
+    }
+}
+
+fn push<T>(samples: &mut VecDeque<T>, sample: T, most: usize) {
+    if samples.len() == most {
+        samples.pop_front();
+    }
+    samples.push_back(sample);
+}
+
+/// The lowest bound that 99 % of the values between two snapshots keep, or else the highest. None without values.
+fn p99_between(before: &Snapshot, after: &Snapshot) -> Option<u64> {
+    let count = after.count.checked_sub(before.count).filter(|count| *count > 0)?;
+    let mut buckets = after.cumulative.iter().zip(&before.cumulative);
+    let found =
+        buckets.find(|(after, before)| after.1.saturating_sub(before.1) >= count - count / 100);
+    found.map(|(after, _)| after).or(after.cumulative.last()).map(|(bound, _)| *bound)
+}
+
+#[cfg(test)]
+mod tests {
+    use raftmq_base::metrics::histogram::Histogram;
+
+    use super::*;
+
+    fn reading(at_ms: i64, stored: u64, commits: &Histogram) -> Reading {
+        Reading {
+            at_ms,
+            stored,
+            pulled: 0,
+            commit_us: commits.snapshot(),
+            term: 1,
+            leader: None,
+            is_leader: false,
+        }
+    }
+
+    #[test]
+    fn a_point_has_only_what_happened_since_the_one_before() {
+        let (mut timeline, commits) = (Timeline::default(), Histogram::new(&[10, 100, 1000]));
+        (0..50).for_each(|_| commits.observe(999));
+        timeline.add(reading(0, 500, &commits));
+        [50; 99].into_iter().chain([999]).for_each(|value| commits.observe(value));
+        timeline.add(reading(10_000, 700, &commits));
+        timeline.add(reading(20_000, 700, &commits));
+        timeline.add(reading(5_000, 900, &commits));
+        let seen = timeline.since(0).into_iter().map(|point| (point.in_tps, point.commit_p99_us));
+        assert_eq!(seen.collect::<Vec<_>>(), [(20.0, Some(100)), (0.0, None)]);
+    }
+
+    #[test]
+    fn points_older_than_the_span_are_forgotten() {
+        let (mut timeline, commits) = (Timeline::default(), Histogram::new(&[10]));
+        for at_ms in (0..=2 * SPAN_MS).step_by(SAMPLE_PERIOD_MS as usize) {
+            timeline.add(reading(at_ms, 0, &commits));
+        }
+        assert_eq!(timeline.since(0)[0].at_ms, SPAN_MS + SAMPLE_PERIOD_MS);
+    }
+
+    #[test]
+    fn of_many_lags_the_largest_are_kept_and_the_others_are_unknown() {
+        let mut timeline = Timeline::default();
+        let lags = |count: i64| (0..count).map(|lag| (format!("g{lag}").into(), lag)).collect();
+        timeline.add_lags(1, lags(10));
+        timeline.add_lags(2, lags(1000));
+        assert_eq!(timeline.of_group("g5"), [(1, Some(5)), (2, None)]);
+        assert_eq!(timeline.of_group("g800"), [(1, Some(0)), (2, Some(800))]);
+        assert_eq!(timeline.lags[1].total, 499_500);
+    }
+}

@@ -1,0 +1,50 @@
+//! Answers requests from a follower's own state, which lags behind the leader's.
+//!
+//! A client may name a topic, a group or a message that the leader has acknowledged and the follower has not applied.
+//! So a follower that would refuse a request first asks the leader for a read index, waits until it has applied that
+//! index, and tries again. Requests that succeed cost the leader nothing.
+//!
+//! Invariant: a refusal is as current as the leader's would be, unless the follower cannot catch up in time.
+
+use std::future::Future;
+
+use raft_log::LogIndex;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
+use tokio::time::{Duration, Instant, timeout};
+
+use super::answer::{Outcome, success};
+use super::core::Core;
+use super::forward::lead_or_forward;
+
+/// The field of the leader's answer.
+const INDEX: &str = "index";
+/// Clients give up after three seconds.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
+
+/// Carries out a request on this member. `run` must be safe to repeat after a failure.
+pub async fn carry_out<R: Future<Output = Outcome>>(core: &Core, run: impl Fn() -> R) -> Outcome {
+    let may_lag = !core.serving() && core.is_member();
+    match run().await {
+        Err(_) if may_lag => {
+            // Without a leader, or under one that does not know the request, this member's state is the best there is.
+            let _ = timeout(CATCH_UP_LIMIT, catch_up(core)).await;
+            run().await
+        }
+        outcome => outcome,
+    }
+}
+
+/// The leader's answer to a follower: an index that covers everything acknowledged so far.
+pub async fn read_index(core: &Core) -> Outcome {
+    Ok(success().with_ext(INDEX, core.replica.read_index().await?.0))
+}
+
+async fn catch_up(core: &Core) -> Option<()> {
+    let question = RemotingCommand::request(request::GET_READ_INDEX);
+    let (own, now) = (core.identity.address, Instant::now());
+    let answer = lead_or_forward(core, &question, own, now, || read_index(core)).await.ok()?;
+    let index = LogIndex(answer.ext_fields.get(INDEX)?.parse().ok()?);
+    // The status changes within a tick after an entry is applied.
+    core.status.clone().wait_for(|_| core.view.applied() >= index).await.ok().map(drop)
+}

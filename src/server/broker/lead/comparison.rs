@@ -1,0 +1,363 @@
+//! Members compare their states, so that a member with a damaged state does not act for the group.
+//!
+//! The log is the same on all members, and the state follows from it. Still, the state of one member may differ,
+//! because derived files or memory failed. All members note the digest of their state behind the same entries
+//! ([`raftmq_engine::Mark`]), and each asks the others for their digests. A new leader does this before it serves.
+//!
+//! Invariant: each member judges only its own state. It rebuilds its state from the log if a majority has another
+//! state, or if the leader has another state and there is no majority. A message from another member can only make
+//! it compare again.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use raft_log::{LogIndex, Term};
+use raftmq_engine::Verdict;
+use raftmq_engine::store::checkpoint::StateDigest;
+use raftmq_net::remoting::{FieldError, RemotingCommand};
+use raftmq_protocol::code::{request, response};
+use tokio::time::{Duration, Instant, sleep, timeout};
+
+use super::agreement::Distrust;
+use crate::broker::answer::{Failure, Outcome, success};
+use crate::broker::core::Core;
+
+/// If no member reports another state, a new leader waits at most this long for a majority to confirm its own. The
+/// others have its log and only have to apply it, so the limit matters only if they cannot be asked at all.
+const CONFIRMED_WITHIN: Duration = Duration::from_secs(10);
+/// How long a member that is asked waits until it has applied the entry itself.
+const ANSWERED_WITHIN: Duration = Duration::from_millis(400);
+/// The time limit for an answer.
+const ASKED_FOR: Duration = Duration::from_secs(1);
+/// The pause before the same question is asked again.
+const ASKED_AGAIN: Duration = Duration::from_millis(100);
+/// How often a member that was elected right after its start checks whether the name servers have answered.
+const REGISTRATION_POLL: Duration = Duration::from_millis(10);
+
+const INDEX: &str = "index";
+const PIECES: &str = "pieces";
+const SUM: &str = "sum";
+const FITS: &str = "fits";
+const REBUILT: &str = "rebuilt";
+const LEADS: &str = "leads";
+
+/// Another member's report of its state behind an entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Answer {
+    Has {
+        verdict: Verdict,
+        rebuilt: bool,
+        leads: bool,
+    },
+    /// The member runs the first release, which does not compare states.
+    CannotTell,
+    Silent,
+}
+
+/// The conclusion from the answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Judgement {
+    /// A majority has this member's state.
+    Agreed,
+    /// A majority has the same state, and it differs from this member's.
+    Odd,
+    /// A member has another state, and no state has a majority.
+    Disputed {
+        /// A member with another state has rebuilt it from the log.
+        rebuilt: bool,
+        /// The leader has another state.
+        leader: bool,
+    },
+    /// No member has another state, and too few have answered.
+    Unheard,
+}
+
+/// Compares states while the broker runs, until this member's state is found to be wrong.
+pub async fn keep(core: Arc<Core>) {
+    let agreement = &core.agreement;
+    let (mut marked, mut questioned) = (core.view.marked(), agreement.questioned.subscribe());
+    loop {
+        let trusted = match agreement.unconfirmed_term() {
+            Some(term) => confirm(&core, term).await,
+            None => {
+                let index = (*marked.borrow_and_update()).max(*questioned.borrow_and_update());
+                index.0 <= agreement.agreed.load(Ordering::Acquire) || look(&core, index).await
+            }
+        };
+        if !trusted {
+            return give_up(&core);
+        }
+        let changed = tokio::select! {
+            changed = marked.changed() => changed,
+            changed = questioned.changed() => changed,
+            changed = agreement.elected() => changed,
+        };
+        if changed.is_err() {
+            return;
+        }
+    }
+}
+
+fn give_up(core: &Core) {
+    let agreed = LogIndex(core.agreement.agreed.load(Ordering::Acquire));
+    tracing::error!(
+        broker = core.config.broker_name, member = core.config.dleger_self_id, %agreed,
+        "this member's state differs from the group's: it stops serving and rebuilds the state \
+         from the log"
+    );
+    core.view.distrust();
+    core.agreement
+        .distrust
+        .send_replace(Some(Distrust { agreed, rebuilt: core.agreement.rebuilt }));
+}
+
+/// Confirms the state of a new leader while it leads in that term. False if it must not lead.
+async fn confirm(core: &Core, term: Term) -> bool {
+    let agreement = &core.agreement;
+    let since = Instant::now();
+    let mut complained = false;
+    while agreement.unconfirmed_term() == Some(term) {
+        if !core.registrar.allows_leading() {
+            sleep(REGISTRATION_POLL).await;
+            continue;
+        }
+        // There is no mark only if a later snapshot replaced the state.
+        let opening = core.view.newest_term().filter(|mark| mark.term == term);
+        let index = opening.map_or(core.view.applied(), |mark| mark.index);
+        match judge(core, index, Instant::now() + ASKED_FOR).await {
+            Judgement::Odd => return false,
+            // The other member has rebuilt its state and it still differs, so this member's state is wrong.
+            Judgement::Disputed { rebuilt: true, .. } if !agreement.rebuilt => return false,
+            Judgement::Disputed { .. } => {
+                if !std::mem::replace(&mut complained, true) {
+                    tracing::error!(
+                        broker = core.config.broker_name, %term,
+                        "elected, but another member has a different state, and only a majority \
+                         can decide which one is right: start the missing members"
+                    );
+                }
+                sleep(ASKED_AGAIN).await;
+            }
+            Judgement::Unheard if since.elapsed() < CONFIRMED_WITHIN => sleep(ASKED_AGAIN).await,
+            Judgement::Unheard => {
+                tracing::warn!(
+                    broker = core.config.broker_name, %term,
+                    "serving without a comparison, because no other member said whether this \
+                     member's state is right"
+                );
+                agreement.confirmed.send_replace(term);
+            }
+            Judgement::Agreed => {
+                agreement.agree(index);
+                agreement.confirmed.send_replace(term);
+            }
+        }
+    }
+    true
+}
+
+/// Compares the states behind an entry. False if this member's state is wrong.
+async fn look(core: &Core, index: LogIndex) -> bool {
+    match judge(core, index, Instant::now() + ASKED_FOR).await {
+        Judgement::Agreed => core.agreement.agree(index),
+        Judgement::Unheard => {}
+        Judgement::Odd => return false,
+        Judgement::Disputed { rebuilt, leader } => {
+            // A leader does not stop because of a member that may be wrong itself, unless that member has rebuilt
+            // its state.
+            let leads = core.agreement.role.borrow().serving;
+            return core.agreement.rebuilt || !if leads { rebuilt } else { leader };
+        }
+    }
+    true
+}
+
+/// Asks the other members for their state behind an entry, until the answers suffice or the time has passed.
+async fn judge(core: &Core, index: LogIndex, until: Instant) -> Judgement {
+    let own = core.view.verdict(index);
+    let members = core.members().voters.len();
+    let others = core.members_elsewhere().into_iter();
+    let mut asked: FuturesUnordered<_> =
+        others.map(|address| ask(core, address, index, own)).collect();
+    let mut answers = Vec::new();
+    loop {
+        let judgement = judgement(own, &answers, members);
+        if matches!(judgement, Judgement::Agreed | Judgement::Odd) || asked.is_empty() {
+            return judgement;
+        }
+        match timeout(until.saturating_duration_since(Instant::now()), asked.next()).await {
+            Ok(answer) => answers.extend(answer),
+            Err(_) => return judgement,
+        }
+    }
+}
+
+fn judgement(own: Verdict, answers: &[Answer], members: usize) -> Judgement {
+    mistake!(ServesUnconfirmed => return Judgement::Agreed);
+    if own == Verdict::Unknown {
+        return Judgement::Unheard;
+    }
+    let majority = members / 2 + 1;
+    let count = |wanted| {
+        let has = |answer: &&Answer| match answer {
+            Answer::Has { verdict, .. } => *verdict == wanted,
+            Answer::CannotTell => own == wanted,
+            Answer::Silent => false,
+        };
+        answers.iter().filter(has).count()
+    };
+    if count(own) + 1 >= majority {
+        return Judgement::Agreed;
+    }
+    let (mut disputed, mut by_rebuilt, mut by_leader) = (false, false, false);
+    for answer in answers {
+        let Answer::Has { verdict, rebuilt, leads } = *answer else { continue };
+        if differs(own, verdict) {
+            if count(verdict) >= majority {
+                return Judgement::Odd;
+            }
+            (disputed, by_rebuilt, by_leader) = (true, by_rebuilt | rebuilt, by_leader | leads);
+        }
+    }
+    match disputed {
+        true => Judgement::Disputed { rebuilt: by_rebuilt, leader: by_leader },
+        false => Judgement::Unheard,
+    }
+}
+
+fn differs(one: Verdict, other: Verdict) -> bool {
+    one != other && one != Verdict::Unknown && other != Verdict::Unknown
+}
+
+async fn ask(core: &Core, address: String, index: LogIndex, own: Verdict) -> Answer {
+    let mut question = RemotingCommand::request(request::COMPARE_STATE).with_ext(INDEX, index.0);
+    put(&mut question, own);
+    match core.client.invoke(&address, question, ASKED_FOR).await {
+        Ok(answer) if answer.code == response::SUCCESS => match taken(&answer) {
+            Ok(verdict) => {
+                let said = |name| answer.ext_fields.get(name) == Some("true");
+                Answer::Has { verdict, rebuilt: said(REBUILT), leads: said(LEADS) }
+            }
+            Err(_) => Answer::Silent,
+        },
+        Ok(answer) if answer.code == response::REQUEST_CODE_NOT_SUPPORTED => Answer::CannotTell,
+        _ => Answer::Silent,
+    }
+}
+
+/// Answers another member's question, as soon as the entry is applied here.
+pub async fn answer(core: &Core, command: &RemotingCommand) -> Outcome {
+    let index = LogIndex(number(command, INDEX)?.ok_or(FieldError::Missing { field: INDEX })?);
+    let theirs = taken(command)?;
+    let applied = async {
+        let (mut marked, mut role) = (core.view.marked(), core.agreement.role.clone());
+        while core.view.verdict(index) == Verdict::Unknown && core.view.applied() <= index {
+            // An error means that this broker is ending.
+            let ended = tokio::select! {
+                changed = marked.changed() => changed.is_err(),
+                changed = role.changed() => changed.is_err(),
+            };
+            if ended {
+                return;
+            }
+        }
+    };
+    // After the limit the answer is that the state is unknown.
+    let _ = timeout(ANSWERED_WITHIN, applied).await;
+    let own = core.view.verdict(index);
+    if differs(own, theirs) {
+        core.agreement.questioned.send_if_modified(|questioned| {
+            let newer = *questioned < index;
+            *questioned = index.max(*questioned);
+            newer
+        });
+    }
+    let mut answer = success();
+    put(&mut answer, own);
+    answer.ext_fields.insert(REBUILT, core.agreement.rebuilt);
+    answer.ext_fields.insert(LEADS, core.agreement.role.borrow().serving);
+    Ok(answer)
+}
+
+fn put(command: &mut RemotingCommand, verdict: Verdict) {
+    match verdict {
+        Verdict::Marked(digest) => {
+            command.ext_fields.insert(PIECES, digest.pieces);
+            command.ext_fields.insert(SUM, digest.sum);
+        }
+        Verdict::Fits => command.ext_fields.insert(FITS, true),
+        Verdict::Unknown => {}
+    }
+}
+
+fn number(command: &RemotingCommand, field: &'static str) -> Result<Option<u64>, Failure> {
+    let Some(text) = command.ext_fields.get(field) else { return Ok(None) };
+    text.parse()
+        .map(Some)
+        .map_err(|_| Failure::invalid(format!("{field} is {text:?}, but must be a number")))
+}
+
+fn taken(command: &RemotingCommand) -> Result<Verdict, Failure> {
+    let (pieces, sum) = (number(command, PIECES)?, number(command, SUM)?);
+    Ok(match (pieces, sum, command.ext_fields.get(FITS)) {
+        (Some(pieces), Some(sum), _) => Verdict::Marked(StateDigest { pieces, sum }),
+        (_, _, Some(_)) => Verdict::Fits,
+        _ => Verdict::Unknown,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OWN: Verdict = Verdict::Marked(StateDigest { pieces: 1, sum: 1 });
+    const OTHER: Verdict = Verdict::Marked(StateDigest { pieces: 1, sum: 2 });
+
+    fn has(verdict: Verdict) -> Answer {
+        Answer::Has { verdict, rebuilt: false, leads: false }
+    }
+
+    #[test]
+    fn a_majority_decides_and_else_the_leader_or_who_has_made_sure() {
+        let disputed = |rebuilt, leader| Judgement::Disputed { rebuilt, leader };
+        let cases = [
+            (vec![], 1, Judgement::Agreed),
+            (vec![], 3, Judgement::Unheard),
+            (vec![Answer::Silent, has(Verdict::Unknown)], 3, Judgement::Unheard),
+            (vec![has(OWN)], 3, Judgement::Agreed),
+            (vec![has(OWN)], 5, Judgement::Unheard),
+            (vec![has(OTHER), has(OWN)], 3, Judgement::Agreed),
+            (vec![Answer::CannotTell], 3, Judgement::Agreed),
+            (vec![has(OTHER), has(OTHER)], 3, Judgement::Odd),
+            (vec![has(OTHER), has(OTHER)], 5, disputed(false, false)),
+            (vec![has(OTHER), has(Verdict::Fits)], 3, disputed(false, false)),
+            (
+                vec![Answer::Has { verdict: OTHER, rebuilt: false, leads: true }],
+                3,
+                disputed(false, true),
+            ),
+            (
+                vec![Answer::Has { verdict: OTHER, rebuilt: true, leads: false }],
+                3,
+                disputed(true, false),
+            ),
+        ];
+        for (answers, members, expected) in cases {
+            assert_eq!(judgement(OWN, &answers, members), expected, "{answers:?} of {members}");
+        }
+        assert_eq!(judgement(Verdict::Unknown, &[has(OTHER), has(OTHER)], 3), Judgement::Unheard);
+        // A member that applied a void entry has noted no digest there.
+        assert_eq!(judgement(Verdict::Fits, &[has(OTHER), has(OTHER)], 3), Judgement::Odd);
+    }
+
+    #[test]
+    fn verdicts_cross_the_wire() {
+        for verdict in [OWN, Verdict::Fits, Verdict::Unknown] {
+            let mut command = RemotingCommand::request(request::COMPARE_STATE);
+            put(&mut command, verdict);
+            assert!(taken(&command).is_ok_and(|taken| taken == verdict), "{verdict:?}");
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Messages that waited and are due: by destination, and their way into the log.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raftmq_engine::{
+    Advance, DeliveryOutcome, DeliveryProposal, DueMessages, NewMessage, Proposal,
+};
+use raftmq_protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC};
+use raftmq_protocol::properties;
+use raftmq_protocol::record::RecordView;
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_replication::machine::Refusal;
+use tokio::time::Duration;
+
+use crate::broker::core::Core;
+
+/// The pause before a refused delivery is repeated.
+const PAUSE_REFUSED: Duration = Duration::from_millis(20);
+/// The same pause if an operator has to help first, for example with a damaged log or a setting.
+pub const PAUSE_STUCK: Duration = Duration::from_secs(5);
+
+/// Due messages. Those for one queue keep the order in which they are added.
+#[derive(Default)]
+pub struct DueBatch {
+    /// The messages of each queue.
+    pub messages: Vec<DueMessages>,
+    /// Place of each queue in `messages`.
+    places: BTreeMap<Arc<str>, BTreeMap<i32, usize>>,
+}
+
+impl DueBatch {
+    /// Adds a message that waited. `stored` holds its record. A message without a destination is discarded.
+    ///
+    /// The message is stored as it was sent. As in RocketMQ, it keeps its properties about the delay, which no code
+    /// reads again.
+    pub fn add(&mut self, core: &Core, record: &RecordView<'_>, stored: &Bytes) {
+        let Some((topic, queue_id)) = destination(record) else {
+            let position = record.physical_offset;
+            tracing::error!(position, "a delayed message without destination is discarded");
+            return;
+        };
+        let (topic, queue_id) = match core.view.topic(topic) {
+            Some(known) => (known.name.clone(), remaining_queue(&known.config, queue_id)),
+            None => (topic.into(), queue_id),
+        };
+        let queues = self.places.entry(Arc::clone(&topic)).or_default();
+        let at = *queues.entry(queue_id).or_insert_with(|| {
+            self.messages.push(DueMessages { topic, queue_id, messages: Default::default() });
+            self.messages.len() - 1
+        });
+        let message = NewMessage::that_waited(record, stored, core.identity.address);
+        self.messages[at].messages.push(message);
+    }
+}
+
+/// The queue for a message that waited for `queue_id`. If the topic has lost that queue meanwhile, nobody reads it, so
+/// another one takes the message.
+pub(crate) fn remaining_queue(config: &TopicConfig, queue_id: i32) -> i32 {
+    if queue_id < config.queue_nums() {
+        return queue_id;
+    }
+    let both = config.read_queue_nums.min(config.write_queue_nums);
+    let queues = both.max(1);
+    if config.has_priorities() { queues - 1 } else { queue_id % queues }
+}
+
+/// Delivers messages with one entry, which also makes the progress `advance`. `due_ms` is when the last of them is due.
+/// Proposes the entry at once and returns a future of the outcome: if nothing was written or that is unknown, the pause
+/// before the next attempt.
+pub fn deliver(
+    core: &Core,
+    messages: Vec<DueMessages>,
+    advance: Advance,
+    due_ms: i64,
+) -> impl Future<Output = Result<(), Duration>> + use<> {
+    let waited = advance.to_string();
+    let delivery =
+        move |reply| Proposal::Delivery(DeliveryProposal { advance, due_ms, messages, reply });
+    let asked = core.ask(delivery, DeliveryOutcome::Refused);
+    async move { outcome_of(asked.await, &waited) }
+}
+
+/// What an outcome means for messages that made this progress.
+fn outcome_of(outcome: DeliveryOutcome, waited: &str) -> Result<(), Duration> {
+    match outcome {
+        DeliveryOutcome::Delivered { discarded } => {
+            if discarded > 0 {
+                tracing::warn!(
+                    discarded,
+                    waited,
+                    "dropped messages of deleted topics that had waited"
+                );
+            }
+            Ok(())
+        }
+        DeliveryOutcome::Void => {
+            tracing::debug!(waited, "the progress stands elsewhere: the delivery is tried again");
+            Err(PAUSE_REFUSED)
+        }
+        DeliveryOutcome::Refused(Refusal::TooLarge) => {
+            tracing::warn!(
+                waited,
+                "a message is due and larger than an entry may be, so it waits; raise maxMessageSize to what it was \
+                 when it was sent"
+            );
+            Err(PAUSE_STUCK)
+        }
+        DeliveryOutcome::Refused(refusal) => {
+            tracing::debug!(%refusal, waited, "the delivery is tried again");
+            Err(PAUSE_REFUSED)
+        }
+    }
+}
+
+/// The topic and queue to which a message was sent.
+pub fn destination<'a>(record: &RecordView<'a>) -> Option<(&'a str, i32)> {
+    let (topic, queue_id) = properties::destination(record.properties)?;
+    let waits_again = [SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC].contains(&topic);
+    (!waits_again && queue_id >= 0).then_some((topic, queue_id))
+}
+
+/// Whether a record is the one at that offset of the topic, and its body matches its checksum. The copy gets a new
+/// checksum, so later reads could not detect the damage.
+pub fn is_intact(record: &RecordView<'_>, topic: &str, offset: i64) -> bool {
+    record.topic == topic && record.queue_offset == offset && record.body_is_intact()
+}

@@ -1,0 +1,73 @@
+//! What a broker and its name servers tell each other of the group's history.
+//!
+//! Invariant: a member with a new directory founds no group before it has asked its name servers.
+
+use std::sync::Arc;
+
+use raft_log::{History, Term};
+use raftmq_engine::state::level;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY};
+use raftmq_replication::history::Founding;
+use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
+
+use super::registrar::NAME_SERVER_PATIENCE;
+use crate::broker::core::Core;
+
+/// How long fewer than [`ENOUGH_FOUNDERS`] wait for members that their files do not name. Those connect every second.
+const STRANGER_PATIENCE: Duration = Duration::from_millis(1500);
+const ENOUGH_FOUNDERS: usize = 3;
+/// How often the group's feature level is checked, until it allows an id.
+const LEVEL_PERIOD: Duration = Duration::from_secs(1);
+
+/// Lets a new member found its group once no sign of the group can be expected any more. Later lets a group of an
+/// earlier release get an id.
+pub async fn allow(core: Arc<Core>) {
+    let (started, lineage) = (Instant::now(), core.replica.lineage());
+    // Name servers that stay silent must not keep a new cluster from starting.
+    let _ = timeout(NAME_SERVER_PATIENCE, core.registrar.first_answers()).await;
+    if core.config.dleger_peers.len() < ENOUGH_FOUNDERS && !core.config.is_standalone() {
+        sleep_until(started + STRANGER_PATIENCE).await;
+    }
+    lineage.set_founding(Founding::Allowed);
+    while core.view.level() < level::HISTORY {
+        sleep(LEVEL_PERIOD).await;
+    }
+    lineage.allow_naming();
+}
+
+/// Adds this member's history to a registration. Returns whether it has one.
+pub(super) fn describe(core: &Core, registration: &mut RemotingCommand) -> bool {
+    let history = core.replica.lineage().watch().borrow().history.as_ref().map(History::encode);
+    history.inspect(|history| registration.ext_fields.insert(HISTORY, history.as_str())).is_some()
+}
+
+/// Takes what the answer to a registration says of the group. Returns the history that is listed in this one's place.
+pub(super) fn learn(core: &Core, answer: &RemotingCommand) -> Option<History> {
+    let (fields, lineage) = (&answer.ext_fields, core.replica.lineage());
+    // Other name servers show only whether the group has a leader.
+    let has_leader = || fields.get("masterAddr").is_some_and(|address| !address.is_empty());
+    if fields.get(GROUP_EXISTS).map_or_else(has_leader, |exists| exists == "true") {
+        lineage.set_founding(Founding::Forbidden);
+    }
+    fields.get(HISTORY).and_then(History::decode).inspect(|listed| lineage.hear_of(listed))
+}
+
+/// The higher term that a name server knows, if a majority confirms this leader after the answer that named it. Raft
+/// rules that out, unless the whole group was set back to backups.
+pub(super) async fn set_back_from(
+    core: &Core,
+    answer: &RemotingCommand,
+    term: Term,
+) -> Option<i64> {
+    let highest = answer.ext_fields.get_i64(HIGHEST_TERM).ok()??;
+    let is_confirmed = core.leads_in(term) && core.read_barrier().await.is_ok();
+    (is_confirmed && core.leads_in(term)).then(|| {
+        tracing::warn!(
+            broker = core.config.broker_name, %term, highest,
+            "a name server knows a higher term than a majority of the members: the group was set \
+             back, and what it acknowledged since then is lost"
+        );
+        highest
+    })
+}

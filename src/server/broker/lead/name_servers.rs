@@ -1,0 +1,124 @@
+//! Keeps the name servers informed. Each has a task of its own, so that a name server that is down does not delay
+//! the others.
+//!
+//! A name server is informed (see `registration`) as soon as anything has changed, after it closed the connection
+//! (because it then forgets this broker), and in every period.
+//!
+//! Invariant: this member claims broker id 0 only while it serves as leader, and together with its term. A name
+//! server gives id 0 to the highest term.
+
+use std::sync::Arc;
+
+use raftmq_protocol::code::request;
+use tokio::sync::broadcast;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::time::{Duration, sleep};
+
+use super::registrar::Known;
+use super::registration::{Told, Untold, broker_id, identified, tell};
+use crate::broker::core::Core;
+
+/// The pause after the first failed registration. It doubles up to `RETRY_MAX`.
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(3);
+/// The time limit for unregistering.
+const GOODBYE: Duration = Duration::from_secs(1);
+
+/// Starts one task for each name server.
+pub fn start(core: &Arc<Core>) -> Vec<tokio::task::JoinHandle<()>> {
+    let count = core.registrar.name_servers.len();
+    (0..count).map(|at| tokio::spawn(keep_registered(core.clone(), at))).collect()
+}
+
+/// Unregisters this broker from every name server.
+pub async fn unregister(core: &Core) {
+    let each = core.registrar.name_servers.iter().map(|(address, _)| unregister_at(core, address));
+    futures_util::future::join_all(each).await;
+}
+
+async fn unregister_at(core: &Core, address: &str) {
+    let command = identified(core, request::UNREGISTER_BROKER, broker_id(core));
+    if let Err(error) = core.client.invoke(address, command, GOODBYE).await {
+        tracing::debug!(name_server = address, %error, "not unregistered");
+    }
+}
+
+async fn keep_registered(core: Arc<Core>, at: usize) {
+    let (address, known) = &core.registrar.name_servers[at];
+    let mut wanted = core.registrar.wanted.subscribe();
+    let mut closed = core.client.subscribe_closed();
+    let mut retry = RETRY_MIN;
+    let mut failing = false;
+    let mut told = Told::default();
+    let (own, mut members) = (core.config.raft_id(), core.replica.members());
+    let mut history = core.replica.lineage().watch();
+    loop {
+        if history.borrow_and_update().fenced_by.is_some() {
+            return report_fenced(&core, address).await;
+        }
+        // A broker outside of its group gets no messages, so routes must not name it.
+        if !members.borrow_and_update().is_member(own) {
+            unregister_at(&core, address).await;
+            told = Told::default();
+            tokio::select! {
+                biased;
+                _ = members.changed() => {}
+                _ = history.changed() => {}
+            }
+            continue;
+        }
+        let number = *wanted.borrow_and_update();
+        let outcome = tell(&core, address, &mut told, number).await;
+        if let Err(Untold { reason: error, .. }) = &outcome
+            && !failing
+        {
+            tracing::warn!(name_server = address, error, "registration failed, and is tried again");
+        } else if outcome.is_ok() && failing {
+            tracing::info!(name_server = address, "registered again");
+        }
+        failing = outcome.is_err();
+        let pause = if failing { retry } else { told.due_in(&core) };
+        retry = if failing { (retry * 2).min(RETRY_MAX) } else { RETRY_MIN };
+        let (leader, rival) = match outcome {
+            Ok(leader) => (leader, None),
+            Err(untold) => (None, untold.rival),
+        };
+        known.send_replace(Known { tried: number, answered: !failing, leader, rival });
+        if let Some(rival) = core.registrar.rival() {
+            core.replica.lineage().yield_to(rival);
+        }
+        tokio::select! {
+            biased;
+            // This comes first, so that a stream of changes does not hide it.
+            () = closed_to(&mut closed, address), if !failing => told = Told::default(),
+            // The sender belongs to `core`, so this does not fail.
+            _ = wanted.changed() => {}
+            _ = members.changed() => {}
+            _ = history.changed() => told = Told::default(),
+            () = sleep(pause) => {}
+        }
+    }
+}
+
+/// Leaves the routes for good, and says so in every period, so that `doctor` can name this broker.
+async fn report_fenced(core: &Core, address: &str) {
+    unregister_at(core, address).await;
+    loop {
+        let command = identified(core, request::REPORT_FENCED_BROKER, broker_id(core));
+        // RocketMQ's name server does not know the request, and nothing depends on it.
+        let _ = core.client.invoke(address, command, GOODBYE).await;
+        sleep(Duration::from_millis(core.config.register_name_server_period_ms)).await;
+    }
+}
+
+/// Waits until the connection to a name server has ended.
+async fn closed_to(closed: &mut broadcast::Receiver<String>, address: &str) {
+    loop {
+        match closed.recv().await {
+            Ok(ended) if ended != address => {}
+            // After a lag, the end of this connection may be among the missed ones.
+            Ok(_) | Err(RecvError::Lagged(_)) => return,
+            Err(RecvError::Closed) => std::future::pending().await,
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Keeps timers that wait for longer than their part of the log is kept: the leader stores them again.
+//!
+//! Invariant: one entry holds the copies and says that the messages up to there no longer count. So a timer is neither
+//! lost nor delivered twice, whichever member leads. The log is not removed before its last timer was stored again.
+
+use raft_log::Position;
+use raftmq_engine::state::TimerProgress;
+use raftmq_engine::store::StoreError;
+use raftmq_engine::{
+    Advance, DeliveryOutcome, DeliveryProposal, DueMessages, NewMessage, OldTimers, Proposal,
+    TimersAdvance, WaitingTimer,
+};
+use raftmq_protocol::names::TIMER_TOPIC;
+use raftmq_protocol::record::RecordView;
+
+use super::timers::{fetch, may_wait, recalled_until};
+use crate::broker::core::Core;
+
+/// The most timers that are looked up at once. They take about 10 MB.
+const LOOKED_UP_MAX: usize = 1 << 17;
+/// The most timers in one entry.
+const TIMERS_AT_ONCE: usize = 4_096;
+/// If timers take more than so many eighths of the log, its removal makes no room.
+const EIGHTHS_MAX: u64 = 7;
+
+/// Stores the timers that wait below a position again, because the log is about to be removed up to there. Returns
+/// whether it may be removed.
+pub async fn keep_below(core: &Core, position: Position) -> bool {
+    if !may_wait(core) {
+        return true;
+    }
+    let kept = keep_all_below(core, position).await;
+    if let Err(reason) = &kept {
+        tracing::warn!(%position, reason, "messages below stay, because timers wait there");
+    }
+    kept.is_ok()
+}
+
+async fn keep_all_below(core: &Core, position: Position) -> Result<(), String> {
+    // Otherwise deliveries would move the progress on all the time.
+    let _turn = core.producing.timers_turn.lock().await;
+    loop {
+        let found = core.view.timers_below(position, LOOKED_UP_MAX).await;
+        let old = found.map_err(|error| error.to_string())?;
+        if old.timers.is_empty() {
+            return Ok(());
+        }
+        let log_bytes = core.view.max_position().0 - core.view.min_position().0;
+        if old.waiting_bytes / EIGHTHS_MAX > log_bytes / 8 {
+            return Err("the log holds little else: give it more room".to_owned());
+        }
+        let are_all = old.are_all;
+        let count = old.timers.len();
+        store_again(core, position, old).await?;
+        tracing::info!(count, "timers were stored again");
+        if are_all {
+            return Ok(());
+        }
+    }
+}
+
+async fn store_again(core: &Core, position: Position, old: OldTimers) -> Result<(), String> {
+    let OldTimers { mut read, timers, are_all, .. } = old;
+    let mut rest = &timers[..];
+    while !rest.is_empty() {
+        let recalled = recalled_until(core, i64::MAX);
+        let mut advance = TimersAdvance { read, until: read.progress, left: 0, recalled: 0 };
+        let (mut messages, mut bytes) = (Vec::new(), 0);
+        for timer in rest.iter().take(TIMERS_AT_ONCE) {
+            if recalled.contains(&timer.place) {
+                advance.recalled += 1;
+            } else {
+                let (copy, more) = copy(core, timer).map_err(|error| error.to_string())?;
+                if bytes > 0 && bytes + more > core.config.raft_entry_bytes_max {
+                    break;
+                }
+                bytes += more;
+                messages.push(copy);
+            }
+            advance.left += 1;
+        }
+        rest = &rest[advance.left as usize..];
+        let rolled_to = match rest.first() {
+            Some(next) => next.place.position,
+            None if are_all => position,
+            None => timers.last().map_or(position, |last| Position(last.place.position.0 + 1)),
+        };
+        advance.until = TimerProgress { rolled_to, ..read.progress };
+        let delivery = |reply| {
+            let advance = Advance::Timers(advance);
+            Proposal::Delivery(DeliveryProposal { advance, due_ms: 0, messages, reply })
+        };
+        match core.ask(delivery, DeliveryOutcome::Refused).await {
+            DeliveryOutcome::Delivered { .. } => read.progress = advance.until,
+            DeliveryOutcome::Void => return Err("some of them were recalled just now".to_owned()),
+            DeliveryOutcome::Refused(refusal) => return Err(refusal.to_string()),
+        }
+    }
+    Ok(())
+}
+
+/// A copy of a timer for the same queue, and its length.
+fn copy(core: &Core, timer: &WaitingTimer) -> Result<(DueMessages, usize), StoreError> {
+    let stored = fetch(core, timer)?;
+    let damaged = || StoreError::Damaged { position: timer.place.position };
+    let record = RecordView::parse(&stored).map_err(|_| damaged())?;
+    let message = NewMessage::that_waited(&record, &stored, core.identity.address);
+    let (topic, messages) = (TIMER_TOPIC.into(), smallvec::smallvec![message]);
+    Ok((DueMessages { topic, queue_id: timer.queue_id, messages }, stored.len()))
+}

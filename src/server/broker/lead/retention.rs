@@ -1,0 +1,363 @@
+//! Removes old messages: the leader checks their age and the disks, and proposes where the log should begin.
+//!
+//! The disk is checked periodically, and also when the log has grown by a part of the free space. A fast producer
+//! could otherwise fill the disk between two checks.
+//!
+//! All members keep the same messages, so the fullest disk that the group needs decides. These are the leader's own
+//! and those of the followers with the most room that make a majority with it. A member with a smaller disk than
+//! the others costs the group no messages while a majority can do without it.
+//!
+//! Invariants:
+//! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
+//!   it applies the entry.
+//! - No waiting message is removed, however full the disk is. Timers and half messages are stored again first. Delayed
+//!   messages and messages in flight keep their segment until they have left it.
+
+mod waiting;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use raft_log::{Disk, LogReader, Position};
+use raftmq_base::complaint::Complaint;
+use raftmq_engine::state::{Command, payload};
+use raftmq_engine::{DiskUse, RetentionSettings, SegmentAge, retain_position};
+use raftmq_replication::GroupDisks;
+use tokio::sync::watch;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::{old_timers, transactions};
+use crate::broker::core::Core;
+use crate::config::BrokerConfig;
+
+/// The most segments that one entry removes. The next entry follows soon.
+const SEGMENTS_AT_ONCE: usize = 10;
+/// How many bytes of a segment's beginning are searched for a timestamp. In a simulation it is less, because
+/// simulated disks copy the data that is read.
+const TIME_SEARCH_BYTES: usize = if cfg!(madsim) { 4 << 10 } else { 64 << 10 };
+const HOUR_MS: i64 = 3_600_000;
+/// The disk is checked again when the log has grown by this part of the free space. Indexes grow along with the log,
+/// and other members may use the same disk.
+const LOOK_PER_FREE: u64 = 16;
+/// The disk is not checked again before the log has grown by this much.
+const LOOK_BYTES_MIN: u64 = 1 << 20;
+/// The part of the free space that is filled ahead while no entries are appended, with its upper limit. A start
+/// reads all of this space.
+const AHEAD_PER_FREE: u64 = 64;
+const AHEAD_AT_REST_BYTES_MAX: u64 = 256 << 20;
+/// On a full disk, half messages are stored again only if they take at most this part of the removed log.
+const KEPT_PER_GIVEN_UP: u64 = 4;
+/// The interval between checks while the disk is full. It is long enough for removed segments to be deleted.
+const FULL_LOOK: Duration = Duration::from_secs(1);
+/// Followers also check their disks at that interval. So after so many intervals they have said what a removal gave.
+const LOOKS_UNTIL_HEARD: u32 = 3;
+
+/// The fullest disk that the group needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Fullest {
+    used_percent: u8,
+    /// It is a follower's.
+    elsewhere: bool,
+    /// Its size, or the least that it can have.
+    disk_bytes: Option<u64>,
+}
+
+impl Fullest {
+    /// A follower's disk has at least the size of its log, which is also the leader's.
+    fn of(own: (u8, Option<u64>), needed_used_percent: u8, log_bytes: u64) -> Fullest {
+        let (used_percent, disk_bytes) = own;
+        if needed_used_percent <= used_percent {
+            return Fullest { used_percent, elsewhere: false, disk_bytes };
+        }
+        let disk_bytes = Some(log_bytes / u64::from(needed_used_percent) * 100);
+        Fullest { used_percent: needed_used_percent, elsewhere: true, disk_bytes }
+    }
+
+    /// How long after a removal the disk's use is known again.
+    fn settles_after(self, period: Duration) -> Duration {
+        FULL_LOOK.min(period) * if self.elsewhere { LOOKS_UNTIL_HEARD } else { 1 }
+    }
+}
+
+/// Watches the disk on every member. While this member leads, it also proposes the removal of messages.
+pub async fn run<D: Disk>(
+    core: Arc<Core>,
+    log: LogReader<D>,
+    used_percent: impl Fn(&Path) -> u8,
+    disk_bytes: Option<u64>,
+    hour_of_day: impl Fn(i64) -> u8,
+) {
+    let period = Duration::from_millis(core.config.clean_resource_interval_ms);
+    let forced_percent = core.config.disk_space_clean_forcibly_ratio;
+    let mut disks = core.replica.disks();
+    let (mut asked, mut complaint) = (false, Complaint::default());
+    let mut given_up: Option<Instant> = None;
+    loop {
+        // If the log cannot write, the disk counts as full, whatever the file system reports.
+        let used =
+            if log.has_space() { used_percent(&core.config.store_path_root_dir) } else { 100 };
+        core.replica.note_disk_use(used);
+        core.disk.note_use(used, used >= core.config.disk_space_warning_level_ratio);
+        log.set_ahead_at_rest_bytes(ahead_at_rest_bytes(disk_bytes, used));
+        let needed = disks.borrow_and_update().needed_used_percent;
+        let log_bytes = log.tail().0.saturating_sub(log.first_position().0);
+        let fullest = Fullest::of((used, disk_bytes), needed, log_bytes);
+        // Segments that are still being deleted count as used.
+        let is_settled = given_up.is_none_or(|at| at.elapsed() >= fullest.settles_after(period));
+        let is_time =
+            asked || core.config.delete_when.contains(hour_of_day(core.replica.wall_clock_ms()));
+        core.disk.note_earliest(time_from(&log, log.first_position()));
+        if is_settled && look(&core, &log, fullest, is_time, &mut complaint).await {
+            given_up = Some(Instant::now());
+        }
+        let is_filling = used < core.config.disk_space_warning_level_ratio;
+        let is_full = fullest.used_percent >= forced_percent;
+        let pause = if is_full { period.min(FULL_LOOK) } else { period };
+        asked = tokio::select! {
+            biased;
+            () = core.disk.retention_asked() => true,
+            () = filled(&core, log.tail(), free_bytes(disk_bytes, used)), if is_filling => false,
+            () = filled_elsewhere(&mut disks, forced_percent), if !is_full => false,
+            () = sleep(pause) => false,
+        };
+    }
+}
+
+/// The most segments to remove at once. On a disk that is too full, segments are removed whatever their age, so only
+/// as many as bring the use below the limit.
+fn segments_at_once(config: &BrokerConfig, used_percent: u8, disk_bytes: Option<u64>) -> usize {
+    let too_much = (used_percent + 1).checked_sub(config.disk_space_clean_forcibly_ratio);
+    let (Some(too_much), Some(disk_bytes)) = (too_much, disk_bytes) else {
+        return SEGMENTS_AT_ONCE;
+    };
+    let bytes = disk_bytes / 100 * u64::from(too_much);
+    let segments = bytes.div_ceil(config.mapped_file_size_commit_log);
+    usize::try_from(segments).unwrap_or(SEGMENTS_AT_ONCE).clamp(1, SEGMENTS_AT_ONCE)
+}
+
+/// The free space of a disk; `u64::MAX` if its size is unknown.
+fn free_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
+    let free_percent = 100_u64.saturating_sub(used_percent.into());
+    disk_bytes.map_or(u64::MAX, |bytes| bytes / 100 * free_percent)
+}
+
+/// How far the log is filled ahead while no entries are appended. It is enough for a burst, and a small part of the
+/// free space.
+fn ahead_at_rest_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
+    let free_bytes = disk_bytes.map_or(0, |bytes| free_bytes(Some(bytes), used_percent));
+    (free_bytes / AHEAD_PER_FREE).min(AHEAD_AT_REST_BYTES_MAX)
+}
+
+/// Waits until the log has grown by a part of the free space.
+async fn filled(core: &Core, tail: Position, free_bytes: u64) {
+    let wanted = tail.0.saturating_add((free_bytes / LOOK_PER_FREE).max(LOOK_BYTES_MIN));
+    let mut status = core.replica.status();
+    if status.wait_for(|status| status.last_position.0 >= wanted).await.is_err() {
+        // The member is stopping.
+        std::future::pending().await
+    }
+}
+
+/// Waits until the disks of followers that the group needs are too full.
+async fn filled_elsewhere(disks: &mut watch::Receiver<GroupDisks>, forced_percent: u8) {
+    if disks.wait_for(|disks| disks.needed_used_percent >= forced_percent).await.is_err() {
+        // The member is stopping.
+        std::future::pending().await
+    }
+}
+
+/// What age and disks allow to remove.
+struct Choice {
+    /// The segments below it.
+    position: Position,
+    segments: Vec<SegmentAge>,
+    reserved_ms: i64,
+}
+
+/// Checks age and disks. Returns whether messages were removed.
+async fn look<D: Disk>(
+    core: &Core,
+    log: &LogReader<D>,
+    fullest: Fullest,
+    is_time: bool,
+    complaint: &mut Complaint,
+) -> bool {
+    let Some(choice) = choose(core, log, fullest, is_time) else {
+        core.disk.note_retention_waits(false);
+        core.disk.note_leaving_below(Position(0));
+        return false;
+    };
+    let before =
+        |first: Option<Position>, end| first.map_or(end, |at| log.segment_start(at).min(end));
+    let without_delayed = before(waiting::first_delayed(core), choice.position);
+    let position = before(waiting::first_in_flight(core), without_delayed);
+    core.disk.note_retention_waits(position < choice.position);
+    let is_forced = fullest.used_percent >= core.config.disk_space_clean_forcibly_ratio;
+    let leaving_below = if is_forced { without_delayed } else { Position(0) };
+    core.disk.note_leaving_below(leaving_below);
+    if position <= core.view.min_position() {
+        let kind = match position < without_delayed {
+            true => "popped messages are in flight there: acknowledge them sooner",
+            false => "delayed messages wait there: shorten messageDelayLevel",
+        };
+        if complaint.is_due(kind.to_owned()) {
+            tracing::warn!(
+                %position, used_percent = fullest.used_percent,
+                "the oldest segment stays, because {kind}, or enlarge the disk"
+            );
+        }
+        return false;
+    }
+    if !store_again(core, position).await {
+        return false;
+    }
+    core.disk.note_leaving_below(leaving_below.max(position));
+    let removed = has_no_flights(core, position).await
+        && remove(core, &Choice { position, ..choice }, fullest).await;
+    core.disk.note_leaving_below(leaving_below);
+    removed
+}
+
+/// Stores the timers and half messages below a position again. False if one of them stays there.
+async fn store_again(core: &Core, position: Position) -> bool {
+    let given_up_bytes = position.0.saturating_sub(core.view.min_position().0);
+    let bytes_max = match core.check_room() {
+        Ok(()) => u64::MAX,
+        Err(_) => given_up_bytes / KEPT_PER_GIVEN_UP,
+    };
+    transactions::keep_below(core, position, bytes_max).await
+        && old_timers::keep_below(core, position).await
+}
+
+/// Whether no message below a position is in flight, when pops hand out no more of them.
+async fn has_no_flights(core: &Core, position: Position) -> bool {
+    // This entry removes nothing. It is applied after the pops that were proposed until now.
+    let settled = core.propose(Command::retain(core.view.min_position())).await;
+    settled.is_ok() && waiting::first_in_flight(core).is_none_or(|first| first >= position)
+}
+
+/// What a leader may remove; none if that is nothing.
+fn choose<D: Disk>(
+    core: &Core,
+    log: &LogReader<D>,
+    Fullest { used_percent, disk_bytes, .. }: Fullest,
+    is_time: bool,
+) -> Option<Choice> {
+    if !core.serving() {
+        return None;
+    }
+    let now_ms = core.replica.now_ms();
+    let disk = DiskUse { used_percent, is_time };
+    let reserved_hours = i64::try_from(core.live.file_reserved_time_hours()).unwrap_or(i64::MAX);
+    let settings = RetentionSettings {
+        reserved_ms: reserved_hours.saturating_mul(HOUR_MS),
+        max_used_percent: core.config.disk_max_used_space_ratio,
+        forced_percent: core.config.disk_space_clean_forcibly_ratio,
+        segments_max: segments_at_once(&core.config, used_percent, disk_bytes),
+    };
+    if !disk.is_time && used_percent < settings.max_used_percent {
+        return None;
+    }
+    let segments =
+        full_segments(log, core.view.max_position(), core.config.mapped_file_size_commit_log);
+    let position = retain_position(&segments, now_ms, &settings, disk)?;
+    let choice = Choice { position, segments, reserved_ms: settings.reserved_ms };
+    (position > core.view.min_position()).then_some(choice)
+}
+
+/// Proposes the removal. Returns whether it took place.
+async fn remove(core: &Core, choice: &Choice, fullest: Fullest) -> bool {
+    let (position, reserved_hours) = (choice.position, choice.reserved_ms / HOUR_MS);
+    let Fullest { used_percent, elsewhere, .. } = fullest;
+    let early = is_early(&choice.segments, position, core.replica.now_ms(), choice.reserved_ms);
+    let proposed = core.propose(Command::retain(position)).await;
+    match &proposed {
+        Ok(()) if early => tracing::warn!(
+            broker = core.config.broker_name, %position, used_percent, reserved_hours,
+            "{} too full: messages below this position were deleted before \
+             fileReservedTime was over; enlarge the disk, or lower fileReservedTime",
+            if elsewhere { "the disk of a follower that the group needs is" } else { "the disk is" }
+        ),
+        Ok(()) => tracing::info!(
+            %position, used_percent,
+            "messages below this position were deleted"
+        ),
+        Err(refusal) => tracing::debug!(%refusal, "retention is tried again later"),
+    }
+    proposed.is_ok()
+}
+
+/// Whether messages below a position are younger than the configured age.
+fn is_early(segments: &[SegmentAge], position: Position, now_ms: i64, reserved_ms: i64) -> bool {
+    let mut given_up = segments.iter().filter(|segment| segment.end <= position);
+    given_up.any(|segment| now_ms.saturating_sub(segment.newest_ms) < reserved_ms)
+}
+
+/// The segments that are no longer written, oldest first, up to the number that may be removed at once. All of their
+/// entries are applied: otherwise a timer or a half message that is not known yet would go with its segment.
+fn full_segments<D: Disk>(
+    log: &LogReader<D>,
+    applied_end: Position,
+    segment_bytes: u64,
+) -> Vec<SegmentAge> {
+    let mut segments = Vec::new();
+    let last = log.segment_start(applied_end);
+    let mut end = Position(log.segment_start(log.first_position()).0 + segment_bytes);
+    while end <= last && segments.len() < SEGMENTS_AT_ONCE {
+        // The next segment's first message is not older than this segment's last.
+        let newest_ms = time_from(log, end).unwrap_or(i64::MAX);
+        segments.push(SegmentAge { end, newest_ms });
+        end = Position(end.0 + segment_bytes);
+    }
+    segments
+}
+
+/// The store timestamp of the first entry from `position` on that has one.
+fn time_from<D: Disk>(log: &LogReader<D>, position: Position) -> Option<i64> {
+    let entries = log.entries_from(position, TIME_SEARCH_BYTES).ok()?;
+    entries.iter().find_map(|entry| {
+        let parsed = payload::parse(&entry.payload).ok()?;
+        Some(parsed.batch.store_timestamp_ms)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_operator_is_warned_of_messages_that_went_early() {
+        let segment = |end, newest_ms| SegmentAge { end: Position(end), newest_ms };
+        let segments = [segment(10, 100), segment(20, 500), segment(30, i64::MAX)];
+        let early = |position| is_early(&segments, Position(position), 1_000, 600);
+        assert!(!early(10), "it was old enough");
+        assert!(early(20));
+        assert!(!early(5), "nothing went");
+    }
+
+    #[test]
+    fn the_fullest_disk_decides_wherever_it_is() {
+        let of = |needed| Fullest::of((70, Some(1_000)), needed, 450);
+        let own = Fullest { used_percent: 70, elsewhere: false, disk_bytes: Some(1_000) };
+        assert_eq!((of(0), of(70)), (own, own));
+        // At least 450 bytes of it are used, which are 90 %.
+        let other = Fullest { used_percent: 90, elsewhere: true, disk_bytes: Some(500) };
+        assert_eq!(of(90), other);
+        assert!(other.settles_after(FULL_LOOK) > own.settles_after(FULL_LOOK));
+    }
+
+    #[test]
+    fn what_is_free_of_a_disk_of_unknown_size_has_no_end() {
+        assert_eq!(free_bytes(Some(1000), 85), 150);
+        assert_eq!(free_bytes(Some(1000), 100), 0);
+        assert_eq!(free_bytes(None, 99), u64::MAX);
+    }
+
+    #[test]
+    fn a_log_at_rest_takes_little_of_what_is_free() {
+        assert_eq!(ahead_at_rest_bytes(None, 0), 0);
+        assert_eq!(ahead_at_rest_bytes(Some(100 << 20), 36), 1 << 20);
+        assert_eq!(ahead_at_rest_bytes(Some(100 << 20), 100), 0);
+        assert_eq!(ahead_at_rest_bytes(Some(1 << 40), 80), AHEAD_AT_REST_BYTES_MAX);
+    }
+}

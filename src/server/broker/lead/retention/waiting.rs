@@ -1,0 +1,81 @@
+//! Finds the waiting messages that retention cannot store again: delayed messages, and popped messages in flight.
+//!
+//! Their place in a queue is part of what they wait for. So their segment stays until they have left it.
+//!
+//! Invariant: a message that cannot be located counts as waiting in the oldest segment.
+
+use std::collections::BTreeMap;
+
+use raft_log::Position;
+use raftmq_engine::state::{GroupQueue, State};
+use raftmq_engine::store::StoreError;
+use raftmq_protocol::names::SCHEDULE_TOPIC;
+
+use crate::broker::core::Core;
+
+/// The position of the oldest message that waits in a delay level.
+pub fn first_delayed(core: &Core) -> Option<Position> {
+    let levels = core.view.with_state(|state| {
+        state.topics().get(SCHEDULE_TOPIC).map_or(0, |topic| topic.queues.as_slice().len())
+    });
+    let heads = (0..).take(levels).map(|queue_id| {
+        position_from(core, SCHEDULE_TOPIC, queue_id, core.view.schedule_next(queue_id))
+    });
+    lowest(core, heads)
+}
+
+/// The position of the oldest message in flight.
+pub fn first_in_flight(core: &Core) -> Option<Position> {
+    let now_ms = core.replica.now_ms();
+    let queues = core.view.with_state(|state| in_flight(state, now_ms));
+    let firsts = queues.into_iter().map(|((topic, queue_id), offsets)| {
+        let min = core.view.min_offset(&topic, queue_id)?;
+        match offsets.into_iter().filter(|offset| *offset >= min).min() {
+            Some(first) => position_from(core, &topic, queue_id, first),
+            None => Ok(None),
+        }
+    });
+    lowest(core, firsts)
+}
+
+/// The offsets of the messages in flight, by topic and queue. A message that was popped in order counts only while it
+/// is invisible. After that it is an unconsumed message of its queue like those behind it.
+fn in_flight(state: &State, now_ms: i64) -> BTreeMap<(String, i32), Vec<i64>> {
+    let mut queues: BTreeMap<_, Vec<i64>> = BTreeMap::new();
+    let (batches, _) = state.popped().visible_again(i64::MAX, usize::MAX);
+    for batch in batches {
+        let offsets = batch.distances.iter().map(|at| batch.start_offset + i64::from(*at));
+        queues.entry((batch.topic, batch.queue_id)).or_default().extend(offsets);
+    }
+    for (GroupQueue { group, topic, queue_id }, _) in state.popped().queues() {
+        let in_order = state.popped().in_order(&group, &topic, queue_id);
+        if let Some(popped) = in_order.filter(|popped| popped.visible_at_ms() > now_ms) {
+            let offsets = popped.attempts().map(|(offset, _)| offset);
+            let offsets = offsets.filter(|offset| popped.is_in_flight(*offset));
+            queues.entry((topic.to_string(), queue_id)).or_default().extend(offsets);
+        }
+    }
+    queues
+}
+
+/// The position of a queue's first message from an offset on.
+fn position_from(
+    core: &Core,
+    topic: &str,
+    queue_id: i32,
+    offset: i64,
+) -> Result<Option<Position>, StoreError> {
+    let (_, units) = core.view.units(topic, queue_id, offset, 1)?;
+    Ok(units.first().map(|unit| unit.position))
+}
+
+fn lowest(
+    core: &Core,
+    positions: impl Iterator<Item = Result<Option<Position>, StoreError>>,
+) -> Option<Position> {
+    let unknown = |error| {
+        tracing::warn!(%error, "a waiting message cannot be located");
+        Some(core.view.min_position())
+    };
+    positions.filter_map(|position| position.unwrap_or_else(unknown)).min()
+}

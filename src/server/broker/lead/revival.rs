@@ -1,0 +1,183 @@
+//! Delivers popped messages again that nobody acknowledged while they were invisible.
+//!
+//! A message gets a copy in the topic for further attempts of its group and topic, or in the group's dead letter topic
+//! if its attempts are used up. The same entry ends its flight ([`raftmq_engine::Revival`]).
+//!
+//! Invariant: a message that is not acknowledged is delivered again. If it cannot be read or stored now, it is tried
+//! again. Retention waits for it; only if a leader of an earlier release has removed it, its flight ends without a
+//! copy.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft_log::{Position, Term};
+use raftmq_engine::state::AckedBatch;
+use raftmq_engine::store::StoreError;
+use raftmq_engine::{Advance, DueMessages, FetchLimits, NewMessage, Revival};
+use raftmq_protocol::names;
+use raftmq_protocol::properties::{self, FIRST_POP_TIME, PROPERTIES_BYTES_MAX, RETRY_TOPIC};
+use raftmq_protocol::record::RecordView;
+use raftmq_protocol::topic::{TopicConfig, permission};
+use tokio::time::{Duration, sleep};
+
+use super::due::{self, PAUSE_STUCK, is_intact};
+use crate::broker::core::Core;
+use crate::broker::produce::send_back;
+use crate::broker::repair_wait::pause_after;
+
+/// The most batches in one entry.
+const BATCHES_AT_ONCE: usize = 256;
+/// The interval at which the leader looks for messages that are visible again.
+const LOOK_PERIOD: Duration = Duration::from_millis(100);
+/// Queues of the topics for further attempts and for dead letters.
+const QUEUES: i32 = 1;
+const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
+
+/// Delivers again while this member leads in that term.
+pub async fn revive(core: Arc<Core>, term: Term) {
+    while core.leads_in(term) {
+        let pause = look(&core).await;
+        sleep(pause).await;
+    }
+}
+
+/// Messages for one entry.
+#[derive(Default)]
+struct Revived {
+    batches: Vec<AckedBatch>,
+    copies: BTreeMap<String, Vec<NewMessage>>,
+    bytes: usize,
+    /// Messages that retention has removed.
+    lost: usize,
+    /// Why a message has to wait.
+    stuck: Option<StoreError>,
+}
+
+async fn look(core: &Core) -> Duration {
+    let now_ms = core.replica.now_ms();
+    let until_ms = now_ms;
+    mistake!(RevivesEarly => let until_ms = now_ms + 2_000);
+    let (visible, next_ms) =
+        core.view.with_state(|state| state.popped().visible_again(until_ms, BATCHES_AT_ONCE));
+    if visible.is_empty() {
+        let left_ms = next_ms.map_or(i64::MAX, |next_ms| next_ms.saturating_sub(now_ms).max(1));
+        return LOOK_PERIOD.min(Duration::from_millis(left_ms.cast_unsigned()));
+    }
+    if core.disk.holds_up_deliveries() {
+        return LOOK_PERIOD;
+    }
+    let mut revived = Revived::default();
+    for batch in visible {
+        if !revived.add_batch(core, batch) {
+            break;
+        }
+    }
+    let pause = revived.stuck.as_ref().map(|error| pause_after(error, "popped messages"));
+    match revived.batches.is_empty() {
+        true => pause.unwrap_or(PAUSE_STUCK),
+        false => propose(core, revived, now_ms).await,
+    }
+}
+
+impl Revived {
+    /// Adds the messages of a batch. False if the entry is full.
+    fn add_batch(&mut self, core: &Core, batch: AckedBatch) -> bool {
+        let mut added = Vec::with_capacity(batch.distances.len());
+        let mut has_room = true;
+        for distance in &batch.distances {
+            let offset = batch.start_offset + i64::from(*distance);
+            match fetch(core, &batch, offset) {
+                Ok(Some(stored)) => {
+                    has_room = self.add(core, &batch, &stored);
+                    if !has_room {
+                        break;
+                    }
+                }
+                Ok(None) => self.lost += 1,
+                Err(error) => {
+                    self.stuck = Some(error);
+                    continue;
+                }
+            }
+            added.push(*distance);
+        }
+        if !added.is_empty() {
+            self.batches.push(AckedBatch { distances: added, ..batch });
+        }
+        has_room
+    }
+
+    /// Adds the copy of a message. False if it does not fit beside the others.
+    fn add(&mut self, core: &Core, batch: &AckedBatch, stored: &Bytes) -> bool {
+        let Ok(record) = RecordView::parse(stored) else { return true };
+        // The names of the topics stand in the copy twice.
+        let bytes = stored.len() + 2 * (batch.group.len() + batch.topic.len());
+        if self.bytes > 0 && self.bytes + bytes > core.config.raft_entry_bytes_max {
+            return false;
+        }
+        self.bytes += bytes;
+        let group = core.view.group(&batch.group);
+        let is_dead = group.is_some_and(|group| record.reconsume_times >= group.retry_max_times);
+        let is_again = names::is_retry_topic(&batch.topic);
+        let origin_topic = match is_again {
+            true => record.property(RETRY_TOPIC).unwrap_or(record.topic),
+            false => record.topic,
+        };
+        let topic = match (is_dead, is_again) {
+            (true, _) => names::kept_topic(names::dead_letter_topic(&batch.group)),
+            (false, true) => batch.topic.clone(),
+            (false, false) => names::kept_topic(names::pop_retry_topic(&batch.group, &batch.topic)),
+        };
+        let mut copy = send_back::again(core, stored, &record, origin_topic, is_dead);
+        if record.property(FIRST_POP_TIME).is_none() {
+            let first_ms = batch.pop_time_ms.to_string();
+            copy.properties =
+                properties::with(&copy.properties, FIRST_POP_TIME, &first_ms).freeze();
+        }
+        if copy.properties.len() > PROPERTIES_BYTES_MAX {
+            copy.properties = stored.slice_ref(record.properties);
+        }
+        self.copies.entry(topic).or_default().push(copy);
+        true
+    }
+}
+
+/// The record of a message in flight; none if retention has removed it.
+fn fetch(core: &Core, batch: &AckedBatch, offset: i64) -> Result<Option<Bytes>, StoreError> {
+    let (topic, queue_id) = (&*batch.topic, batch.queue_id);
+    if offset < core.view.min_offset(topic, queue_id)? {
+        return Ok(None);
+    }
+    let stored = core.view.fetch(topic, queue_id, offset, ONE_MESSAGE, None)?.records;
+    let record = RecordView::parse(&stored).ok();
+    if record.as_ref().is_some_and(|record| is_intact(record, topic, offset)) {
+        return Ok(Some(stored));
+    }
+    let position = record.map_or(0, |record| record.physical_offset.cast_unsigned());
+    Err(StoreError::Damaged { position: Position(position) })
+}
+
+async fn propose(core: &Core, revived: Revived, due_ms: i64) -> Duration {
+    let Revived { batches, copies, lost, .. } = revived;
+    let config = |topic: &String| TopicConfig::new(topic, QUEUES, permission::READ_WRITE);
+    let create_topics = copies.keys().map(|topic| Arc::new(config(topic))).collect();
+    let due = |(topic, messages): (String, Vec<NewMessage>)| DueMessages {
+        topic: Arc::from(topic),
+        queue_id: 0,
+        messages: messages.into(),
+    };
+    let messages: Vec<DueMessages> = copies.into_iter().map(due).collect();
+    let advance = Advance::Revival(Revival { batches, create_topics });
+    if let Err(pause) = due::deliver(core, messages, advance, due_ms).await {
+        return pause;
+    }
+    if lost > 0 {
+        tracing::warn!(
+            lost,
+            "popped messages were deleted before they were acknowledged; raise fileReservedTime above the longest \
+             invisible time"
+        );
+    }
+    Duration::ZERO
+}

@@ -1,0 +1,272 @@
+//! Asks producers for the outcome of their open transactions, and gives up transactions without a known outcome.
+//!
+//! The leader writes each check to the log before it asks, so the number of checks survives a failover. Any producer
+//! of the group may answer. The leader first asks a producer that is connected to it, and otherwise one that is
+//! connected to another member.
+//!
+//! Invariant: a transaction is checked at most `transactionCheckMax` times, whether or not a producer could be
+//! asked, so no transaction stays open for ever. Its message is never dropped, but moves to the topic of given-up
+//! messages.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use futures_util::future::join_all;
+use raft_log::{Position, Term};
+use raftmq_engine::{Proposal, TransactionChange, TransactionOutcome, TransactionProposal};
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::header::CheckTransactionHeader;
+use raftmq_protocol::code::response;
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::names::TRANSACTION_GIVEN_UP_TOPIC;
+use raftmq_protocol::properties::{self, UNIQ_KEY};
+use tokio::time::{Duration, sleep};
+
+use crate::broker::answer::{Failure, Outcome, success};
+use crate::broker::core::Core;
+use crate::broker::fields::header;
+use crate::broker::forward::{HOP, is_forwarded};
+use crate::broker::produce::transactions::{self, Half, first_position};
+use crate::broker::repair_wait;
+
+/// The most transactions that one entry marks as checked.
+const AT_ONCE: usize = 256;
+/// The interval at which the leader looks for due transactions.
+const LOOK_PERIOD: Duration = Duration::from_millis(250);
+/// The pause after a transaction could neither be checked nor ended.
+const PAUSE_STUCK: Duration = Duration::from_secs(5);
+/// The time limit for another member to ask a producer.
+const PEER_LIMIT: Duration = Duration::from_millis(500);
+/// The number of half messages that are stored again at the same time.
+const KEPT_AT_ONCE: usize = 64;
+
+/// Where a round found a producer of each group that is not connected here: the address of another member, or none.
+type Elsewhere = BTreeMap<Arc<str>, Option<String>>;
+
+/// Checks open transactions while this member leads in that term.
+pub async fn check(core: Arc<Core>, term: Term) {
+    let mut turn = 0;
+    while core.leads_in(term) {
+        let now_ms = core.replica.now_ms();
+        mistake!(ChecksByOwnClock => let now_ms = raftmq_base::clock::now_ms());
+        let (due, _) = core.view.with_state(|state| state.transactions().due(now_ms, AT_ONCE));
+        let pause = match due.is_empty() {
+            true => LOOK_PERIOD,
+            false => look(&core, due, &mut turn).await,
+        };
+        sleep(pause).await;
+    }
+}
+
+/// Asks about due transactions, or gives them up. Returns the pause before the next round.
+async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
+    let checks_max = core.config.transaction_check_max;
+    // A check for which the producer cannot be asked must not count.
+    let (damaged, due): (Vec<i64>, Vec<i64>) = due.into_iter().partition(|transaction| {
+        transactions::half(core, *transaction).is_err_and(|failure| failure.awaits_repair)
+    });
+    let (exhausted, due): (Vec<i64>, Vec<i64>) = core.view.with_state(|state| {
+        let checks = |transaction: &i64| {
+            state.transactions().get(*transaction).map_or(0, |open| open.checks)
+        };
+        due.into_iter().partition(|transaction| checks(transaction) >= checks_max)
+    });
+    let ended = join_all(exhausted.into_iter().map(|transaction| give_up(core, transaction))).await;
+    let mut pause = if ended.contains(&false) { PAUSE_STUCK } else { Duration::ZERO };
+    if !damaged.is_empty() {
+        pause = pause.max(LOOK_PERIOD);
+    }
+    if due.is_empty() {
+        return pause;
+    }
+    let change = TransactionChange::Check {
+        transactions: due.clone(),
+        check_after_ms: core.config.transaction_check_interval_ms,
+    };
+    let proposal =
+        |reply| Proposal::Transaction(TransactionProposal { change, message: None, reply });
+    match core.ask(proposal, TransactionOutcome::Refused).await {
+        TransactionOutcome::Done(_) => {}
+        // All of these transactions have ended meanwhile.
+        TransactionOutcome::NotOpen => return pause,
+        outcome => {
+            tracing::debug!(?outcome, "transactions are checked later");
+            return pause.max(LOOK_PERIOD);
+        }
+    }
+    let mut elsewhere = Elsewhere::new();
+    for transaction in due {
+        let asked = match read_half(core, transaction).await {
+            Ok(Some(half)) => ask(core, &half, turn, &mut elsewhere).await,
+            Ok(None) => Ok(()),
+            Err(failure) => Err(failure),
+        };
+        if let Err(failure) = asked {
+            tracing::warn!(transaction, reason = failure.remark, "a transaction was not checked");
+            pause = pause.max(LOOK_PERIOD);
+        }
+    }
+    pause
+}
+
+/// An open transaction with its half message, after a repair if that is needed.
+async fn read_half(core: &Core, transaction: i64) -> Result<Option<Half>, Failure> {
+    repair_wait::carry_out(|| ready(transactions::half(core, transaction))).await
+}
+
+/// Gives up a transaction whose checks had no result. Returns whether it has ended.
+async fn give_up(core: &Core, transaction: i64) -> bool {
+    let given_up = match read_half(core, transaction).await {
+        Ok(Some(half)) => transactions::give_up(core, &half).await.map(|()| {
+            let (group, checks) = (&half.open.producer_group, half.open.checks);
+            tracing::warn!(
+                %group, transaction, checks,
+                "no producer reported the outcome of a transaction: its message is now in \
+                 {TRANSACTION_GIVEN_UP_TOPIC}; raftmq admin resumeCheckHalfMessage lets the broker \
+                 ask again"
+            );
+        }),
+        Ok(None) => Ok(()),
+        Err(failure) => Err(failure),
+    };
+    if let Err(failure) = &given_up {
+        tracing::warn!(transaction, reason = failure.remark, "a transaction stays open for now");
+    }
+    given_up.is_ok()
+}
+
+/// Asks one producer of the group for the outcome of a transaction.
+async fn ask(
+    core: &Core,
+    half: &Half,
+    turn: &mut usize,
+    elsewhere: &mut Elsewhere,
+) -> Result<(), Failure> {
+    let question = question(core, half)?;
+    let group = &half.open.producer_group;
+    *turn = turn.wrapping_add(1);
+    if ask_here(core, group, &question, *turn) {
+        return Ok(());
+    }
+    let members = match elsewhere.get(group) {
+        Some(known) => known.iter().cloned().collect(),
+        None => core.members_elsewhere(),
+    };
+    let mut passed_on = question;
+    passed_on.ext_fields.insert(HOP, 1);
+    passed_on.ext_fields.insert("producerGroup", &**group);
+    for member in members {
+        let answer = core.client.invoke(&member, passed_on.clone(), PEER_LIMIT).await;
+        if answer.is_ok_and(|answer| answer.code == response::SUCCESS) {
+            elsewhere.insert(group.clone(), Some(member));
+            return Ok(());
+        }
+    }
+    if elsewhere.insert(group.clone(), None) != Some(None) {
+        tracing::debug!(
+            %group,
+            "no producer of the group is connected that could report the outcome of its \
+             transactions"
+        );
+    }
+    Ok(())
+}
+
+/// Asks a producer that is connected to this member, on behalf of the leader (39).
+pub fn pass_on(core: &Core, command: &RemotingCommand) -> Outcome {
+    if !is_forwarded(command) {
+        let remark = format!(" request type {} not supported", command.code);
+        return Err(Failure::new(response::REQUEST_CODE_NOT_SUPPORTED, remark));
+    }
+    let mut asked: CheckTransactionHeader = header(command)?;
+    let group = asked.producer_group.take().unwrap_or_default();
+    let question = RemotingCommand { body: command.body.clone(), ..asked.to_request() };
+    // The turn can be any number that differs between transactions.
+    let turn = asked.transaction.unsigned_abs() as usize;
+    if ask_here(core, &group, &question, turn) {
+        return Ok(success());
+    }
+    let remark = format!("no producer of group {group} is connected here");
+    Err(Failure::new(response::SYSTEM_ERROR, remark))
+}
+
+/// Asks a producer that is connected to this member. Each turn asks another one. Returns whether there is one.
+fn ask_here(core: &Core, group: &str, question: &RemotingCommand, turn: usize) -> bool {
+    let producers = core.clients.producers(group);
+    let Some(producer) = producers.get(turn % producers.len().max(1)) else { return false };
+    producer.channel.send_oneway(question.clone())
+}
+
+/// The request to a producer for a transaction's outcome. It contains the half message as it was sent.
+fn question(core: &Core, half: &Half) -> Result<RemotingCommand, Failure> {
+    let record = half.parse()?;
+    let properties = half.checked(&record);
+    let mut parts = record.parts();
+    if let Some((topic, queue_id)) = properties::destination(record.properties) {
+        (parts.topic, parts.queue_id) = (topic, queue_id);
+    }
+    parts.properties = &properties;
+    let too_long = |error| Failure::new(response::SYSTEM_ERROR, format!("{error}"));
+    parts.check().map_err(too_long)?;
+    let mut body = BytesMut::with_capacity(parts.encoded_len());
+    parts.encode(&mut body);
+    let unique_key = record.property(UNIQ_KEY).map(str::to_owned);
+    let offset = first_position(&record);
+    let question = CheckTransactionHeader {
+        transaction: half.transaction,
+        commit_log_offset: offset,
+        msg_id: unique_key.clone(),
+        transaction_id: unique_key,
+        offset_msg_id: Some(OffsetMessageId { store_host: record.store_host, offset }.to_string()),
+        broker_name: Some(core.config.broker_name.clone()),
+        producer_group: None,
+    };
+    Ok(RemotingCommand { body: body.freeze(), ..question.to_request() })
+}
+
+/// Stores the half messages of open transactions below a position again, because the log is about to be removed up
+/// to there. Returns whether it may be removed. None is stored if they take more than `bytes_max` bytes.
+pub async fn keep_below(core: &Core, position: Position, bytes_max: u64) -> bool {
+    let kept = keep_all_below(core, position, bytes_max).await;
+    if let Err(Failure { remark: reason, .. }) = &kept {
+        tracing::warn!(%position, reason, "messages below stay, because open transactions wait there");
+    }
+    kept.is_ok()
+}
+
+async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Result<(), Failure> {
+    let below: Vec<i64> =
+        core.view.with_state(|state| state.transactions().below(position).collect());
+    if below.is_empty() {
+        return Ok(());
+    }
+    let mut bytes = 0;
+    for some in below.chunks(KEPT_AT_ONCE) {
+        bytes +=
+            read_halves(core, some).await?.iter().map(|half| half.record.len() as u64).sum::<u64>();
+        if bytes > bytes_max {
+            return Err(Failure::unavailable(
+                "the disk is too full to store them again: give it more room, or roll them back",
+            ));
+        }
+        tokio::task::yield_now().await;
+    }
+    for some in below.chunks(KEPT_AT_ONCE) {
+        let halves = read_halves(core, some).await?;
+        let stored = join_all(halves.iter().map(|half| transactions::keep(core, half))).await;
+        stored.into_iter().collect::<Result<(), Failure>>()?;
+    }
+    tracing::info!(count = below.len(), "half messages of open transactions were stored again");
+    Ok(())
+}
+
+/// Those of the transactions that are still open.
+async fn read_halves(core: &Core, transactions: &[i64]) -> Result<Vec<Half>, Failure> {
+    let mut halves = Vec::new();
+    for transaction in transactions {
+        halves.extend(read_half(core, *transaction).await?);
+    }
+    Ok(halves)
+}

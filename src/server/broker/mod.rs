@@ -1,0 +1,59 @@
+//! The broker: carries out the requests of clients, tools and other members of its group.
+//!
+//! [`entrance`] checks who sent a request. [`dispatch`] calls its operation. [`forward`] lets the leader carry out what
+//! only the leader may do. [`lifecycle`] starts and stops a broker, and [`keep`](keep()) starts it again when its state
+//! is wrong. The group's replicated state is in [`raftmq_engine`].
+//!
+//! | folder | what is in it |
+//! |---|---|
+//! | [`produce`] | sends, messages that consumers send back, delay levels |
+//! | [`consume`] | pulls, long polling, offsets and their commits, queue locks |
+//! | [`clients`] | the connected clients, and notices to consumers that their group changed |
+//! | [`lead`] | duties that no request triggers, mostly those of a leader |
+//! | [`operate`] | requests of operators |
+//! | [`figures`] | counters, metrics and the port for them |
+
+mod answer;
+mod audit;
+mod clients;
+// A simulation starts no processes.
+#[cfg(not(madsim))]
+mod console;
+mod consume;
+mod core;
+mod disk;
+mod dispatch;
+mod entrance;
+mod error;
+mod fields;
+mod figures;
+mod follower_read;
+mod forward;
+// Simulated clients speak remoting.
+#[cfg(not(madsim))]
+mod grpc_port;
+mod keep;
+mod lead;
+mod lifecycle;
+mod live;
+mod long_names;
+mod operate;
+mod produce;
+mod repair_wait;
+mod room;
+mod secured;
+// This module handles signals, which a simulation does not have.
+#[cfg(not(madsim))]
+mod run;
+// Simulated clients have no VIP channel.
+#[cfg(not(madsim))]
+mod vip_port;
+
+pub use self::error::BrokerError;
+pub use self::keep::keep;
+pub use self::lead::agreement::Distrust;
+pub use self::lifecycle::Broker;
+#[cfg(not(madsim))]
+pub use self::run::run;
+pub use raftmq_engine as group;
+pub use raftmq_engine::host::{DiskSpace, Host, ThisMachine};

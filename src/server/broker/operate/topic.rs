@@ -1,0 +1,283 @@
+//! Topics: create, change, delete and list them, and report the bounds of their queues.
+//!
+//! Invariant: a change is answered after it was applied and the name servers know it, except for name servers that
+//! do not answer within a moment. So a client can use a topic as soon as its creation is answered.
+
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+use raftmq_engine::state::{Command, level};
+use raftmq_engine::{DEDUP_ATTRIBUTE, may_deduplicate};
+use raftmq_net::remoting::header::CreateTopicHeader;
+use raftmq_protocol::body::{
+    TopicConfigList, TopicConfigSerializeWrapper, TopicOffset, TopicStatsTable,
+};
+use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::names;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::route::TopicList;
+use raftmq_protocol::topic::{TopicConfig, TopicFilterType, permission};
+
+use super::attributes::{self, Attributes};
+use crate::broker::answer::{Failure, Outcome, success, success_json, success_with};
+use crate::broker::core::Core;
+use crate::broker::lead::feature_level;
+
+/// The most queues of a topic. Each queue costs memory on every member.
+pub const QUEUES_MAX: i32 = 65_536;
+/// The most topics or groups in one request.
+pub const LIST_MAX: usize = 10_000;
+const PERMISSION_MAX: i32 =
+    permission::PRIORITY | permission::READ | permission::WRITE | permission::INHERIT;
+
+/// Creates a topic or changes its settings.
+pub async fn update(core: &Core, wanted: CreateTopicHeader) -> Outcome {
+    let config = config(core, wanted)?;
+    store(core, &config).await?;
+    core.registrar.tell_topics_now(&[config.topic_name.as_str().into()]).await;
+    Ok(success())
+}
+
+/// Creates topics or changes their settings. If one of them is invalid, none is stored. If leadership is lost
+/// meanwhile, some may have been stored, and the request can be repeated safely.
+pub async fn update_all(core: &Core, list: TopicConfigList) -> Outcome {
+    let count = list.topic_config_list.len();
+    if count > LIST_MAX {
+        let remark = format!("the request has {count} topics, but at most {LIST_MAX} are allowed");
+        return Err(Failure::invalid(remark));
+    }
+    let mut configs = Vec::with_capacity(count);
+    for mut config in list.topic_config_list {
+        let changes = std::mem::take(&mut config.attributes);
+        config.attributes =
+            attributes::changed_by_pairs(known_attributes(core, &config.topic_name), &changes)?;
+        check(core, &config)?;
+        configs.push(config);
+    }
+    try_join_all(configs.iter().map(|config| store(core, config))).await?;
+    let topics: Vec<Arc<str>> =
+        configs.iter().map(|topic| topic.topic_name.as_str().into()).collect();
+    core.registrar.tell_topics_now(&topics).await;
+    Ok(success())
+}
+
+async fn store(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
+    core.propose(Command::upsert_topic(config)).await?;
+    tracing::info!(
+        topic = config.topic_name,
+        perm = config.perm,
+        read_queues = config.read_queue_nums,
+        write_queues = config.write_queue_nums,
+        "topic settings stored"
+    );
+    Ok(())
+}
+
+fn config(core: &Core, wanted: CreateTopicHeader) -> Result<TopicConfig, Failure> {
+    let known = known_attributes(core, &wanted.topic);
+    let changes = wanted.attributes.unwrap_or_default();
+    let config = TopicConfig {
+        attributes: attributes::changed_by_text(known, &changes)?,
+        order: wanted.order,
+        perm: wanted.perm,
+        read_queue_nums: wanted.read_queue_nums,
+        write_queue_nums: wanted.write_queue_nums,
+        topic_filter_type: TopicFilterType::from_name(&wanted.topic_filter_type)
+            .unwrap_or_default(),
+        topic_name: wanted.topic,
+        topic_sys_flag: wanted.topic_sys_flag,
+    };
+    check(core, &config)?;
+    Ok(config)
+}
+
+fn known_attributes(core: &Core, topic: &str) -> Attributes {
+    core.view.topic(topic).map(|known| known.config.attributes.clone()).unwrap_or_default()
+}
+
+/// Checks the settings of a topic.
+fn check(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
+    refuse_system_topic(&config.topic_name, names::is_system_topic)?;
+    refuse_light_queue(core, &config.topic_name)?;
+    check_dedup(core, config)?;
+    let (read_queue_nums, write_queue_nums) = (config.read_queue_nums, config.write_queue_nums);
+    for (name, queue_nums) in
+        [("readQueueNums", read_queue_nums), ("writeQueueNums", write_queue_nums)]
+    {
+        if !(0..=QUEUES_MAX).contains(&queue_nums) {
+            let remark = format!("{name} is {queue_nums}, but must be from 0 to {QUEUES_MAX}");
+            return Err(Failure::invalid(remark));
+        }
+    }
+    if read_queue_nums.max(write_queue_nums) == 0 {
+        return Err(Failure::invalid("a topic needs at least one queue"));
+    }
+    let perm = config.perm;
+    if !(0..=PERMISSION_MAX).contains(&perm) {
+        return Err(Failure::invalid(format!(
+            "perm is {perm}, but must be 2 to write, 4 to read or 6 for both"
+        )));
+    }
+    Ok(())
+}
+
+/// Checks the attribute of a topic that stores each message once.
+fn check_dedup(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
+    match config.attributes.get(DEDUP_ATTRIBUTE).map(String::as_str) {
+        None | Some("false") => Ok(()),
+        Some("true") if !may_deduplicate(&config.topic_name) => Err(Failure::invalid(
+            "a retry or dead letter topic cannot have dedup=true: its messages keep their unique keys",
+        )),
+        Some("true") => {
+            feature_level::require(core.view.level(), level::DEDUPLICATION, "dedup=true")
+        }
+        Some(other) => {
+            Err(Failure::invalid(format!("the attribute dedup is true or false, not {other:?}")))
+        }
+    }
+}
+
+fn refuse_system_topic(topic: &str, is_system: impl Fn(&str) -> bool) -> Result<(), Failure> {
+    names::validate_topic(topic).map_err(|error| Failure::invalid(error.to_string()))?;
+    if is_system(topic) {
+        let remark = format!("the topic[{topic}] is conflict with system topic.");
+        return Err(Failure::invalid(remark));
+    }
+    Ok(())
+}
+
+fn refuse_light_queue(core: &Core, topic: &str) -> Result<(), Failure> {
+    if core.view.is_light_queue(topic) {
+        let remark = format!(
+            "{topic} is a light queue: it begins with its first message, and ends when its last one is removed"
+        );
+        return Err(Failure::invalid(remark));
+    }
+    Ok(())
+}
+
+/// Deletes a topic with its messages and the committed offsets of all groups.
+pub async fn delete(core: &Core, topic: &str) -> Outcome {
+    refuse_system_topic(topic, |topic| core.is_system_topic(topic))?;
+    refuse_light_queue(core, topic)?;
+    // Commits that are still collected would count for the next topic of this name.
+    core.consuming.commits.settled(None).await;
+    let groups = core.view.groups_of_topic(topic).into_iter();
+    let retry_topics: Vec<_> =
+        groups.filter_map(|group| pop_retry_topic(core, &group, topic)).collect();
+    let mut topics =
+        delete_with_retries(core, vec![Command::delete_topic(topic)], &retry_topics).await?;
+    topics.push(topic.into());
+    tracing::info!(topic, "topic removed");
+    core.registrar.tell_topics_now(&topics).await;
+    Ok(success())
+}
+
+/// The name of the topic for messages that a group has popped from a topic and not acknowledged, whether it exists or
+/// not. None if another group uses a topic of that name too, because the names of groups and topics may contain `_`.
+pub(super) fn pop_retry_topic(core: &Core, group: &str, topic: &str) -> Option<Arc<str>> {
+    let both = format!("{group}_{topic}");
+    let mut splits = both.match_indices('_').map(|(at, _)| (&both[..at], &both[at + 1..]));
+    let is_shared = core.view.group(&both).is_some()
+        || splits.any(|(other, its)| other != group && !core.view.progress(other, its).is_empty());
+    let is_own = !is_shared && !names::is_retry_topic(topic);
+    is_own.then(|| names::kept_topic(names::pop_retry_topic(group, topic)).into())
+}
+
+/// Proposes `commands`, which end the flight of popped messages, and deletes the topics for their further attempts.
+/// Returns those that existed.
+pub(super) async fn delete_with_retries(
+    core: &Core,
+    commands: Vec<Command>,
+    retry_topics: &[Arc<str>],
+) -> Result<Vec<Arc<str>>, Failure> {
+    let mut deleted = Vec::new();
+    // The second round finds a topic that an entry in flight has created.
+    for commands in [commands, Vec::new()] {
+        let mut existing = retry_topics.to_vec();
+        existing.retain(|topic| core.view.topic(topic).is_some());
+        let deletions = existing.iter().map(|topic| Command::delete_topic(topic));
+        // All commands are proposed together, so that they share one entry.
+        let proposed: Vec<_> = deletions.chain(commands).map(|one| core.propose(one)).collect();
+        try_join_all(proposed).await?;
+        deleted.extend(existing);
+    }
+    Ok(deleted)
+}
+
+/// The first and the next offset of each queue of a topic.
+pub async fn stats(core: &Core, topic: &str) -> Outcome {
+    core.read_barrier().await?;
+    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    let mut table =
+        TopicStatsTable { topic_put_tps: core.put_tps(topic), ..TopicStatsTable::default() };
+    for queue_id in 0..known.config.queue_nums() {
+        let bounds = core.view.bounds(topic, queue_id)?;
+        let last_stored_ms = core.store_time_ms(topic, queue_id, bounds.max - 1)?;
+        let offset = TopicOffset {
+            last_update_timestamp: last_stored_ms.unwrap_or(0),
+            max_offset: bounds.max,
+            min_offset: bounds.min,
+        };
+        table.offset_table.0.insert(core.queue(topic, queue_id), offset);
+    }
+    Ok(success_with(table.encode()))
+}
+
+/// The settings of all topics.
+pub fn all(core: &Core) -> Outcome {
+    let wrapper = core.topic_table();
+    let mut answer = success_with(wrapper.encode());
+    answer.ext_fields.insert("totalTopicNum", wrapper.topic_config_table.len());
+    Ok(answer)
+}
+
+/// The settings of one topic.
+pub fn one(core: &Core, topic: &str) -> Outcome {
+    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    Ok(success_with(known.config.encode()))
+}
+
+/// The system topics.
+pub fn system_topics(core: &Core) -> Outcome {
+    let table = core.topic_table().topic_config_table;
+    let topic_list = table.into_keys().filter(|topic| core.is_system_topic(topic)).collect();
+    success_json(&TopicList { topic_list, ..TopicList::default() })
+}
+
+impl Core {
+    /// Whether a topic is a system topic: its name is reserved in every cluster, or the brokers of this cluster
+    /// create it.
+    pub fn is_system_topic(&self, topic: &str) -> bool {
+        let cluster = &self.config.broker_cluster_name;
+        names::is_system_topic(topic)
+            || [cluster.as_str(), &self.config.broker_name].contains(&topic)
+            || names::is_reply_topic(topic, cluster)
+            || self.trace_topic() == Some(topic)
+    }
+
+    /// The topic for traces, if this group has one from its first start on.
+    pub fn trace_topic(&self) -> Option<&str> {
+        self.config.trace_topic_enable.then_some(self.config.msg_trace_topic_name.as_str())
+    }
+
+    /// The name of a queue of this broker group.
+    pub fn queue(&self, topic: &str, queue_id: i32) -> MessageQueue {
+        let broker_name = self.config.broker_name.clone();
+        MessageQueue { broker_name, queue_id, topic: self.whole_topic(topic).into_owned() }
+    }
+
+    /// All topics, with the version of their table.
+    pub fn topic_table(&self) -> TopicConfigSerializeWrapper {
+        let (topics, version) = self.view.topics();
+        let named = topics.into_iter().map(|topic| {
+            let topic_name = self.whole_topic(&topic.name).into_owned();
+            (topic_name.clone(), TopicConfig { topic_name, ..(*topic.config).clone() })
+        });
+        TopicConfigSerializeWrapper {
+            data_version: version,
+            topic_config_table: named.collect(),
+            ..TopicConfigSerializeWrapper::default()
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Delayed messages: they are stored in the queue of their delay level, with their destination in their properties.
+//!
+//! Invariant: a waiting message contains everything for its delivery, and [`crate::broker::lead::schedule`] uses
+//! nothing else. So any later leader can deliver it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use raftmq_engine::NewMessage;
+use raftmq_engine::state::schedule_topic;
+use raftmq_protocol::code::response;
+use raftmq_protocol::names;
+use raftmq_protocol::properties::{
+    self, DELAY, REAL_QID, REAL_TOPIC, TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS,
+};
+use raftmq_protocol::topic::TopicConfig;
+
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+
+/// A topic and queue: the destination of a message, or the place where it waits.
+pub struct Place {
+    /// Topic.
+    pub topic: Arc<str>,
+    /// Queue.
+    pub queue_id: i32,
+}
+
+/// The queue of a delay level in the schedule topic.
+pub fn queue_of_level(level: i32) -> i32 {
+    level - 1
+}
+
+/// The level whose messages wait in a queue of the schedule topic.
+pub fn level_of_queue(queue_id: i32) -> i32 {
+    queue_id + 1
+}
+
+/// Prepares a message for `destination` to wait as long as its delay level says. Returns the place where it waits.
+/// Levels above the highest count as the highest. If the message also has properties of a timed message, the level
+/// takes precedence. If the schedule topic does not exist yet, it is added to `create_topics`.
+pub fn park(
+    core: &Core,
+    destination: &Place,
+    level: i32,
+    message: &mut NewMessage,
+    create_topics: &mut Vec<Arc<TopicConfig>>,
+) -> Place {
+    let topic = match core.view.topic(names::SCHEDULE_TOPIC) {
+        Some(known) => known.name.clone(),
+        None => {
+            // The first leader of a new group has not created the topic yet.
+            create_topics.push(Arc::new(schedule_topic()));
+            Arc::from(names::SCHEDULE_TOPIC)
+        }
+    };
+    let level = level.min(core.config.message_delay_level.max());
+    let replaced = [DELAY, REAL_TOPIC, REAL_QID, TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS];
+    let mut properties = properties::without(&message.properties, &replaced);
+    properties::append(&mut properties, DELAY, &level.to_string());
+    properties::append_destination(&mut properties, &destination.topic, destination.queue_id);
+    message.properties = properties.freeze();
+    Place { topic, queue_id: queue_of_level(level) }
+}
+
+/// One of `queues` queues, in turn.
+pub fn any_queue(core: &Core, queues: i32) -> i32 {
+    let turn = core.producing.queue_turn.fetch_add(1, Ordering::Relaxed);
+    (turn % queues.max(1).cast_unsigned()).cast_signed()
+}
+
+/// The delay level in the text of a property.
+///
+/// # Errors
+/// When the text is not a number.
+pub fn level(text: &str) -> Result<i32, Failure> {
+    let level = text.parse::<i32>().map_err(|_| {
+        let remark = format!(
+            "the property DELAY is {text:?}, but must be a delay level, which is a whole number"
+        );
+        Failure::new(response::MESSAGE_ILLEGAL, remark)
+    })?;
+    Ok(level.max(0))
+}

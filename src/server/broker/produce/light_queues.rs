@@ -1,0 +1,84 @@
+//! Prepares messages that are to enter light queues, see [`light_queue`] and [`lite_topic`].
+
+use bytes::Bytes;
+use raftmq_engine::state::level;
+use raftmq_protocol::code::response;
+use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH, LITE_TOPIC};
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::{light_queue, lite_topic};
+
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+use crate::broker::lead::feature_level;
+
+/// Has a message for `topic` name the light queue of its lite topic, and checks that it can enter the light queues that
+/// it names. Brokers without light queues take the property for one of the user's, as RocketMQ's do.
+///
+/// # Errors
+/// When it cannot enter them, so that it would be missing there.
+pub fn prepare(
+    core: &Core,
+    topic: &str,
+    config: &TopicConfig,
+    message: &mut Bytes,
+) -> Result<(), Failure> {
+    let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
+    let lite = config.has_lite_topics().then(|| properties::get(message, LITE_TOPIC)).flatten();
+    let (what, needed, code) = match lite {
+        Some(name) => {
+            lite_topic::validate(name).map_err(|error| illegal(error.to_string()))?;
+            let queue = lite_topic::queue(topic, name);
+            *message = properties::with(message, INNER_MULTI_DISPATCH, &queue).freeze();
+            (LITE_TOPIC, level::LITE_TOPICS, response::LMQ_QUOTA_EXCEEDED)
+        }
+        None if core.view.has_light_queues() && light_queue::has_light_queues(topic) => {
+            (INNER_MULTI_DISPATCH, level::LIGHT_QUEUES, response::SYSTEM_ERROR)
+        }
+        None => return Ok(()),
+    };
+    let wanted = light_queue::wanted(message).map_err(|error| illegal(error.to_string()))?;
+    let Some(mut queues) = wanted else { return Ok(()) };
+    // Who may send to one topic has no right to the lite topics of another.
+    let is_of_another =
+        |queue: &&str| lite_topic::is_queue(queue) && !lite_topic::is_below(queue, topic);
+    if let Some(queue) = queues.clone().find(is_of_another) {
+        return Err(illegal(format!(
+            "{queue} belongs to a lite topic of another topic than {topic}"
+        )));
+    }
+    feature_level::require(core.view.level(), needed, &format!("a message with {what}"))?;
+    let queues_max = core.config.max_lmq_consume_queue_num;
+    let is_one_too_many = core.view.with_state(|state| {
+        let known = state.light_queues();
+        known.count() >= queues_max && queues.any(|queue| known.get(queue).is_none())
+    });
+    if is_one_too_many {
+        let remark = format!(
+            "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED] this broker has {queues_max} light queues with messages, which is \
+             maxLmqConsumeQueueNum: raise it, or wait until old messages are removed"
+        );
+        return Err(Failure::new(code, remark));
+    }
+    Ok(())
+}
+
+/// Checks that a topic to which a message is sent is no light queue.
+///
+/// # Errors
+/// When it is one.
+pub fn refuse(core: &Core, topic: &str) -> Result<(), Failure> {
+    if core.view.is_light_queue(topic) {
+        let remark = match lite_topic::parts(topic) {
+            Some((parent, name)) => format!(
+                "{topic} is the queue of a lite topic: send the message to {parent}, with the property \
+                 {LITE_TOPIC}={name}"
+            ),
+            None => format!(
+                "{topic} is a light queue: send the message to a topic, with the property \
+                 {INNER_MULTI_DISPATCH}={topic}"
+            ),
+        };
+        return Err(Failure::new(response::NO_PERMISSION, remark));
+    }
+    Ok(())
+}

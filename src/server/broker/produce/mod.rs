@@ -1,0 +1,46 @@
+//! Stores messages that producers send or that consumers send back.
+
+use std::net::SocketAddr;
+use std::sync::atomic::AtomicU32;
+
+use raftmq_protocol::message_id::UniqueIdGenerator;
+
+use self::reply::OtherGroups;
+
+pub mod delayed;
+pub mod light_queues;
+pub(crate) mod mirrored;
+pub mod priority;
+pub mod recall;
+pub mod reply;
+pub mod send;
+pub mod send_back;
+pub mod timers;
+pub mod transactions;
+
+/// The shared parts for storing messages only.
+pub struct Producing {
+    /// Creates unique keys for messages that arrive without one.
+    unique_ids: UniqueIdGenerator,
+    /// The next queue for a delayed message whose destination may be any queue. The queue is chosen before the
+    /// message waits.
+    queue_turn: AtomicU32,
+    /// Whose turn it is to move the progress of timers on, so that delivery and retention do not get in each other's
+    /// way.
+    pub timers_turn: tokio::sync::Mutex<()>,
+    /// The brokers to which clients that wait for a reply may be connected, if not to this one.
+    other_groups: OtherGroups,
+}
+
+impl Producing {
+    /// The parts of a broker with this address.
+    pub fn new(address: SocketAddr) -> Producing {
+        let (process, port) = (raftmq_base::process::number(), u32::from(address.port()));
+        Producing {
+            unique_ids: UniqueIdGenerator::new(address.ip(), process, port),
+            queue_turn: AtomicU32::new(0),
+            timers_turn: tokio::sync::Mutex::new(()),
+            other_groups: OtherGroups::default(),
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Messages with a priority. Their topic has the type PRIORITY, and each of its queues is for one priority: queue 0 for
+//! the lowest. Consumers that pop look at the highest queue first.
+//!
+//! Invariant: messages with the same priority are in the same queue, in the order of their sends.
+
+use raftmq_protocol::properties::{self, PRIORITY, SHARDING_KEY};
+use raftmq_protocol::topic::TopicConfig;
+
+/// The queue for a message that need not wait; none if its topic has no priorities, or the message has none.
+pub fn queue(topic: &TopicConfig, message: &[u8]) -> Option<i32> {
+    if !topic.has_priorities() || properties::get(message, SHARDING_KEY).is_some() {
+        return None;
+    }
+    let priority: i64 = properties::get(message, PRIORITY)?.parse().ok()?;
+    let highest = i64::from(topic.write_queue_nums) - 1;
+    i32::try_from(priority.min(highest).max(0)).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn queue_of(kind: &str, properties: &[(&str, &str)]) -> Option<i32> {
+        let mut topic = TopicConfig::new("T", 4, 6);
+        topic.attributes.insert("message.type".to_owned(), kind.to_owned());
+        let mut text = bytes::BytesMut::new();
+        properties.iter().for_each(|(name, value)| properties::append(&mut text, name, value));
+        queue(&topic, &text)
+    }
+
+    #[test]
+    fn each_priority_has_its_queue_while_there_are_enough() {
+        for (priority, queue) in [("0", 0), ("3", 3), ("4", 3), ("99999999999", 3), ("-1", 0)] {
+            assert_eq!(queue_of("PRIORITY", &[(PRIORITY, priority)]), Some(queue), "{priority}");
+        }
+        assert_eq!(queue_of("NORMAL", &[(PRIORITY, "1")]), None);
+        assert_eq!(queue_of("PRIORITY", &[(PRIORITY, "high")]), None);
+        assert_eq!(queue_of("PRIORITY", &[("a", "1")]), None);
+        assert_eq!(queue_of("PRIORITY", &[(PRIORITY, "1"), (SHARDING_KEY, "g")]), None);
+    }
+}

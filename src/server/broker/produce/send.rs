@@ -1,0 +1,543 @@
+//! Handles sends: single messages, batches, and messages that clients send to retry topics.
+//!
+//! A send is checked and proposed on the task that reads the connection. The task that applies its entry answers it.
+//! Message bodies stay slices of the received frame until the sequencer copies them into the entry.
+//!
+//! Invariant: success is answered only for messages that are committed and applied. If the outcome is unknown, the
+//! answer has a code on which clients send again.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use raftmq_engine::state::level;
+use raftmq_engine::{
+    KeyedProposal, MessageKey, MessagesProposal, NewMessage, PlacedMessage, Proposal, SendOutcome,
+    SendReply, Stored, TransactionChange, TransactionOutcome, TransactionProposal, deduplicates,
+};
+use raftmq_net::remoting::header::SendHeader;
+use raftmq_net::remoting::{ExtFields, ExtValue, ExtWriter, RemotingCommand, Request};
+use raftmq_protocol::batch;
+use raftmq_protocol::code::response;
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::names::{self, REGION};
+use raftmq_protocol::properties::{self, PROPERTIES_BYTES_MAX};
+use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_replication::machine::Refusal;
+use smallvec::{SmallVec, smallvec};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::delayed::{self, Place};
+use super::light_queues;
+use super::priority;
+use super::recall;
+use super::reply;
+use super::timers;
+use super::transactions;
+use crate::broker::answer::{Failure, Outcome, refuse, success};
+use crate::broker::consume::offsets::check_queue;
+use crate::broker::core::Core;
+use crate::broker::forward::{self, hand_over};
+use crate::broker::lead::feature_level;
+
+/// The most messages in one batch.
+const BATCH_MESSAGES_MAX: usize = 65_536;
+/// From this size on, a body needs an entry that earlier versions do not accept.
+const LARGE_BYTES: usize = 16 << 20;
+/// Room for the unique key and the region.
+const ADDED_BYTES: usize = 80;
+/// Left free for the destination of a message that has to wait.
+const DESTINATION_BYTES: usize = 1_024;
+
+/// A send request after its header was parsed.
+pub struct Sending<'a> {
+    /// The fields of the request.
+    pub header: SendHeader<'a>,
+    /// One message, or an encoded batch.
+    pub body: &'a Bytes,
+    /// The address of the producer.
+    pub born_host: SocketAddr,
+}
+
+impl<'a> Sending<'a> {
+    fn read(command: &'a RemotingCommand, peer: SocketAddr) -> Result<Sending<'a>, Failure> {
+        let header = SendHeader::decode(command.code, &command.ext_fields)?;
+        let born_host = forward::born_host(command, peer);
+        Ok(Sending { header, body: &command.body, born_host })
+    }
+}
+
+/// A send that has passed all checks.
+pub struct Checked {
+    topic: Arc<str>,
+    create_topics: Vec<Arc<TopicConfig>>,
+    messages: SmallVec<[NewMessage; 1]>,
+    queue_id: i32,
+    keyed: Option<Keyed>,
+    /// The change that opens a transaction, if this is a half message.
+    opens: Option<TransactionChange>,
+    told: Told,
+}
+
+/// The keys of messages for a topic that deduplicates.
+struct Keyed {
+    /// The topic to which the messages were sent, even if they wait elsewhere.
+    topic: Arc<str>,
+    keys: Vec<MessageKey>,
+}
+
+impl Checked {
+    /// Messages that go to their queue at once.
+    fn at_once(
+        topic: Arc<str>,
+        create_topics: Vec<Arc<TopicConfig>>,
+        messages: SmallVec<[NewMessage; 1]>,
+        queue_id: i32,
+        keyed: Option<Keyed>,
+    ) -> Checked {
+        let told = Told::default();
+        Checked { topic, create_topics, messages, queue_id, keyed, opens: None, told }
+    }
+}
+
+/// Fields in the answer to the sender of a message that has to wait.
+#[derive(Default)]
+struct Told {
+    /// The queue to which a delayed message will go.
+    real_queue_id: Option<i32>,
+    /// The id of the transaction that a half message opens.
+    transaction_id: Option<String>,
+    /// The handle by which a timed message can be recalled.
+    recall_handle: Option<String>,
+}
+
+/// Special treatment that a message's properties ask for, and which of the usual properties it has.
+#[derive(Default)]
+struct Features {
+    has_unique_key: bool,
+    has_region: bool,
+    half: bool,
+    timed: bool,
+    /// The delivery time, if the message has to wait for one.
+    due_ms: Option<i64>,
+    /// Whether the sender waits for a reply.
+    request: bool,
+    /// The delay level, or zero for none.
+    delay_level: i32,
+}
+
+/// Handles a send request.
+pub fn handle(core: &Arc<Core>, request: Request) {
+    let read = Sending::read(&request.command, request.connection.peer_addr());
+    if let Ok(sending) = &read {
+        reply::note_requester(core, &sending.header, &request);
+    }
+    if !core.serving() {
+        return hand_over(core, request, Instant::now(), send_and_wait);
+    }
+    let mut checked = match read.and_then(|sending| check(core, &sending)) {
+        Ok(checked) => checked,
+        Err(failure) => {
+            core.stats.put_failed.count(1, 0);
+            return refuse(request.responder, &failure);
+        }
+    };
+    let (reply_core, told) = (core.clone(), std::mem::take(&mut checked.told));
+    propose(
+        core,
+        checked,
+        Box::new(move |outcome| match outcome {
+            SendOutcome::Stored(stored) => {
+                request.responder.respond_with(response::SUCCESS, |fields| {
+                    stored_fields(reply_core.identity.address, &stored, &told, fields);
+                });
+            }
+            SendOutcome::Refused(Refusal::NotLeader { .. }) => {
+                // The time limit starts again here, because the message may still be stored even if the request is
+                // given up.
+                hand_over(&reply_core, request, Instant::now(), send_and_wait);
+            }
+            refused => {
+                reply_core.stats.put_failed.count(1, 0);
+                refuse(request.responder, &failure_of(&reply_core, refused, &request.command));
+            }
+        }),
+    );
+}
+
+/// Handles a send request that already has a task of its own.
+async fn send_and_wait(core: Arc<Core>, command: RemotingCommand, peer: SocketAddr) -> Outcome {
+    let mut checked = check(&core, &Sending::read(&command, peer)?)?;
+    let told = std::mem::take(&mut checked.told);
+    let (tell, heard) = oneshot::channel();
+    propose(
+        &core,
+        checked,
+        Box::new(move |outcome| {
+            // The send fails if the request was given up and its task no longer waits.
+            let _ = tell.send(outcome);
+        }),
+    );
+    match heard.await.unwrap_or(SendOutcome::Refused(Refusal::Unknown)) {
+        SendOutcome::Stored(stored) => {
+            let mut answer = success();
+            stored_fields(core.identity.address, &stored, &told, &mut answer.ext_fields);
+            Ok(answer)
+        }
+        refused => Err(failure_of(&core, refused, &command)),
+    }
+}
+
+/// Proposes a checked send. `reply` is called after the messages are committed and applied.
+pub fn propose(core: &Core, checked: Checked, reply: SendReply) {
+    let Checked { topic, create_topics, messages, queue_id, keyed, opens, told: _ } = checked;
+    let proposal = match opens {
+        None => {
+            Proposal::Messages(MessagesProposal { topic, create_topics, messages, queue_id, reply })
+        }
+        Some(change) => {
+            let message = messages.into_iter().next();
+            let message =
+                message.map(|message| PlacedMessage { topic, queue_id, create_topics, message });
+            let reply = Box::new(move |outcome: TransactionOutcome| reply(outcome.into()));
+            Proposal::Transaction(TransactionProposal { change, message, reply })
+        }
+    };
+    let proposal = match keyed {
+        None => proposal,
+        Some(Keyed { topic, keys }) => KeyedProposal::wrap(&topic, keys, proposal),
+    };
+    if let Err((proposal, refusal)) = core.replica.propose(proposal) {
+        proposal.refused(refusal);
+    }
+}
+
+fn failure_of(core: &Core, outcome: SendOutcome, command: &RemotingCommand) -> Failure {
+    let topic_of = |command: &RemotingCommand| {
+        let header = SendHeader::decode(command.code, &command.ext_fields);
+        header.map(|header| header.topic.to_owned()).unwrap_or_default()
+    };
+    match outcome {
+        SendOutcome::Refused(refusal) => core.why_refused(refusal),
+        // The topic was deleted after the check.
+        SendOutcome::TopicNotFound | SendOutcome::Stored(_) => {
+            Failure::no_topic(&topic_of(command))
+        }
+    }
+}
+
+/// A target for the fields of an answer: the connection's buffer, or a command.
+trait Fields {
+    fn set(&mut self, key: &str, value: impl ExtValue);
+}
+
+impl Fields for ExtWriter<'_> {
+    fn set(&mut self, key: &str, value: impl ExtValue) {
+        self.put(key, value);
+    }
+}
+
+impl Fields for ExtFields {
+    fn set(&mut self, key: &str, value: impl ExtValue) {
+        self.insert(key, value);
+    }
+}
+
+fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &mut impl Fields) {
+    let id = |position: raft_log::Position| OffsetMessageId {
+        store_host,
+        offset: position.0.cast_signed(),
+    };
+    if stored.more_positions.is_empty() {
+        fields.set("msgId", id(stored.first_position).text().as_str());
+    } else {
+        let ids: Vec<String> =
+            stored.positions().map(|position| id(position).to_string()).collect();
+        fields.set("msgId", ids.join(","));
+    }
+    // A copy may have been sent to another queue than the first message.
+    let told_queue_id = told.real_queue_id.filter(|_| !stored.is_copy);
+    fields.set("queueId", told_queue_id.unwrap_or(stored.queue_id));
+    fields.set("queueOffset", stored.first_queue_offset);
+    if let Some(transaction_id) = &told.transaction_id {
+        fields.set("transactionId", transaction_id.as_str());
+    }
+    if let Some(recall_handle) = &told.recall_handle {
+        fields.set("recallHandle", recall_handle.as_str());
+    }
+    fields.set(properties::MSG_REGION, REGION);
+    fields.set(properties::TRACE_ON, true);
+}
+
+/// Checks whether a send may be stored, and prepares its messages.
+pub fn check(core: &Core, sending: &Sending<'_>) -> Result<Checked, Failure> {
+    let header = &sending.header;
+    core.check_accepts_messages()?;
+    names::validate_topic(header.topic).map_err(|error| Failure::invalid(error.to_string()))?;
+    if names::is_closed_to_clients(header.topic) {
+        let remark = format!("Sending message to topic[{}] is forbidden.", header.topic);
+        return Err(Failure::new(response::NO_PERMISSION, remark));
+    }
+    light_queues::refuse(core, header.topic)?;
+    let exhausted = out_of_retries(core, header)?;
+    let topic = exhausted.as_deref().unwrap_or(header.topic);
+    let (topic, config, mut create_topics) = topic_or_template(core, topic, header)?;
+    if !permission::is_writable(config.perm) {
+        let remark = format!("the topic[{topic}] sending message is forbidden");
+        return Err(Failure::new(response::NO_PERMISSION, remark));
+    }
+    let queue_id = if exhausted.is_some() { 0 } else { header.queue_id };
+    if queue_id >= 0 {
+        check_queue(queue_id, config.queue_nums(), &topic)?;
+    } else if config.write_queue_nums == 0 {
+        return Err(Failure::invalid(format!("the topic[{topic}] has no queue to write to")));
+    }
+    if header.batch {
+        let mut messages = batch_messages(core, sending)?;
+        for message in &mut messages {
+            light_queues::prepare(core, &topic, &config, &mut message.properties)?;
+        }
+        let keyed = keyed(&topic, &config, &messages);
+        return Ok(Checked::at_once(topic, create_topics, messages, queue_id, keyed));
+    }
+    let (mut message, Features { half, delay_level, due_ms, .. }) =
+        single_message(core, sending, exhausted.is_some())?;
+    let keyed = keyed(&topic, &config, std::slice::from_ref(&message));
+    if delay_level == 0 && !half && due_ms.is_none() {
+        light_queues::prepare(core, &topic, &config, &mut message.properties)?;
+        let queue_id = priority::queue(&config, &message.properties).unwrap_or(queue_id);
+        return Ok(Checked::at_once(topic, create_topics, smallvec![message], queue_id, keyed));
+    }
+    let real_queue_id = match queue_id {
+        0.. => queue_id,
+        _ => delayed::any_queue(core, config.write_queue_nums),
+    };
+    let destination = Place { topic, queue_id: real_queue_id };
+    let (create, mut told) = (&mut create_topics, Told::default());
+    told.real_queue_id = Some(real_queue_id);
+    let (opens, place) = if half {
+        let group = header.producer_group;
+        let (opens, place) = transactions::park(core, &destination, group, &mut message, create)?;
+        let id = properties::get(&message.properties, properties::UNIQ_KEY);
+        told.transaction_id = id.map(str::to_owned);
+        (Some(opens), place)
+    } else if let Some(due_ms) = due_ms {
+        let place = timers::park(core, &destination, due_ms, &mut message, create);
+        told.recall_handle = recall::handle(core, &message.properties);
+        (None, place)
+    } else {
+        (None, delayed::park(core, &destination, delay_level, &mut message, create))
+    };
+    check_properties(&message.properties)?;
+    // A message that waits has no fewer properties than when it is delivered.
+    light_queues::prepare(core, &destination.topic, &config, &mut message.properties)?;
+    let Place { topic, queue_id } = place;
+    let messages = smallvec![message];
+    Ok(Checked { topic, create_topics, messages, queue_id, keyed, opens, told })
+}
+
+/// The keys of messages, if their topic deduplicates.
+fn keyed(topic: &Arc<str>, config: &TopicConfig, messages: &[NewMessage]) -> Option<Keyed> {
+    if !deduplicates(topic, config) {
+        return None;
+    }
+    let keys = messages.iter().map(|message| MessageKey::of(topic, &message.properties));
+    Some(Keyed { topic: topic.clone(), keys: keys.collect::<Option<_>>()? })
+}
+
+/// The topic, its settings, and the topics to create for it.
+type Destination = (Arc<str>, Arc<TopicConfig>, Vec<Arc<TopicConfig>>);
+
+fn topic_or_template(
+    core: &Core,
+    topic: &str,
+    header: &SendHeader<'_>,
+) -> Result<Destination, Failure> {
+    if let Some(known) = core.view.topic(topic) {
+        return Ok((known.name.clone(), known.config.clone(), Vec::new()));
+    }
+    let config = if names::is_retry_topic(topic) || names::is_dead_letter_topic(topic) {
+        TopicConfig::new(topic, 1, permission::READ_WRITE)
+    } else {
+        let template = template(core, header).ok_or_else(|| Failure::no_topic(topic))?;
+        let queues = header.default_topic_queue_nums.min(template.write_queue_nums).max(1);
+        TopicConfig::new(topic, queues, template.perm & !permission::INHERIT)
+    };
+    let config = Arc::new(config);
+    Ok((Arc::from(topic), config.clone(), vec![config]))
+}
+
+/// The settings for a topic that this send creates; none if it may not create the topic.
+fn template(core: &Core, header: &SendHeader<'_>) -> Option<Arc<TopicConfig>> {
+    let automatic = header.default_topic == names::AUTO_CREATE_TOPIC;
+    if automatic && !core.live.auto_create_topic_enable() {
+        return None;
+    }
+    match core.view.topic(header.default_topic) {
+        Some(known) => Some(known.config.clone()).filter(|c| permission::is_inherited(c.perm)),
+        // The first leader of a new group has not created this topic yet.
+        None if automatic => Some(Arc::new(TopicConfig::new(
+            names::AUTO_CREATE_TOPIC,
+            core.config.default_topic_queue_nums,
+            permission::READ_WRITE | permission::INHERIT,
+        ))),
+        None => None,
+    }
+}
+
+/// The dead letter topic, if a message that is sent to a retry topic has used up its attempts.
+fn out_of_retries(core: &Core, header: &SendHeader<'_>) -> Result<Option<String>, Failure> {
+    if !names::is_retry_topic(header.topic) {
+        return Ok(None);
+    }
+    if header.batch {
+        let remark = "a batch cannot be sent to a retry topic";
+        return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
+    }
+    let group = core.group_of_topic(header.topic);
+    let group = group.ok_or_else(|| Failure::no_group(header.topic))?;
+    let config = core.view.group(&group).ok_or_else(|| Failure::no_group(&group))?;
+    let retries_max = header.max_reconsume_times.unwrap_or(config.retry_max_times);
+    // Consumers in order retry a message at the head of its queue, and send back only messages that they give up.
+    // From the retry topic such a message would come out of order.
+    let exhausted =
+        header.reconsume_times > retries_max.max(0) || core.view.consumes_in_order(&group);
+    Ok(exhausted.then(|| names::kept_topic(names::dead_letter_topic(&group))))
+}
+
+/// A single message and its delay level, or zero for none.
+fn single_message(
+    core: &Core,
+    sending: &Sending<'_>,
+    dead_letter: bool,
+) -> Result<(NewMessage, Features), Failure> {
+    let header = &sending.header;
+    check_body(core, sending.body.len())?;
+    let given = header.properties.as_bytes();
+    check_properties(given)?;
+    let mut features = features(given)?;
+    // A message of a transaction that is retried is an ordinary message.
+    let comes_again = header.reconsume_times > 0 && features.delay_level > 0;
+    features.half &= !comes_again && !dead_letter;
+    // A delay level takes precedence, and a dead letter does not wait.
+    if features.timed && features.delay_level == 0 && !dead_letter {
+        features.due_ms = timers::waits_until(core, given, core.replica.wall_clock_ms())?;
+    }
+    let mut properties = completed(core, given, &features);
+    if features.request {
+        // The consumer's client derives the topic for the reply from the cluster's name.
+        let cluster = &core.config.broker_cluster_name;
+        properties = properties::with(&properties, properties::CLUSTER, cluster).freeze();
+    }
+    if dead_letter {
+        features.delay_level = 0;
+        properties = properties::without(&properties, &[properties::DELAY]).freeze();
+    }
+    check_properties(&properties)?;
+    let content = (header.flag, sending.body.clone(), properties);
+    Ok((new_message(core, sending, content), features))
+}
+
+/// A message from the common fields of its request, and its own flag, body and properties.
+fn new_message(
+    core: &Core,
+    Sending { header, born_host, .. }: &Sending<'_>,
+    (flag, body, properties): (i32, Bytes, Bytes),
+) -> NewMessage {
+    NewMessage {
+        flag,
+        sys_flag: header.sys_flag,
+        born_timestamp_ms: header.born_timestamp_ms,
+        born_host: *born_host,
+        store_host: core.identity.address,
+        reconsume_times: header.reconsume_times,
+        prepared_transaction_offset: 0,
+        body,
+        properties,
+    }
+}
+
+fn batch_messages(
+    core: &Core,
+    sending: &Sending<'_>,
+) -> Result<SmallVec<[NewMessage; 1]>, Failure> {
+    check_body(core, sending.body.len())?;
+    let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
+    let elements = batch::decode(sending.body.clone(), BATCH_MESSAGES_MAX)
+        .map_err(|error| illegal(error.to_string()))?;
+    let message = |element: batch::BatchElement| {
+        let features = features(&element.properties)?;
+        if features.half {
+            return Err(illegal("messages of a batch cannot be in a transaction".to_owned()));
+        }
+        if features.delay_level > 0 {
+            return Err(illegal("messages of a batch cannot be delayed".to_owned()));
+        }
+        if features.timed {
+            return Err(illegal("messages of a batch cannot have a delivery time".to_owned()));
+        }
+        let properties = completed(core, &element.properties, &features);
+        check_properties(&properties)?;
+        let content = (element.flag, element.body, properties);
+        Ok(new_message(core, sending, content))
+    };
+    elements.into_iter().map(message).collect()
+}
+
+pub(super) fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
+    let bytes_max = core.config.max_message_size;
+    if bytes > bytes_max {
+        let remark =
+            format!("the message body of {bytes} bytes exceeds maxMessageSize {bytes_max}");
+        return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
+    }
+    if bytes >= LARGE_BYTES {
+        let what = "a message of 16 MiB or more";
+        feature_level::require(core.view.level(), level::LARGE_MESSAGES, what)?;
+    }
+    Ok(())
+}
+
+fn check_properties(properties: &[u8]) -> Result<(), Failure> {
+    let bytes = properties.len();
+    if bytes > PROPERTIES_BYTES_MAX {
+        let remark = format!("the properties of {bytes} bytes exceed {PROPERTIES_BYTES_MAX}");
+        return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
+    }
+    Ok(())
+}
+
+/// The special treatment that the properties ask for.
+fn features(properties: &[u8]) -> Result<Features, Failure> {
+    let mut features = Features::default();
+    for (name, value) in properties::iter(properties) {
+        match name {
+            b"UNIQ_KEY" => features.has_unique_key = true,
+            b"MSG_REGION" => features.has_region = true,
+            b"TRAN_MSG" => features.half = value.eq_ignore_ascii_case(b"true"),
+            b"REPLY_TO_CLIENT" => features.request = true,
+            b"DELAY" => features.delay_level = delayed::level(&String::from_utf8_lossy(value))?,
+            b"TIMER_DELAY_SEC" | b"TIMER_DELAY_MS" | b"TIMER_DELIVER_MS" => features.timed = true,
+            _ => {}
+        }
+    }
+    Ok(features)
+}
+
+/// The properties to store: those of the client, a unique key, and the region.
+///
+/// Tools look messages up by the unique key. Consumers' clients write no trace of a message without a region.
+fn completed(core: &Core, given: &[u8], features: &Features) -> Bytes {
+    let &Features { has_unique_key, has_region, .. } = features;
+    let mut completed = BytesMut::with_capacity(given.len() + ADDED_BYTES);
+    completed.extend_from_slice(given);
+    if !has_unique_key {
+        let unique_key = core.producing.unique_ids.next(raftmq_base::clock::now_ms());
+        properties::append(&mut completed, properties::UNIQ_KEY, &unique_key);
+    }
+    if !has_region && completed.len() + ADDED_BYTES + DESTINATION_BYTES <= PROPERTIES_BYTES_MAX {
+        properties::append(&mut completed, properties::MSG_REGION, REGION);
+    }
+    completed.freeze()
+}

@@ -1,0 +1,356 @@
+//! Transactions: half messages that wait for their producer's decision.
+//!
+//! A half message is stored in the half topic, with its destination in its properties. When its producer commits,
+//! one entry contains both the message for its topic and the end of the transaction
+//! ([`raftmq_engine::TransactionProposal`]).
+//!
+//! Invariant: a transaction has one outcome, whichever member leads and however often the producer repeats its
+//! decision. If a transaction cannot be committed now, it stays open, and its producers are asked again.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raftmq_engine::state::{Transaction, level};
+use raftmq_engine::{
+    FetchLimits, FetchStatus, KeyedProposal, MessageKey, NewMessage, PlacedMessage, Proposal,
+    TransactionChange, TransactionOutcome, TransactionProposal, deduplicates,
+};
+use raftmq_net::remoting::header::{EndTransactionHeader, ResumeTransactionHeader};
+use raftmq_protocol::code::response;
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::names::{TRANSACTION_GIVEN_UP_TOPIC, TRANSACTION_HALF_TOPIC};
+use raftmq_protocol::properties::{
+    self, CHECK_IMMUNITY_TIME_IN_SECONDS, DELAY, PGROUP, REAL_QID, REAL_TOPIC,
+    TRANSACTION_CHECK_TIMES, TRANSACTION_ID, UNIQ_KEY,
+};
+use raftmq_protocol::record::RecordView;
+use raftmq_protocol::sysflag;
+use raftmq_protocol::topic::{TopicConfig, permission};
+
+use super::delayed::{self, Place};
+use super::timers;
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+use crate::broker::lead::{due, feature_level};
+use crate::broker::operate::message;
+
+/// The most open transactions, not counting those that are being sent. They take about 150 MB of memory.
+const OPEN_MAX: usize = 1_000_000;
+/// The half topic and the topic of given-up messages have one queue each.
+const QUEUE_ID: i32 = 0;
+const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
+
+/// An open transaction with its half message.
+pub struct Half {
+    /// The id of the transaction.
+    pub transaction: i64,
+    /// The state of the transaction.
+    pub open: Transaction,
+    /// The record of the half message.
+    pub record: Bytes,
+}
+
+/// Prepares a message to wait until its producer commits it, and then to go to `destination`. Returns the change
+/// that opens the transaction, and the place where the message waits. If the half topic does not exist yet, it is
+/// added to `create_topics`.
+///
+/// # Errors
+/// When the group cannot open a transaction now.
+pub fn park(
+    core: &Core,
+    destination: &Place,
+    sender_group: &str,
+    message: &mut NewMessage,
+    create_topics: &mut Vec<Arc<TopicConfig>>,
+) -> Result<(TransactionChange, Place), Failure> {
+    if core.config.reject_transaction_message {
+        let address = &core.identity.told_address;
+        let remark = format!("the broker[{address}] sending transaction message is forbidden");
+        return Err(Failure::new(response::NO_PERMISSION, remark));
+    }
+    feature_level::require(core.view.level(), level::TRANSACTIONS, "a transaction")?;
+    if core.view.with_state(|state| state.transactions().count()) >= OPEN_MAX {
+        return Err(Failure::unavailable(format!(
+            "{OPEN_MAX} transactions are open, which is the limit: commit or roll back some, then \
+             send it again"
+        )));
+    }
+    let text = |key| properties::get(&message.properties, key);
+    let producer_group = Arc::from(text(PGROUP).unwrap_or(sender_group));
+    let seconds = text(CHECK_IMMUNITY_TIME_IN_SECONDS).and_then(|text| text.parse::<i64>().ok());
+    let immunity_ms = seconds.filter(|seconds| *seconds >= 0).map(|s| s.saturating_mul(1000));
+    let check_after_ms = immunity_ms.unwrap_or(core.config.transaction_time_out_ms);
+    let replaced = [REAL_TOPIC, REAL_QID, TRANSACTION_ID];
+    let mut waiting = properties::without(&message.properties, &replaced);
+    properties::append(&mut waiting, TRANSACTION_ID, text(UNIQ_KEY).unwrap_or_default());
+    properties::append_destination(&mut waiting, &destination.topic, destination.queue_id);
+    message.properties = waiting.freeze();
+    message.sys_flag &= !sysflag::TRANSACTION_ROLLBACK;
+    let place = system_place(core, TRANSACTION_HALF_TOPIC, create_topics);
+    Ok((TransactionChange::Open { producer_group, check_after_ms, resumes: None }, place))
+}
+
+/// Ends a transaction with the outcome that its producer reports (37).
+///
+/// # Errors
+/// When the transaction has already ended, with this or another outcome, or when the end cannot be written now.
+pub async fn end(core: &Core, header: &EndTransactionHeader) -> Result<(), Failure> {
+    let commits = match header.commit_or_rollback {
+        // The producer does not know the outcome yet.
+        0 => return Ok(()),
+        sysflag::TRANSACTION_COMMIT => true,
+        sysflag::TRANSACTION_ROLLBACK => false,
+        other => {
+            return Err(Failure::invalid(format!(
+                "commitOrRollback is {other}, but must be 0 (unknown), 8 (commit) or 12 (rollback)"
+            )));
+        }
+    };
+    let transaction = header.transaction;
+    let half = half(core, transaction)?.ok_or_else(|| not_open(transaction))?;
+    let record = half.parse()?;
+    let wrong = |what: &str| Err(Failure::new(response::SYSTEM_ERROR, format!("The {what} wrong")));
+    if *half.open.producer_group != *header.producer_group {
+        return wrong("producer group");
+    }
+    if first_position(&record) != header.commit_log_offset {
+        return wrong("commit log offset");
+    }
+    let message = if commits { Some(committed(core, &half, &record)?) } else { None };
+    mistake!(CommitsBeforeEnding => let message = commit_apart(core, message).await?);
+    match propose(core, TransactionChange::End { transaction }, message).await? {
+        true => {
+            let counted = if commits { &core.stats.committed } else { &core.stats.rolled_back };
+            counted.count(1, 0);
+            Ok(())
+        }
+        false => Err(not_open(transaction)),
+    }
+}
+
+/// Opens a given-up transaction again for an operator, so that producers are asked again (323).
+///
+/// # Errors
+/// When the message is not a given-up one, or its transaction was already opened again.
+pub async fn resume(core: &Core, header: &ResumeTransactionHeader) -> Result<(), Failure> {
+    let id = OffsetMessageId::decode(&header.msg_id)
+        .map_err(|error| Failure::invalid(error.to_string()))?;
+    let stored = message::stored_at(core, id.offset)?;
+    let record = RecordView::parse(&stored).map_err(|_| unreadable(id.offset))?;
+    if record.topic != TRANSACTION_GIVEN_UP_TOPIC || !record.body_is_intact() {
+        let remark = format!("message {id} is not one of {TRANSACTION_GIVEN_UP_TOPIC}");
+        return Err(Failure::invalid(remark));
+    }
+    let change = TransactionChange::Open {
+        producer_group: Arc::from(record.property(PGROUP).unwrap_or_default()),
+        check_after_ms: 0,
+        resumes: Some(record.queue_offset),
+    };
+    let again = properties::without(record.properties, &[TRANSACTION_CHECK_TIMES]).freeze();
+    let message = NewMessage {
+        properties: again,
+        prepared_transaction_offset: 0,
+        ..NewMessage::like(&record, &stored, core.identity.address)
+    };
+    match propose(core, change, Some(placed(core, TRANSACTION_HALF_TOPIC, message))).await? {
+        true => Ok(()),
+        false => Err(Failure::new(
+            response::ILLEGAL_OPERATION,
+            format!("the transaction of message {id} has been resumed before"),
+        )),
+    }
+}
+
+/// An open transaction with its half message; none if it is not open.
+///
+/// # Errors
+/// When the message cannot be read.
+pub fn half(core: &Core, transaction: i64) -> Result<Option<Half>, Failure> {
+    let open = core.view.with_state(|state| state.transactions().get(transaction).cloned());
+    let Some(open) = open else { return Ok(None) };
+    let half =
+        core.view.fetch(TRANSACTION_HALF_TOPIC, QUEUE_ID, open.half_offset, ONE_MESSAGE, None)?;
+    if half.status != FetchStatus::Found {
+        return Err(unreadable(transaction));
+    }
+    Ok(Some(Half { transaction, open, record: half.records }))
+}
+
+/// Ends a transaction whose producers never reported an outcome. Moves its message to a topic in which an operator
+/// finds it.
+///
+/// # Errors
+/// When the transaction has to stay open for now.
+pub async fn give_up(core: &Core, half: &Half) -> Result<(), Failure> {
+    let record = half.parse()?;
+    let message = NewMessage {
+        properties: half.checked(&record),
+        prepared_transaction_offset: 0,
+        ..NewMessage::like(&record, &half.record, core.identity.address)
+    };
+    let message = placed(core, TRANSACTION_GIVEN_UP_TOPIC, message);
+    let change = TransactionChange::End { transaction: half.transaction };
+    propose(core, change, Some(message)).await.map(drop)
+}
+
+/// Stores a half message again, because its part of the log is about to be removed. Its transaction stays open.
+///
+/// # Errors
+/// When the message could not be stored.
+pub async fn keep(core: &Core, half: &Half) -> Result<(), Failure> {
+    let record = half.parse()?;
+    let message = NewMessage {
+        prepared_transaction_offset: first_position(&record),
+        ..NewMessage::like(&record, &half.record, core.identity.address)
+    };
+    let message = placed(core, TRANSACTION_HALF_TOPIC, message);
+    let change = TransactionChange::Keep { transaction: half.transaction };
+    propose(core, change, Some(message)).await.map(drop)
+}
+
+impl Half {
+    /// Parses the record and checks its body. A copy gets a new checksum, so damage could not be detected later.
+    ///
+    /// # Errors
+    /// When the record is damaged.
+    pub fn parse(&self) -> Result<RecordView<'_>, Failure> {
+        let record = RecordView::parse(&self.record).ok().filter(RecordView::body_is_intact);
+        record.ok_or_else(|| unreadable(self.transaction))
+    }
+
+    /// The properties of the message, with the number of checks so far.
+    pub fn checked(&self, record: &RecordView<'_>) -> Bytes {
+        match self.open.checks {
+            0 => self.record.slice_ref(record.properties),
+            checks => {
+                let checks = checks.to_string();
+                properties::with(record.properties, TRANSACTION_CHECK_TIMES, &checks).freeze()
+            }
+        }
+    }
+}
+
+/// The position of the half message that its producer was told.
+pub fn first_position(record: &RecordView<'_>) -> i64 {
+    match record.prepared_transaction_offset {
+        0 => record.physical_offset,
+        first => first,
+    }
+}
+
+/// The message in the form for consumers. As in RocketMQ, it keeps all properties: clients read the transaction's id
+/// only if the message still has the mark of a half message.
+fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<PlacedMessage, Failure> {
+    core.check_room()?;
+    let (topic, queue_id) =
+        properties::destination(record.properties).ok_or_else(|| unreadable(half.transaction))?;
+    let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
+    if first_position(record) < known.created_position.0.cast_signed() {
+        let remark = format!(
+            "topic {topic} was deleted since the transaction began: roll it back, and send the message again"
+        );
+        return Err(Failure::new(response::TOPIC_NOT_EXIST, remark));
+    }
+    let (topic, queue_id) = (known.name.clone(), due::remaining_queue(&known.config, queue_id));
+    let mut message = NewMessage {
+        sys_flag: record.sys_flag & !sysflag::TRANSACTION_ROLLBACK | sysflag::TRANSACTION_COMMIT,
+        prepared_transaction_offset: first_position(record),
+        properties: half.checked(record),
+        ..NewMessage::like(record, &half.record, core.identity.address)
+    };
+    let mut create_topics = Vec::new();
+    let mut place = Place { topic, queue_id };
+    let now_ms = core.replica.wall_clock_ms();
+    let delay_level = record.property(DELAY).map_or(Ok(0), delayed::level)?;
+    if delay_level > 0 {
+        place = delayed::park(core, &place, delay_level, &mut message, &mut create_topics);
+    } else if let Some(due_ms) =
+        timers::due_ms(record.properties, now_ms)?.filter(|at| *at > now_ms)
+    {
+        place = timers::park(core, &place, due_ms, &mut message, &mut create_topics);
+    }
+    Ok(PlacedMessage { topic: place.topic, queue_id: place.queue_id, create_topics, message })
+}
+
+/// For the simulation: commits a message while its transaction stays open.
+#[cfg(madsim)]
+async fn commit_apart(
+    core: &Core,
+    placed: Option<PlacedMessage>,
+) -> Result<Option<PlacedMessage>, Failure> {
+    use raftmq_engine::{MessagesProposal, SendOutcome};
+    let Some(placed) = placed else { return Ok(None) };
+    let PlacedMessage { topic, queue_id, create_topics, message } = placed;
+    let messages = smallvec::smallvec![message];
+    let proposal = |reply| {
+        Proposal::Messages(MessagesProposal { topic, create_topics, messages, queue_id, reply })
+    };
+    match core.ask(proposal, SendOutcome::Refused).await {
+        SendOutcome::Stored(_) => Ok(None),
+        outcome => Err(Failure::unavailable(format!("{outcome:?}"))),
+    }
+}
+
+/// Proposes a change to a transaction. False if the transaction was no longer open for it.
+async fn propose(
+    core: &Core,
+    change: TransactionChange,
+    message: Option<PlacedMessage>,
+) -> Result<bool, Failure> {
+    let topic = message.as_ref().map(|placed| placed.topic.clone());
+    let keyed = message.as_ref().and_then(|placed| committed_key(core, placed));
+    let proposal = |reply| {
+        let proposal = Proposal::Transaction(TransactionProposal { change, message, reply });
+        match keyed {
+            Some((topic, key)) => KeyedProposal::wrap(&topic, vec![key], proposal),
+            None => proposal,
+        }
+    };
+    match core.ask(proposal, TransactionOutcome::Refused).await {
+        TransactionOutcome::Done(_) => Ok(true),
+        TransactionOutcome::NotOpen => Ok(false),
+        TransactionOutcome::TopicNotFound => Err(Failure::no_topic(&topic.unwrap_or_default())),
+        TransactionOutcome::Refused(refusal) => Err(core.why_refused(refusal)),
+    }
+}
+
+/// The key of a committed message, if its topic deduplicates. While the commit is in flight, a copy of the half message
+/// waits for it.
+fn committed_key(core: &Core, placed: &PlacedMessage) -> Option<(Arc<str>, MessageKey)> {
+    if [TRANSACTION_HALF_TOPIC, TRANSACTION_GIVEN_UP_TOPIC].contains(&&*placed.topic) {
+        return None;
+    }
+    let properties = &placed.message.properties;
+    let topic = core.view.topic(properties::get(properties, REAL_TOPIC)?)?;
+    let key =
+        deduplicates(&topic.name, &topic.config).then(|| MessageKey::of(&topic.name, properties));
+    Some((topic.name.clone(), key??))
+}
+
+fn placed(core: &Core, topic: &str, message: NewMessage) -> PlacedMessage {
+    let mut create_topics = Vec::new();
+    let Place { topic, queue_id } = system_place(core, topic, &mut create_topics);
+    PlacedMessage { topic, queue_id, create_topics, message }
+}
+
+/// The queue of the half topic or of the topic of given-up messages. The topic may have to be created first.
+fn system_place(core: &Core, topic: &str, create_topics: &mut Vec<Arc<TopicConfig>>) -> Place {
+    let topic = match core.view.topic(topic) {
+        Some(known) => known.name.clone(),
+        None => {
+            create_topics.push(Arc::new(TopicConfig::new(topic, 1, permission::READ_WRITE)));
+            Arc::from(topic)
+        }
+    };
+    Place { topic, queue_id: QUEUE_ID }
+}
+
+fn not_open(transaction: i64) -> Failure {
+    let remark = format!("transaction {transaction} was committed, rolled back or given up before");
+    Failure::new(response::ILLEGAL_OPERATION, remark)
+}
+
+fn unreadable(transaction: i64) -> Failure {
+    let remark = format!("the half message of transaction {transaction} cannot be read now");
+    Failure::new(response::SYSTEM_ERROR, remark)
+}

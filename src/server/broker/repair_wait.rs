@@ -1,0 +1,50 @@
+//! Lets requests and duties wait for the repair of a damaged entry of the log.
+//!
+//! The read that finds the damage starts the repair, which takes one request to a peer and one sync. A client that is
+//! refused pauses for seconds, and nobody repeats a one-way request. So the broker tries again itself.
+//!
+//! Invariant: a request waits for a bounded time, and holds nothing meanwhile that other requests need.
+
+use std::future::Future;
+
+use raftmq_engine::store::StoreError;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::answer::Failure;
+use super::lead::due::PAUSE_STUCK;
+
+/// How long a request waits for a repair. Clients give up after three seconds.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+/// The first pause before a request is tried again. It doubles up to the longest.
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// Carries out a request, and again while it needs an entry that is being repaired.
+pub async fn carry_out<T, R: Future<Output = Result<T, Failure>>>(
+    mut run: impl FnMut() -> R,
+) -> Result<T, Failure> {
+    let (mut deadline, mut pause) = (None, PAUSE_MIN);
+    loop {
+        match run().await {
+            Err(failure) if failure.awaits_repair => {
+                let now = Instant::now();
+                if now >= *deadline.get_or_insert(now + WAIT_MAX) {
+                    return Err(failure);
+                }
+            }
+            outcome => return outcome,
+        }
+        sleep(pause).await;
+        pause = PAUSE_MAX.min(2 * pause);
+    }
+}
+
+/// The pause before a duty reads again what it could not read. `waiting` names the messages.
+pub fn pause_after(error: &StoreError, waiting: &str) -> Duration {
+    // The log reports its damage itself, and what keeps it from being repaired.
+    if matches!(error, StoreError::Damaged { .. }) {
+        return PAUSE_MAX;
+    }
+    tracing::warn!(%error, "{waiting} wait: they cannot be read");
+    PAUSE_STUCK
+}

@@ -1,0 +1,41 @@
+//! Runs brokers as a process: starts one for each configuration, and stops them together.
+
+use raftmq_base::output;
+use raftmq_engine::host::ThisMachine;
+
+use super::console;
+use super::error::BrokerError;
+use super::keep::keep;
+use super::lifecycle::Broker;
+use crate::config::BrokerConfig;
+
+/// Runs the brokers until a stop is requested.
+///
+/// # Errors
+/// When one of the brokers cannot start. Those that did start are stopped first.
+pub async fn run(
+    configs: Vec<BrokerConfig>,
+    stop_requested: impl Future<Output = ()>,
+) -> Result<(), BrokerError> {
+    let mut brokers = Vec::new();
+    for config in &configs {
+        match Broker::start_among(&ThisMachine, &configs, config, None).await {
+            Ok(broker) => {
+                output::announce(broker.boot_line());
+                brokers.push(broker);
+            }
+            Err(error) => {
+                stop(brokers).await;
+                return Err(error);
+            }
+        }
+    }
+    let _consoles = console::start(&configs);
+    keep(&ThisMachine, &configs, &mut brokers, stop_requested, |_, _, _| {}).await;
+    stop(brokers).await;
+    Ok(())
+}
+
+async fn stop(brokers: Vec<Broker>) {
+    futures_util::future::join_all(brokers.into_iter().map(Broker::shutdown)).await;
+}

@@ -1,0 +1,153 @@
+//! The name server's configuration, with one row for each key that the code reads.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use raftmq_protocol::credentials::Credentials;
+
+use super::table::Allowed::{Any, Between};
+use super::tls::settings_with_tls;
+use super::{Environment, Finding, Problem, Properties, access};
+
+settings_with_tls! {
+    /// A name server's settings.
+    NamesrvConfig;
+
+    "Network" => {
+        listen_port: u16 = "listenPort", "9876", "", Between(0, 65_535),
+            "The port for brokers, clients and tools. 0 takes any free port.";
+        bind_address: IpAddr = "bindAddress", "0.0.0.0", "", Any,
+            "The local address to listen on.";
+        server_channel_max_idle_time_seconds: u64 = "serverChannelMaxIdleTimeSeconds", "120", "s",
+            Between(1, 86_400),
+            "A connection without any traffic for this long is closed.";
+        server_connections_max: usize = "serverConnectionsMax", "20000", "", Between(16, 1_000_000),
+            "The most connections. Further ones are refused, and so are those for which the limit \
+             on open files leaves no room. (Not a key of RocketMQ.)";
+        client_connections_max: usize = "clientConnectionsMax", "0", "", Between(0, 1_000_000),
+            "The most connections of one address. Further ones are closed. 0: no limit. (Not a key of RocketMQ.)";
+    }
+
+    "Brokers" => {
+        broker_expired_timeout_ms: u64 = "brokerExpiredTimeoutMillis", "120000", "ms",
+            Between(1_000, 3_600_000),
+            "A broker that sends nothing for this long is removed, unless its registration gives \
+             another time. A broker whose connection closes is removed at once. (Not a key of \
+             RocketMQ, where it is fixed.)";
+        scan_not_active_broker_interval_ms: u64 = "scanNotActiveBrokerInterval", "5000", "ms",
+            Between(10, 600_000),
+            "How often the name server looks for such brokers.";
+        delete_topic_with_broker_registration: bool = "deleteTopicWithBrokerRegistration", "false",
+            "", Any,
+            "Whether a leader's registration also removes its topics that it no longer lists.";
+    }
+
+    "Routes after a start" => {
+        route_grace_ms: u64 = "routeGraceMillis", "30000", "ms", Between(0, 600_000),
+            "For at most this long after a start, a request for an unknown topic gets `name server \
+             not ready` instead of `no such topic`, so that clients keep the route they have. One \
+             registration period. (Not a key of RocketMQ.)";
+        route_settle_ms: u64 = "routeSettleMillis", "2000", "ms", Between(0, 600_000),
+            "This period ends early when a broker has registered and no further one follows within \
+             this time. (Not a key of RocketMQ.)";
+        need_wait_for_service: bool = "needWaitForService", "false", "", Any,
+            "Whether no route at all is answered until waitSecondsForService after a start.";
+        wait_seconds_for_service: u64 = "waitSecondsForService", "45", "s", Between(0, 3_600),
+            "See needWaitForService.";
+    }
+
+    "Topics" => {
+        order_message_enable: bool = "orderMessageEnable", "false", "", Any,
+            "Whether a route carries the queues that ORDER_TOPIC_CONFIG fixes for its topic.";
+        return_order_topic_config_to_broker: bool = "returnOrderTopicConfigToBroker", "true", "",
+            Any,
+            "Whether a registration is answered with ORDER_TOPIC_CONFIG.";
+        enable_all_topic_list: bool = "enableAllTopicList", "true", "", Any,
+            "Whether the list of all topics may be asked for.";
+        enable_topic_list: bool = "enableTopicList", "true", "", Any,
+            "Whether the other topic lists may be asked for.";
+        kv_config_path: PathBuf = "kvConfigPath", "", "", Any,
+            "The file that keeps the key-value settings made by tools. Default: \
+            namesrv/kvConfig.json under the home directory.";
+    }
+
+    "Access" => {
+        authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
+            "Whether clients, tools and brokers have to sign their requests: see docs/security.md. The \
+             brokers say who the users are and what they may do.";
+        init_authentication_user: Option<Credentials> = "initAuthenticationUser", "", "", Any,
+            "The first user, as in the brokers' files.";
+        inner_client_authentication_credentials: Option<Credentials> =
+            "innerClientAuthenticationCredentials", "", "", Any,
+            "What brokers and name servers sign with when they ask each other, \
+             {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}, the same in all their files. Default: \
+             initAuthenticationUser.";
+        authentication_whitelist: BTreeSet<i32> = "authenticationWhitelist", "", "", Any,
+            "Codes of requests that need no signature, separated by commas.";
+    }
+
+    "Log of the process" => {
+        log_dir: PathBuf = "logDir", "", "", Any,
+            "Where this process writes its log: files namesrv-PORT.YYYY-MM-DD.log, one a day in UTC, \
+            and namesrv-PORT.log, a link to the newest. Default: standard error. The environment's RUST_LOG \
+            says what is logged, such as info or raftmq=debug. (Not a key of RocketMQ.)";
+        log_files_max: usize = "logFilesMax", "10", "", Between(1, 10_000),
+            "How many of these files are kept. (Not a key of RocketMQ.)";
+    }
+}
+
+/// Keys that `updateNamesrvConfig` must not change.
+pub const LOCKED_KEYS: &[&str] = &["configBlackList", "configStorePath", "kvConfigPath"];
+
+/// Keys that take effect after a restart only.
+pub const RESTART_KEYS: &[&str] = &[
+    "listenPort",
+    "bindAddress",
+    "serverChannelMaxIdleTimeSeconds",
+    "serverConnectionsMax",
+    "scanNotActiveBrokerInterval",
+    "brokerExpiredTimeoutMillis",
+    "authenticationEnabled",
+    "initAuthenticationUser",
+    "innerClientAuthenticationCredentials",
+    "authenticationWhitelist",
+    "logDir",
+    "logFilesMax",
+    "tls.server.mode",
+    "tls.server.certPath",
+    "tls.server.keyPath",
+    "tls.server.keyPassword",
+    "tls.server.need.client.auth",
+    "tls.server.trustCertPath",
+    "tls.protocols",
+    "tls.ciphers",
+    "tls.enable",
+    "tls.client.trustCertPath",
+    "tls.client.authServer",
+    "tls.client.authServerName",
+    "tls.client.certPath",
+    "tls.client.keyPath",
+    "tls.client.keyPassword",
+];
+
+impl NamesrvConfig {
+    /// Reads `properties`.
+    pub fn from_properties(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(NamesrvConfig, Vec<Finding>), Problem> {
+        let findings = Finding::of_keys(properties, Self::KEYS, super::ignored::NAMESRV_KEYS);
+        let mut config = Self::read(properties)?;
+        access::complete(
+            config.authentication_enabled,
+            &config.init_authentication_user,
+            &mut config.inner_client_authentication_credentials,
+        )?;
+        if config.kv_config_path.as_os_str().is_empty() {
+            config.kv_config_path = environment.home.join("namesrv").join("kvConfig.json");
+        }
+        config.check_tls()?;
+        Ok((config, findings))
+    }
+}

@@ -1,0 +1,103 @@
+//! The proxy's configuration, with one row for each key that the code reads.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use raftmq_protocol::credentials::{Credentials, Secret};
+
+use super::table::Allowed::{Any, Between};
+use super::tls::{check_pair, settings_with_tls};
+use super::{
+    Configuration, Environment, Finding, KeySpec, Problem, Properties, Setting as _, access,
+};
+
+settings_with_tls! {
+    /// A proxy's settings.
+    ProxyConfig;
+
+    "Network" => {
+        namesrv_addr: Vec<String> = "namesrvAddr", "", "", Any,
+            "The name servers, host:port;host:port. Default: the environment's NAMESRV_ADDR.";
+        grpc_server_port: u16 = "grpcServerPort", "8081", "", Between(0, 65_535),
+            "The port for clients that speak gRPC, in plain text and with TLS. 0 takes any free port.";
+        bind_address: IpAddr = "bindAddress", "0.0.0.0", "", Any,
+            "The local address to listen on. (Not a key of RocketMQ.)";
+        server_connections_max: usize = "serverConnectionsMax", "20000", "", Between(16, 1_000_000),
+            "The most connections. Further ones wait. (Not a key of RocketMQ.)";
+        client_connections_max: usize = "clientConnectionsMax", "0", "", Between(0, 1_000_000),
+            "The most connections of one address. Further ones are closed. 0: no limit. (Not a key of RocketMQ.)";
+        tls_cert_path: PathBuf = "tlsCertPath", "", "", Any,
+            "The certificate of this port, in PEM, with those that signed it. Default: that of tls.server.certPath.";
+        tls_key_path: PathBuf = "tlsKeyPath", "", "", Any,
+            "The private key of this certificate, in PEM.";
+        tls_key_password: Secret = "tlsKeyPassword", "", "", Any,
+            "The password of this key, if it has one. (Not a key of RocketMQ.)";
+    }
+
+    "Access" => {
+        authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
+            "Whether clients have to sign their calls. The brokers check the signatures and rights.";
+        inner_client_authentication_credentials: Option<Credentials> =
+            "innerClientAuthenticationCredentials", "", "", Any,
+            "What this proxy signs with when it asks brokers and name servers, as in their files, \
+             {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}.";
+    }
+
+    "Messages" => {
+        max_message_size: usize = "maxMessageSize", "4194304", "bytes", Between(1_024, 128 << 20),
+            "The largest body of a message. Give it the value of the brokers.";
+    }
+
+    "Log of the process" => {
+        log_dir: PathBuf = "logDir", "", "", Any,
+            "Where this process writes its log: files proxy-PORT.YYYY-MM-DD.log, one a day in UTC, and proxy-PORT.log, a \
+             link to the newest. Default: standard error. The environment's RUST_LOG says what is logged, such as info \
+             or raftmq=debug. (Not a key of RocketMQ.)";
+        log_files_max: usize = "logFilesMax", "10", "", Between(1, 10_000),
+            "How many of these files are kept. (Not a key of RocketMQ.)";
+    }
+}
+
+impl Configuration for ProxyConfig {
+    fn keys() -> &'static [KeySpec] {
+        Self::KEYS
+    }
+
+    fn from_properties(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(ProxyConfig, Vec<Finding>), Problem> {
+        let findings = Finding::of_keys(properties, Self::KEYS, super::ignored::PROXY_KEYS);
+        let mut config = Self::read(properties)?;
+        if config.namesrv_addr.is_empty() {
+            config.namesrv_addr = Vec::parse(&environment.namesrv_addr).unwrap_or_default();
+        }
+        if config.namesrv_addr.is_empty() {
+            let fix = "name the name servers: namesrvAddr=127.0.0.1:9876".to_owned();
+            return Err(Problem::Missing { key: "namesrvAddr", fix });
+        }
+        access::complete(
+            config.authentication_enabled,
+            &None,
+            &mut config.inner_client_authentication_credentials,
+        )?;
+        check_pair(("tlsCertPath", &config.tls_cert_path), ("tlsKeyPath", &config.tls_key_path))?;
+        config.check_tls()?;
+        Ok((config, findings))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proxy_needs_name_servers_and_nothing_else() {
+        let config = ProxyConfig::from_text("namesrvAddr=a:9876;b:9876").unwrap();
+        assert_eq!((config.namesrv_addr.len(), config.grpc_server_port), (2, 8081));
+        let missing = ProxyConfig::from_text("").unwrap_err().to_string();
+        assert!(missing.contains("namesrvAddr is missing"), "{missing}");
+        let alone = ProxyConfig::from_text("namesrvAddr=a:1\ntlsKeyPath=/a.key").unwrap_err();
+        assert!(alone.to_string().contains("set both"), "{alone}");
+    }
+}

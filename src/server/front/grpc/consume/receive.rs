@@ -1,0 +1,355 @@
+//! Receives messages for a consumer.
+//!
+//! Invariant: a message that was popped for a client that has gone, or for a call that has ended, becomes visible
+//! to others at once, not only after its invisible time.
+
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures_util::Stream;
+use raftmq_base::clock;
+use raftmq_client::{Answer, Ask, ClientError};
+use raftmq_engine::access::quota::ASKED_BY;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::heartbeat::{ConsumeType, SubscriptionData};
+use raftmq_protocol::record::records;
+use tokio::sync::oneshot;
+use tokio::time::{Duration, Instant, sleep, sleep_until};
+use tonic::Status as Failure;
+
+use super::handle::{Handle, Popped};
+use crate::front::grpc::Front;
+use crate::front::grpc::call::Call;
+use crate::front::grpc::message::{self, Delivery};
+use crate::front::grpc::wire::{
+    self, Code, ReceiveMessageRequest, ReceiveMessageResponse, Received, Resource, Status,
+    Timestamp,
+};
+
+/// The most messages of one call.
+const BATCH_MAX: i32 = 32;
+/// The range of the time for which a call waits for messages.
+const POLL_MIN: Duration = Duration::from_secs(5);
+const POLL_MAX: Duration = Duration::from_secs(20);
+/// How long after that time a call still waits for the broker's answer.
+const ANSWER_MARGIN: Duration = Duration::from_secs(1);
+/// The pause after an answer without messages that came too early.
+const EARLY_PAUSE: Duration = Duration::from_millis(100);
+/// The range of the invisible time that a consumer may choose.
+const INVISIBLE_MS_MIN: i64 = 10_000;
+const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
+/// The invisible time of messages that this front end keeps invisible by itself.
+const INVISIBLE_MS_RENEWED: i64 = 60_000;
+/// Stands for all queues of a broker.
+const ANY_QUEUE: i32 = -1;
+/// A group without an offset begins at the end of a queue.
+const INIT_AT_END: i32 = 1;
+
+/// A checked request.
+#[derive(Debug, Clone)]
+struct Wish {
+    client: String,
+    topic: String,
+    group: String,
+    broker_name: String,
+    /// The topic as the client names it.
+    resource: Resource,
+    subscription: SubscriptionData,
+    messages_max: i32,
+    invisible_ms: i64,
+    is_renewed: bool,
+    is_in_order: bool,
+    /// The client's id, if it receives from the lite topics below the topic.
+    lite_client: Option<String>,
+    attempt_id: String,
+    until: Instant,
+}
+
+/// A message and its handle.
+struct Parcel {
+    message: wire::Message,
+    handle: Handle,
+}
+
+/// The response: a status, the messages, and the time of their delivery. Messages that the client does not take become
+/// visible again.
+pub struct Messages {
+    front: Arc<Front>,
+    client_id: String,
+    wish: Option<Arc<Wish>>,
+    status: Option<Status>,
+    parcels: VecDeque<Parcel>,
+    has_ended: bool,
+}
+
+impl Stream for Messages {
+    type Item = Result<ReceiveMessageResponse, Failure>;
+
+    fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let content = if let Some(status) = self.status.take() {
+            Received::Status(status)
+        } else if let Some(parcel) = self.parcels.pop_front() {
+            Received::Message(Box::new(self.hand_over(parcel)))
+        } else if !self.has_ended {
+            self.has_ended = true;
+            Received::DeliveryTimestamp(Timestamp::from_ms(clock::now_ms()))
+        } else {
+            return Poll::Ready(None);
+        };
+        Poll::Ready(Some(Ok(ReceiveMessageResponse { content: Some(content) })))
+    }
+}
+
+impl Drop for Messages {
+    fn drop(&mut self) {
+        let Some(wish) = self.wish.take().filter(|_| !self.parcels.is_empty()) else { return };
+        let handles = self.parcels.drain(..).map(|parcel| parcel.handle).collect();
+        tokio::spawn(release(Arc::clone(&self.front), wish, handles));
+    }
+}
+
+impl Messages {
+    fn hand_over(&self, parcel: Parcel) -> wire::Message {
+        if let Some(wish) = self.wish.as_ref().filter(|wish| wish.is_renewed) {
+            self.front.renewals.add(&self.client_id, &wish.group, &wish.topic, parcel.handle);
+        }
+        parcel.message
+    }
+}
+
+impl Front {
+    /// Receives messages, or waits for some.
+    pub(in crate::front::grpc) async fn receive_message(
+        self: Arc<Front>,
+        call: Call,
+        request: ReceiveMessageRequest,
+    ) -> Messages {
+        self.clients.heard(&call.client_id);
+        let received = self.try_receive(&call, request).await;
+        let (status, wish, parcels) = match received {
+            Ok((wish, parcels)) if parcels.is_empty() => {
+                (Status::new(Code::MessageNotFound, "there is no new message"), Some(wish), parcels)
+            }
+            Ok((wish, parcels)) => (Status::ok(), Some(wish), parcels),
+            Err(status) => (status, None, VecDeque::new()),
+        };
+        let client_id = call.client_id;
+        Messages { front: self, client_id, wish, status: Some(status), parcels, has_ended: false }
+    }
+
+    async fn try_receive(
+        self: &Arc<Front>,
+        call: &Call,
+        request: ReceiveMessageRequest,
+    ) -> Result<(Arc<Wish>, VecDeque<Parcel>), Status> {
+        let wish = Arc::new(self.wish(call, request).await?);
+        // The pop goes on if the client gives up, so that its messages can be released.
+        let (tell, mut popped) = oneshot::channel();
+        let (front, asked) = (Arc::clone(self), Arc::clone(&wish));
+        tokio::spawn(async move {
+            let outcome = front.pop(&asked).await;
+            if let Err(Ok(parcels)) = tell.send(outcome) {
+                let handles = parcels.into_iter().map(|parcel: Parcel| parcel.handle).collect();
+                release(front, asked, handles).await;
+            }
+        });
+        let outcome = tokio::select! {
+            biased;
+            outcome = &mut popped => outcome.ok(),
+            // The client goes on with another front end.
+            () = self.stopped() => None,
+            () = sleep_until(call.deadline.min(wish.until + ANSWER_MARGIN)) => None,
+        };
+        // From now on the task releases the messages. It may have sent them just before.
+        popped.close();
+        let parcels = outcome.or_else(|| popped.try_recv().ok()).transpose()?;
+        Ok((wish, parcels.unwrap_or_default()))
+    }
+
+    async fn wish(&self, call: &Call, request: ReceiveMessageRequest) -> Result<Wish, Status> {
+        let group = call.group(request.group.as_ref())?;
+        let queue = request.message_queue.unwrap_or_default();
+        let topic = call.topic(queue.topic.as_ref())?;
+        self.may_consume(call, &group, &topic).await?;
+        let broker_name = queue.broker.map(|broker| broker.name).unwrap_or_default();
+        if broker_name.is_empty() {
+            return Err(Status::new(Code::BadRequest, "the message queue names no broker"));
+        }
+        let invisible_ms = match request.auto_renew {
+            true => INVISIBLE_MS_RENEWED,
+            false => request.invisible_duration.map_or(0, wire::Duration::to_ms),
+        };
+        if !(INVISIBLE_MS_MIN..=INVISIBLE_MS_MAX).contains(&invisible_ms) {
+            let text = format!(
+                "the invisible duration is {invisible_ms} ms, but must be from {INVISIBLE_MS_MIN} to \
+                 {INVISIBLE_MS_MAX}"
+            );
+            return Err(Status::new(Code::IllegalInvisibleTime, text));
+        }
+        let subscription = message::subscription(topic.clone(), request.filter_expression.as_ref());
+        self.clients.receives(&call.client_id, &group, &subscription, || {
+            let consume_type = match request.auto_renew {
+                true => ConsumeType::Passively,
+                false => ConsumeType::Actively,
+            };
+            (call.connection(), consume_type)
+        });
+        let polling = request.long_polling_timeout.map(wire::Duration::to_ms);
+        let polling = polling.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
+        let request_timeout = self.clients.request_timeout(&call.client_id);
+        let is_in_order = self.gateway.group(&topic, &group).await?.consume_message_orderly;
+        let lite_client = match self.gateway.topic(&topic).await?.has_lite_topics() {
+            true => Some(call.client_id()?.to_owned()),
+            false => None,
+        };
+        Ok(Wish {
+            client: self.client_of(call),
+            subscription,
+            messages_max: request.batch_size.clamp(1, BATCH_MAX),
+            invisible_ms,
+            is_renewed: request.auto_renew,
+            is_in_order,
+            lite_client,
+            attempt_id: request.attempt_id.unwrap_or_default(),
+            until: polls_until(call.deadline, polling, request_timeout)?,
+            resource: queue.topic.unwrap_or_default(),
+            topic,
+            group,
+            broker_name,
+        })
+    }
+
+    async fn pop(&self, wish: &Wish) -> Result<VecDeque<Parcel>, Status> {
+        let ask = |left: Duration| ask(wish, left);
+        loop {
+            let answer = self.gateway.poll(&wish.topic, &wish.broker_name, wish.until, ask).await;
+            match answer {
+                Ok(answer) if answer.code() == response::SUCCESS => return parcels(wish, &answer),
+                // A broker that has too many waiting requests, or stops, answers early.
+                Ok(_) if Instant::now() + EARLY_PAUSE < wish.until => sleep(EARLY_PAUSE).await,
+                Ok(_) => return Ok(VecDeque::new()),
+                // The time to wait is over while there is no leader or no connection. The client asks again.
+                Err(ClientError::Budget { last, .. }) if last.code().is_none() => {
+                    return Ok(VecDeque::new());
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
+
+/// Until when a call waits for messages. The answer has to arrive before the client's deadline.
+fn polls_until(
+    deadline: Instant,
+    polling: Option<Duration>,
+    request_timeout: Option<Duration>,
+) -> Result<Instant, Status> {
+    let now = Instant::now();
+    let left = deadline.saturating_duration_since(now);
+    // Without a time for polling, the deadline consists of that time and the usual time for an answer.
+    let usual = || left.saturating_sub(request_timeout.unwrap_or_default() / 2);
+    let polling = polling.unwrap_or_else(usual).clamp(POLL_MIN, POLL_MAX);
+    if polling <= left {
+        return Ok(now + polling);
+    }
+    if left >= POLL_MIN {
+        return Ok(deadline);
+    }
+    let text =
+        format!("the deadline leaves {left:?} to wait for messages, but {POLL_MIN:?} are needed");
+    Err(Status::new(Code::IllegalPollingTime, text))
+}
+
+fn ask(wish: &Wish, left: Duration) -> Ask {
+    if let Some(client_id) = &wish.lite_client {
+        return Ask::new(request::POP_LITE_MESSAGE)
+            .with("clientId", client_id)
+            .with("consumerGroup", &wish.group)
+            .with("topic", &wish.topic)
+            .with("maxMsgNum", wish.messages_max)
+            .with("invisibleTime", wish.invisible_ms)
+            .with("pollTime", left.as_millis())
+            .with("bornTime", clock::now_ms())
+            .with_some("attemptId", Some(&wish.attempt_id).filter(|id| !id.is_empty()))
+            .with("bname", &wish.broker_name)
+            .with(ASKED_BY, &wish.client);
+    }
+    Ask::new(request::POP_MESSAGE)
+        .with("consumerGroup", &wish.group)
+        .with("topic", &wish.topic)
+        .with("queueId", ANY_QUEUE)
+        .with("maxMsgNums", wish.messages_max)
+        .with("invisibleTime", wish.invisible_ms)
+        .with("pollTime", left.as_millis())
+        .with("bornTime", clock::now_ms())
+        .with("initMode", INIT_AT_END)
+        .with("expType", &wish.subscription.expression_type)
+        .with("exp", &wish.subscription.sub_string)
+        .with("order", wish.is_in_order)
+        .with_some("attemptId", Some(&wish.attempt_id).filter(|id| !id.is_empty()))
+        .with("bname", &wish.broker_name)
+        .with(ASKED_BY, &wish.client)
+}
+
+fn parcels(wish: &Wish, answer: &Answer) -> Result<VecDeque<Parcel>, Status> {
+    let popped = Popped::of(answer)?;
+    let parcel = |(number, record): (usize, Result<_, raftmq_protocol::record::RecordError>)| {
+        let broken = |text: String| Status::new(Code::InternalServerError, text);
+        let record = record.map_err(|error| broken(error.to_string()))?;
+        let (handle, earlier_attempts) = match wish.lite_client {
+            Some(_) => {
+                let handle = popped.lite_handle(&record, &wish.topic, &wish.broker_name);
+                let handle = handle.ok_or_else(|| broken("a message has no lite topic".into()))?;
+                (handle, popped.earlier_lite_attempts(number))
+            }
+            None => (popped.handle(&record, &wish.broker_name), popped.earlier_attempts(&record)),
+        };
+        let delivery = Delivery {
+            receipt_handle: Some(handle.to_string()),
+            invisible_ms: Some(wish.invisible_ms),
+            earlier_attempts,
+        };
+        let message = message::of_record(&record, wish.resource.clone(), delivery);
+        Ok(Parcel { message, handle })
+    };
+    records(answer.body()).enumerate().map(parcel).collect()
+}
+
+/// Makes messages visible again that no client has.
+async fn release(front: Arc<Front>, wish: Arc<Wish>, handles: Vec<Handle>) {
+    for handle in handles {
+        let deadline = Instant::now() + POLL_MIN;
+        let changed = front.set_invisible(&wish.group, &wish.topic, &handle, 0, deadline).await;
+        if let Err(status) = changed {
+            tracing::debug!(reason = status.message, "a message stays invisible for its time");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[tokio::test(start_paused = true)]
+    async fn an_empty_answer_comes_before_the_clients_deadline() {
+        let waits = |deadline: u32, polling: Option<u32>, request_timeout: Option<u32>| {
+            let (polling, usual) =
+                (polling.map(|s| s * SECOND), request_timeout.map(|s| s * SECOND));
+            let now = Instant::now();
+            polls_until(now + deadline * SECOND, polling, usual).map(|until| until - now)
+        };
+        // Java and Python, with 3 s for the answer.
+        assert_eq!(waits(23, Some(20), Some(3)).unwrap(), 20 * SECOND);
+        // Rust asks for as long as it waits.
+        assert_eq!(waits(40, Some(40), None).unwrap(), 20 * SECOND);
+        assert_eq!(waits(10, Some(40), None).unwrap(), 10 * SECOND);
+        // A simple consumer of Go has only a deadline.
+        assert_eq!(waits(13, None, Some(6)).unwrap(), 10 * SECOND);
+        assert_eq!(waits(5, Some(1), None).unwrap(), 5 * SECOND);
+        assert_eq!(waits(3, Some(20), None).unwrap_err().code, 40_018);
+    }
+}

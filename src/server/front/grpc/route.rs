@@ -1,0 +1,216 @@
+//! Tells clients the queues of a topic, and consumers from where to receive.
+//!
+//! Clients connect to the broker that a queue names. Here this is always the front end that the client already uses:
+//! each front end finds the leader itself, so a client need not follow an election.
+//!
+//! Invariant: a route has at least one queue, and each queue has everything without which a released client fails.
+
+use std::collections::BTreeMap;
+
+use raftmq_client::{ClientError, TopicRoute};
+use raftmq_protocol::topic::{MESSAGE_TYPE, TopicConfig, permission};
+
+use super::Front;
+use super::call::Call;
+use super::wire::{
+    Assignment, Broker, Code, Endpoints, MessageQueue, MessageType, Permission,
+    QueryAssignmentRequest, QueryRouteRequest, Resource, Status,
+};
+
+/// Stands for all queues of a broker.
+const ANY_QUEUE: i32 = -1;
+
+impl Front {
+    /// The queues of a topic.
+    pub(super) async fn query_route(
+        &self,
+        call: &Call,
+        request: QueryRouteRequest,
+    ) -> Result<Vec<MessageQueue>, Status> {
+        let endpoints = call.endpoints(request.endpoints)?;
+        let name = call.topic(request.topic.as_ref())?;
+        self.may_find(call, &name).await?;
+        let route = self.route_of(&name).await?;
+        let types = accepted_types(&*self.gateway.topic(&name).await?);
+        let queue = |id, permission: Permission, broker_name: &str| MessageQueue {
+            topic: request.topic.clone(),
+            id,
+            permission: permission.into(),
+            broker: Some(broker(broker_name, endpoints.clone())),
+            accept_message_types: types.iter().map(|kind| i32::from(*kind)).collect(),
+        };
+        let mut queues = Vec::new();
+        for (broker_name, shares) in shares_by_broker(&route) {
+            let permissions =
+                shares.iter().flat_map(|(kind, count)| std::iter::repeat_n(*kind, *count));
+            queues.extend((0..).zip(permissions).map(|(id, kind)| queue(id, kind, broker_name)));
+        }
+        if queues.is_empty() {
+            return Err(ClientError::NoRoute(name).into());
+        }
+        Ok(queues)
+    }
+
+    /// From where a push consumer receives the messages of a topic. Each consumer of the group gets the same answer,
+    /// and each message goes to one of them.
+    pub(super) async fn query_assignment(
+        &self,
+        call: &Call,
+        request: QueryAssignmentRequest,
+    ) -> Result<Vec<Assignment>, Status> {
+        let endpoints = call.endpoints(request.endpoints)?;
+        let name = call.topic(request.topic.as_ref())?;
+        let group = call.group(request.group.as_ref())?;
+        self.may_consume(call, &group, &name).await?;
+        let route = self.route_of(&name).await?;
+        // One call receives from all lite topics of a broker.
+        let in_order = !self.gateway.topic(&name).await?.has_lite_topics()
+            && self.gateway.group(&name, &group).await?.consume_message_orderly;
+        let mut readable: BTreeMap<&str, i32> = BTreeMap::new();
+        for queue in &route.subscribe {
+            *readable.entry(&queue.broker_name).or_default() += 1;
+        }
+        if readable.is_empty() {
+            let text = format!("topic {name} has no queue that may be read");
+            return Err(Status::new(Code::Forbidden, text));
+        }
+        let assignment = |broker_name: &str, id| Assignment {
+            message_queue: Some(MessageQueue {
+                topic: request.topic.clone(),
+                id,
+                permission: Permission::ReadWrite.into(),
+                broker: Some(broker(broker_name, endpoints.clone())),
+                accept_message_types: vec![MessageType::Normal.into()],
+            }),
+        };
+        Ok(match in_order {
+            true => readable
+                .iter()
+                .flat_map(|(name, count)| (0..*count).map(|id| assignment(name, id)))
+                .collect(),
+            false => readable.keys().map(|name| assignment(name, ANY_QUEUE)).collect(),
+        })
+    }
+
+    /// Checks that a message's type is one for which its topic is.
+    pub(super) async fn check_type(&self, topic: &str, kind: MessageType) -> Result<(), Status> {
+        let accepted = accepted_types(&*self.gateway.topic(topic).await?);
+        if accepted.contains(&kind) {
+            return Ok(());
+        }
+        let text = format!(
+            "the message is of type {kind:?}, but topic {topic} is for {accepted:?}: change it with \
+             updateTopic -a +message.type=..."
+        );
+        Err(Status::new(Code::MessagePropertyConflictWithType, text))
+    }
+
+    async fn route_of(&self, topic: &str) -> Result<std::sync::Arc<TopicRoute>, Status> {
+        Ok(self.gateway.route(topic).await?)
+    }
+}
+
+/// The topic or group with this full name, as clients name it.
+pub(super) fn resource(full_name: &str) -> Resource {
+    match full_name.split_once('%') {
+        Some((namespace, name)) if !namespace.is_empty() => {
+            Resource { namespace: namespace.to_owned(), name: name.to_owned() }
+        }
+        _ => Resource::named(full_name),
+    }
+}
+
+fn broker(name: &str, endpoints: Endpoints) -> Broker {
+    Broker { name: name.to_owned(), id: 0, endpoints: Some(endpoints) }
+}
+
+/// The types of messages that a topic takes. Without the attribute these are ordinary messages.
+fn accepted_types(topic: &TopicConfig) -> Vec<MessageType> {
+    let named = topic.attributes.get(MESSAGE_TYPE).map(|kind| kind.to_ascii_uppercase());
+    match named.as_deref() {
+        Some("FIFO") => vec![MessageType::Fifo],
+        Some("DELAY") => vec![MessageType::Delay],
+        Some("TRANSACTION") => vec![MessageType::Transaction],
+        Some("PRIORITY") => vec![MessageType::Priority],
+        Some("LITE") => vec![MessageType::Lite],
+        Some("MIXED") => vec![
+            MessageType::Normal,
+            MessageType::Fifo,
+            MessageType::Delay,
+            MessageType::Transaction,
+        ],
+        _ => vec![MessageType::Normal],
+    }
+}
+
+/// How many queues of each permission a topic has on each broker name.
+fn shares_by_broker(route: &TopicRoute) -> BTreeMap<&str, [(Permission, usize); 3]> {
+    let count =
+        |queues: i32, allowed: bool| usize::try_from(queues).unwrap_or(0) * usize::from(allowed);
+    let shares = route.data.queue_datas.iter().map(|queues| {
+        let read = count(queues.read_queue_nums, permission::is_readable(queues.perm));
+        let write = count(queues.write_queue_nums, permission::is_writable(queues.perm));
+        let both = read.min(write);
+        let shares = [
+            (Permission::Read, read - both),
+            (Permission::Write, write - both),
+            (Permission::ReadWrite, both),
+        ];
+        (queues.broker_name.as_str(), shares)
+    });
+    shares.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use raftmq_protocol::route::{QueueData, TopicRouteData};
+
+    use super::*;
+
+    #[test]
+    fn queues_that_may_only_be_read_are_told_apart() {
+        let queues = |name: &str, perm, read, write| QueueData {
+            broker_name: name.to_owned(),
+            perm,
+            read_queue_nums: read,
+            write_queue_nums: write,
+            ..QueueData::default()
+        };
+        let data = TopicRouteData {
+            queue_datas: vec![queues("a", 6, 8, 6), queues("b", 4, 2, 2)],
+            ..TopicRouteData::default()
+        };
+        let route = TopicRoute {
+            data,
+            publish: Vec::new(),
+            subscribe: Vec::new(),
+            provisional: false,
+            generation: 1,
+        };
+        let shares = shares_by_broker(&route);
+        assert_eq!(shares["a"].map(|(_, count)| count), [2, 0, 6]);
+        assert_eq!(shares["b"].map(|(_, count)| count), [2, 0, 0]);
+    }
+
+    #[test]
+    fn a_topic_without_type_is_for_ordinary_messages() {
+        let types = |kind: Option<&str>| {
+            let mut topic = TopicConfig::new("T", 1, 6);
+            topic.attributes.extend(kind.map(|kind| (MESSAGE_TYPE.to_owned(), kind.to_owned())));
+            accepted_types(&topic)
+        };
+        assert_eq!(types(None), [MessageType::Normal]);
+        assert_eq!(types(Some("UNSPECIFIED")), [MessageType::Normal]);
+        assert_eq!(types(Some("FIFO")), [MessageType::Fifo]);
+        assert_eq!(types(Some("Priority")), [MessageType::Priority]);
+        assert_eq!(types(Some("LITE")), [MessageType::Lite]);
+        assert_eq!(types(Some("MIXED")).len(), 4);
+    }
+
+    #[test]
+    fn names_are_split_at_their_namespace() {
+        assert_eq!(resource("bank%Orders").namespace, "bank");
+        assert_eq!(resource("Orders"), Resource::named("Orders"));
+        assert_eq!(resource("%RETRY%g"), Resource::named("%RETRY%g"));
+    }
+}

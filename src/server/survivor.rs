@@ -1,0 +1,134 @@
+//! What an operator does to the store of a stopped member: forced recovery, and declaring a group new.
+//!
+//! Invariant: the store is locked from the first look to the last write, so no broker runs on it meanwhile.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use raft_log::{
+    Disk, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, Standing, Term,
+};
+use raftmq_engine::host::Host;
+use raftmq_engine::state::payload;
+use raftmq_net::tls::{Members, TlsError};
+use raftmq_replication::{Listen, ReplicaOptions, StartError, forced};
+
+use crate::config::BrokerConfig;
+
+/// So many entries at the log's end are searched for a store timestamp. Entries that open terms have none.
+const TIMESTAMP_ENTRIES_MAX: usize = 1024;
+
+/// Why a store cannot be recovered, or declared new.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RecoverError {
+    /// The directory has no entries.
+    #[error("{0} holds no entries: name the file of a member that has its data")]
+    Empty(PathBuf),
+    /// The directory has entries, or a history.
+    #[error("{0} belongs to a group already: only an empty directory can found a new one")]
+    NotEmpty(PathBuf),
+    /// The directory belongs to a history that has been replaced.
+    #[error(
+        "{0} is fenced: history {1} has replaced its own, so recover a member of that history; \
+         raftmq inspect reads the messages here"
+    )]
+    Fenced(PathBuf, History),
+    /// The log cannot be opened or written.
+    #[error(transparent)]
+    Log(#[from] StartError),
+    /// The certificates for the connections to other members cannot be used.
+    #[error("cannot use TLS as configured (the keys tls.*): {0}")]
+    Tls(#[from] TlsError),
+}
+
+impl From<LogError> for RecoverError {
+    fn from(error: LogError) -> Self {
+        StartError::Log(error).into()
+    }
+}
+
+/// The store of a stopped member that has entries.
+pub struct Survivor<D: Disk> {
+    log: Log<D>,
+    options: ReplicaOptions,
+    address: String,
+    record: Option<HistoryRecord>,
+}
+
+impl<D: Disk> Survivor<D> {
+    /// Opens the member's log, as its start would.
+    ///
+    /// # Errors
+    /// When the member runs, is fenced, or its log is empty or damaged.
+    pub fn open<H: Host<Disk = D>>(host: &H, config: &BrokerConfig) -> Result<Self, RecoverError> {
+        let dir = &config.store_path_dledger_commit_log;
+        // Opening would create a log.
+        if !host.disk().exists(&dir.join("identity")).unwrap_or(true) {
+            return Err(RecoverError::Empty(dir.clone()));
+        }
+        let log = Log::open(host.disk(), dir, config.log_options(host.boot()))?;
+        if log.last_index() == LogIndex(0) {
+            return Err(RecoverError::Empty(dir.clone()));
+        }
+        let record = log.history_file().load()?;
+        if let Some(fenced) = record.as_ref().filter(|record| record.state == HistoryState::Fenced)
+        {
+            return Err(RecoverError::Fenced(dir.clone(), fenced.history.clone()));
+        }
+        let address = config.own_peer().address();
+        let mut options = config.replica_options(Listen::Address(address.clone()));
+        options.tls = Members::of_rules(config.member_tls_rules())?;
+        Ok(Survivor { log, options, address, record })
+    }
+
+    /// The term and index of the last entry. Of two logs of one history, the greater pair is the further.
+    pub fn end(&self) -> (Term, LogIndex) {
+        (self.log.last_term(), self.log.last_index())
+    }
+
+    /// The log's committed history.
+    pub fn history(&self) -> Option<&History> {
+        let record = self.record.as_ref().filter(|record| record.state == HistoryState::Committed);
+        record.map(|record| &record.history)
+    }
+
+    /// Whether the member held everything that it had acknowledged.
+    pub fn is_whole(&self) -> bool {
+        self.log.standing() == Standing::Voter
+    }
+
+    /// The store timestamp of the last entry that has one.
+    pub fn last_stored_ms(&self) -> Option<i64> {
+        let reader = self.log.reader();
+        let newest_first = (reader.first_index().0..=reader.last_index().0).rev().map(LogIndex);
+        newest_first.take(TIMESTAMP_ENTRIES_MAX).find_map(|index| {
+            let entry = reader.entries_between(index, index, 0).ok()?.pop()?;
+            Some(payload::parse(&entry.payload).ok()?.batch.store_timestamp_ms)
+        })
+    }
+
+    /// The Raft ids and addresses of the group's other members that run and have entries.
+    pub async fn running_peers(&self) -> Result<BTreeMap<u64, String>, RecoverError> {
+        Ok(forced::running_peers(&self.log, &self.options).await?)
+    }
+
+    /// Makes this log the group, with this member as its only voter. Returns the new history.
+    ///
+    /// # Errors
+    /// Of the disk. The call can be repeated.
+    pub async fn recover(mut self) -> Result<History, RecoverError> {
+        Ok(forced::begin_successor(&mut self.log, &self.options, self.address).await?)
+    }
+}
+
+/// Creates the store of a member that founds its group, whatever name servers and other processes say of that name.
+pub fn declare_new<H: Host>(host: &H, config: &BrokerConfig) -> Result<(), RecoverError> {
+    let dir = &config.store_path_dledger_commit_log;
+    let mut log = Log::open(host.disk(), dir, config.log_options(host.boot()))?;
+    let has_past = log.history_file().load()?.is_some() || log.members_file().load()?.is_some();
+    if has_past || log.claim().term > 0 {
+        return Err(RecoverError::NotEmpty(dir.clone()));
+    }
+    Ok(log.set_standing(Standing::Founding)?)
+}

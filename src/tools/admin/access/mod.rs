@@ -1,0 +1,54 @@
+//! Users, their rights, and the record of changes.
+//!
+//! Each broker group has its own users, so that a command for a cluster goes to the leader of each group.
+
+pub mod audit;
+pub mod import;
+pub mod rights;
+pub mod users;
+
+use raftmq_client::{Admin, ClientError};
+use raftmq_protocol::body::UserInfo;
+use serde_json::json;
+
+use crate::admin::arguments::{CommonArgs, WhereArgs};
+use crate::admin::common::{AdminError, brokers, print};
+
+/// Makes a change on the leader of each group, and says where.
+async fn on_each(
+    admin: &Admin,
+    common: &CommonArgs,
+    place: &WhereArgs,
+    what: &str,
+    change: impl AsyncFn(&str) -> Result<(), ClientError>,
+) -> Result<(), AdminError> {
+    let mut told = Vec::new();
+    for broker in brokers(admin, place, false).await? {
+        change(&broker.address).await?;
+        told.push(broker.address);
+    }
+    let line = |address: &String| format!("{what} {address} success.\n");
+    print(common, || told.iter().map(line).collect(), || json!({"brokers": told}))
+}
+
+/// Creates a user on a broker, or changes the one with this name.
+async fn put_user(admin: &Admin, address: &str, user: &UserInfo) -> Result<(), ClientError> {
+    match admin.user(address, &user.username).await? {
+        Some(_) => admin.update_user(address, user).await,
+        None => admin.create_user(address, user).await,
+    }
+}
+
+/// The leaders of the groups that are asked. All groups of a cluster have the same users, so the first answer counts.
+async fn first_answer<T>(
+    admin: &Admin,
+    place: &WhereArgs,
+    ask: impl AsyncFn(&str) -> Result<Option<T>, ClientError>,
+) -> Result<Option<T>, AdminError> {
+    for broker in brokers(admin, place, false).await? {
+        if let Some(found) = ask(&broker.address).await? {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}

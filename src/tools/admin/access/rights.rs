@@ -1,0 +1,98 @@
+//! `createAcl`, `updateAcl`, `deleteAcl`, `getAcl`, `listAcl` and `copyAcl`.
+
+use raftmq_client::Admin;
+use raftmq_protocol::body::{AclInfo, PolicyEntryInfo, PolicyInfo};
+use serde_json::json;
+
+use super::{first_answer, on_each};
+use crate::admin::arguments::{
+    CommonArgs, CopyAclArgs, DeleteAclArgs, GetAclArgs, ListAclArgs, UpdateAclArgs,
+};
+use crate::admin::common::table::{left, render};
+use crate::admin::common::{AdminError, print};
+
+/// Both create and update, which are the same.
+pub async fn update(
+    admin: &Admin,
+    arguments: &UpdateAclArgs,
+    what: &str,
+) -> Result<(), AdminError> {
+    let UpdateAclArgs { common, place, subject, resources, actions, sources, decision } = arguments;
+    let entry = |resource: &String| PolicyEntryInfo {
+        actions: actions.clone(),
+        decision: decision.clone(),
+        resource: resource.clone(),
+        source_ips: sources.clone(),
+    };
+    let entries = resources.iter().map(entry).collect();
+    let acl = AclInfo {
+        policies: vec![PolicyInfo { entries, policy_type: None }],
+        subject: subject.clone(),
+    };
+    let update = async |address: &str| admin.update_acl(address, &acl).await;
+    on_each(admin, common, place, what, update).await
+}
+
+pub async fn delete(admin: &Admin, arguments: &DeleteAclArgs) -> Result<(), AdminError> {
+    let DeleteAclArgs { common, place, subject, resource } = arguments;
+    let delete =
+        async |address: &str| admin.delete_acl(address, subject, resource.as_deref()).await;
+    on_each(admin, common, place, "delete acl to", delete).await
+}
+
+pub async fn get(admin: &Admin, arguments: &GetAclArgs) -> Result<(), AdminError> {
+    let GetAclArgs { common, place, subject } = arguments;
+    let found =
+        first_answer(admin, place, async |address| admin.acl(address, subject).await).await?;
+    show(common, &found.into_iter().collect::<Vec<_>>())
+}
+
+pub async fn list(admin: &Admin, arguments: &ListAclArgs) -> Result<(), AdminError> {
+    let ListAclArgs { common, place, subject, resource } = arguments;
+    let listed = async |address: &str| {
+        let acls = admin.acls(address, subject, resource).await?;
+        Ok(Some(acls).filter(|acls| !acls.is_empty()))
+    };
+    show(common, &first_answer(admin, place, listed).await?.unwrap_or_default())
+}
+
+pub async fn copy(admin: &Admin, arguments: &CopyAclArgs) -> Result<(), AdminError> {
+    let CopyAclArgs { common, from, to, subjects } = arguments;
+    let mut copied = Vec::new();
+    for acl in admin.acls(from, "", "").await? {
+        if subjects.is_empty() || subjects.contains(&acl.subject) {
+            admin.update_acl(to, &acl).await?;
+            copied.push(acl.subject);
+        }
+    }
+    let line = |subject: &String| format!("copy acl of {subject} from {from} to {to} success.\n");
+    print(common, || copied.iter().map(line).collect(), || json!({"subjects": copied}))
+}
+
+fn show(common: &CommonArgs, acls: &[AclInfo]) -> Result<(), AdminError> {
+    let columns = [
+        left("#Subject", 16),
+        left("#PolicyType", 10),
+        left("#Resource", 22),
+        left("#Actions", 20),
+        left("#SourceIp", 24),
+        left("#Decision", 10),
+    ];
+    let mut rows = Vec::new();
+    for acl in acls {
+        for policy in &acl.policies {
+            let list = |texts: &[String]| format!("[{}]", texts.join(", "));
+            rows.extend(policy.entries.iter().map(|entry| {
+                vec![
+                    acl.subject.clone(),
+                    policy.policy_type.clone().unwrap_or_default(),
+                    entry.resource.clone(),
+                    list(&entry.actions),
+                    list(&entry.source_ips),
+                    entry.decision.clone(),
+                ]
+            }));
+        }
+    }
+    print(common, || render(&columns, &rows), || json!(acls))
+}

@@ -1,0 +1,45 @@
+//! How a command answers: once or again and again, in the format asked for, and whether that is all of it.
+
+use std::time::Duration;
+
+use raftmq_base::output;
+use raftmq_client::Admin;
+
+use super::AdminError;
+use crate::admin::arguments::{CommonArgs, OutputFormat};
+
+/// Runs a command once, or again and again with pauses between; each time it is a command of its own.
+pub async fn repeat(
+    admin: &Admin,
+    interval_seconds: Option<u64>,
+    once: impl AsyncFn() -> Result<(), AdminError>,
+) -> Result<(), AdminError> {
+    loop {
+        admin.renew_patience();
+        once().await?;
+        let Some(seconds) = interval_seconds else { return Ok(()) };
+        tokio::time::sleep(Duration::from_secs(seconds.max(1))).await;
+    }
+}
+
+/// # Errors
+/// When some brokers did not answer.
+pub fn complete(silent: usize) -> Result<(), AdminError> {
+    if silent > 0 { Err(AdminError::Incomplete(silent)) } else { Ok(()) }
+}
+
+/// Prints an answer in the format asked for.
+///
+/// # Errors
+/// When it cannot be written; whoever has a verdict to give gives that first.
+pub fn print(
+    common: &CommonArgs,
+    table: impl FnOnce() -> String,
+    json: impl FnOnce() -> serde_json::Value,
+) -> Result<(), AdminError> {
+    match common.output {
+        OutputFormat::Table => output::answer(table())?,
+        OutputFormat::Json => output::line(serde_json::to_string_pretty(&json())?)?,
+    }
+    Ok(())
+}

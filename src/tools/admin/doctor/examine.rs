@@ -1,0 +1,694 @@
+//! From facts to findings: what each means, and what to do about it.
+//!
+//! Invariant: facts in, findings out; nothing is asked here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raftmq_net::remoting::InvokeError;
+use raftmq_replication::MemberName;
+use raftmq_server::config::{MEMBER_KEYS, ROLE_FACTS};
+use rustix::io::Errno;
+use serde_json::json;
+
+use super::{Broker, Facts, Said};
+
+/// A member this many entries behind is not about to have them in a moment.
+const LAG_ENTRIES: u64 = 10_000;
+/// Clocks that follow NTP differ by less.
+const CLOCK_APART_MS: i64 = 1_000;
+/// Busy members know each other's clocks to a second.
+const CLOCK_WRONG_MS: i64 = 2_000;
+
+/// Clients that were refused longer ago than this are past.
+const REFUSED_LATELY_S: u64 = 600;
+const MORE_ROOM: &str = "raise the hard limit on open files (LimitNOFILE of systemd, ulimit -Hn) or \
+                         serverConnectionsMax, or spread the clients over more groups";
+
+const ONE_CLOCK: &str =
+    "synchronize it with NTP: the group uses the other members' clocks, until one more is wrong";
+const ALL_CLOCKS: &str =
+    "synchronize both clocks with NTP: delays and retention depend on the clocks of most members";
+const START_IT: &str = "start it; its own log says why it ended";
+const START_OR_RECOVER: &str =
+    "start it; its own log says why it ended. If a majority is lost for good, see raftmq recover";
+const SENDS_AWAY: &str = "closes new connections at once: there is no room for more clients";
+
+/// Whether who was asked closed the connection instead of answering. The reset may be here before the connection
+/// is in use.
+fn is_sent_away(why: &str) -> bool {
+    let reset = std::io::Error::from(Errno::CONNRESET).to_string();
+    why.ends_with(&InvokeError::Closed.to_string()) || why.ends_with(&reset)
+}
+
+/// How bad it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Severity {
+    /// Nothing is wrong; the operator may want to know.
+    Information,
+    /// The cluster works, with less in reserve than it should have.
+    Warning,
+    /// Something does not work.
+    Error,
+}
+
+impl Severity {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Severity::Information => "info",
+            Severity::Warning => "warning",
+            Severity::Error => "error",
+        }
+    }
+}
+
+/// Something wrong, or worth knowing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Finding {
+    pub severity: Severity,
+    pub place: String,
+    pub what: String,
+    pub advice: String,
+}
+
+impl Finding {
+    pub(super) fn json(&self) -> serde_json::Value {
+        json!({
+            "severity": self.severity.name(),
+            "where": self.place,
+            "what": self.what,
+            "todo": self.advice,
+        })
+    }
+}
+
+/// The groups of a cluster, by name.
+pub(super) fn groups(facts: &Facts) -> Vec<Group<'_>> {
+    let mut groups: BTreeMap<&str, Vec<(&String, &Broker)>> = BTreeMap::new();
+    for (address, broker) in &facts.brokers {
+        groups.entry(&broker.group).or_default().push((address, broker));
+    }
+    groups.into_iter().map(|(name, brokers)| Group::of(name, &brokers)).collect()
+}
+
+/// Judges a cluster; the worst first.
+pub(super) fn examine(facts: &Facts) -> Vec<Finding> {
+    let mut findings = name_servers(facts);
+    let groups = groups(facts);
+    if groups.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error) {
+        findings.push(error(
+            "cluster",
+            "no broker is registered",
+            "start the brokers, and see that their namesrvAddr names these name servers",
+        ));
+    }
+    findings.extend(facts.fenced.iter().map(super::history::fenced));
+    for group in groups {
+        group.histories(&mut findings);
+        group.members(&mut findings);
+        group.change(&mut findings);
+        group.leader(&mut findings);
+        group.progress(&mut findings);
+        group.clocks(&mut findings);
+        group.disks(&mut findings);
+        group.clients(&mut findings);
+        group.subscriptions(&mut findings);
+        group.access(&mut findings);
+        group.copies(&mut findings);
+        group.configurations(&mut findings);
+        group.versions(&mut findings);
+    }
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    findings
+}
+
+pub(super) fn error(
+    place: impl Into<String>,
+    what: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
+    let (place, what, advice) = (place.into(), what.into(), advice.into());
+    Finding { severity: Severity::Error, place, what, advice }
+}
+
+pub(super) fn warning(
+    place: impl Into<String>,
+    what: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
+    Finding { severity: Severity::Warning, ..error(place, what, advice) }
+}
+
+pub(super) fn information(
+    place: impl Into<String>,
+    what: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
+    Finding { severity: Severity::Information, ..error(place, what, advice) }
+}
+
+fn name_servers(facts: &Facts) -> Vec<Finding> {
+    let silent =
+        facts.name_servers.iter().filter_map(|(address, why)| Some((address, why.as_ref()?)));
+    let all = silent.clone().count() == facts.name_servers.len();
+    let finding = |(address, why): (&String, &String)| {
+        let place = format!("name server {address}");
+        let what = format!("does not answer: {why}");
+        match all {
+            true => {
+                error(place, what, "start it: clients cannot find brokers without a name server")
+            }
+            false => warning(place, what, "start it, or take it out of namesrvAddr everywhere"),
+        }
+    };
+    silent.map(finding).collect()
+}
+
+/// The members of one group.
+pub(super) struct Group<'a> {
+    pub(super) name: &'a str,
+    /// Those who answered, by raft id.
+    pub(super) said: BTreeMap<u64, (&'a str, &'a Said)>,
+    pub(super) silent: Vec<(&'a str, &'a str)>,
+    /// Raft ids that anybody named.
+    pub(super) members: BTreeSet<u64>,
+}
+
+impl<'a> Group<'a> {
+    fn of(name: &'a str, brokers: &[(&'a String, &'a Broker)]) -> Group<'a> {
+        let mut group =
+            Group { name, said: BTreeMap::new(), silent: Vec::new(), members: BTreeSet::new() };
+        for (address, broker) in brokers {
+            match &broker.said {
+                Ok(said) => {
+                    let status = &said.status;
+                    group.members.insert(status.member);
+                    group.members.extend(status.peers.iter().map(|peer| peer.member));
+                    group.said.insert(status.member, (address, said));
+                }
+                Err(why) => group.silent.push((address, why)),
+            }
+        }
+        group
+    }
+
+    pub(super) fn place(&self, member: u64) -> String {
+        let name = MemberName(member);
+        match self.said.get(&member) {
+            Some((address, _)) => format!("{} {name} ({address})", self.name),
+            None => format!("{} {name}", self.name),
+        }
+    }
+
+    fn voters_among<'b>(&self, members: impl Iterator<Item = &'b u64>) -> usize {
+        members.filter(|member| !self.is_learner(**member)).count()
+    }
+
+    fn quorum(&self) -> usize {
+        self.voters_among(self.members.iter()) / 2 + 1
+    }
+
+    /// Why a member did not answer that others know.
+    fn why_silent(&self, member: u64) -> Option<&str> {
+        let mut peers = self.said.values().flat_map(|(_, said)| &said.status.peers);
+        let peer = peers.find(|peer| peer.member == member && peer.client_addr.is_some())?;
+        let silent =
+            self.silent.iter().find(|(address, _)| Some(*address) == peer.client_addr.as_deref());
+        silent.map(|(_, why)| *why)
+    }
+
+    fn members(&self, findings: &mut Vec<Finding>) {
+        if self.said.is_empty() {
+            for (address, why) in &self.silent {
+                let place = format!("{} ({address})", self.name);
+                findings.push(match is_sent_away(why) {
+                    true => error(place, SENDS_AWAY, MORE_ROOM),
+                    false => error(place, format!("does not answer: {why}"), START_IT),
+                });
+            }
+            return;
+        }
+        let works = self.voters_among(self.said.keys()) >= self.quorum();
+        for member in self.members.iter().filter(|member| !self.said.contains_key(member)) {
+            if self.why_silent(*member).is_some_and(is_sent_away) {
+                findings.push(warning(self.place(*member), SENDS_AWAY, MORE_ROOM));
+                continue;
+            }
+            let what = match works {
+                true => format!(
+                    "does not answer: {} of {} members are left, and {} must be",
+                    self.voters_among(self.said.keys()),
+                    self.voters_among(self.members.iter()),
+                    self.quorum()
+                ),
+                false => "does not answer, and a majority is missing: sends are refused".to_owned(),
+            };
+            let place = self.place(*member);
+            findings.push(if works {
+                warning(place, what, self.replacement(*member).as_deref().unwrap_or(START_IT))
+            } else {
+                error(place, what, START_OR_RECOVER)
+            });
+        }
+        if self.members.len() == 1 {
+            let what = "the group has one member: when its machine is lost, so are its messages";
+            let advice = "for data that must survive, run groups of three (dLegerPeers, addMember)";
+            findings.push(warning(self.name, what, advice));
+        }
+    }
+
+    fn newest_term(&self) -> u64 {
+        self.said.values().map(|(_, said)| said.status.term).max().unwrap_or(0)
+    }
+
+    /// Whoever leads and serves in the newest term: one, if all is right.
+    pub(super) fn leaders(&self) -> impl Iterator<Item = MemberName> {
+        let newest = self.newest_term();
+        let serves = move |said: &Said| said.status.serving && said.status.term == newest;
+        let serving = self.said.iter().filter(move |(_, (_, said))| serves(said));
+        serving.map(|(member, _)| MemberName(*member))
+    }
+
+    fn committed(&self) -> u64 {
+        self.said.values().map(|(_, said)| said.status.commit).max().unwrap_or(0)
+    }
+
+    /// Entries that the member furthest behind lacks; of one that does not answer, its leader knows.
+    pub(super) fn lag(&self) -> u64 {
+        let committed = self.committed();
+        let applied = self.said.values().map(|(_, said)| said.status.applied);
+        let led = self.said.values().filter(|(_, said)| said.status.serving);
+        let peers = led.flat_map(|(_, said)| &said.status.peers);
+        let silent = peers.filter(|peer| !self.said.contains_key(&peer.member));
+        let held = applied.chain(silent.map(|peer| peer.matched)).min();
+        held.map_or(0, |held| committed.saturating_sub(held))
+    }
+
+    fn leader(&self, findings: &mut Vec<Finding>) {
+        let (newest, serving) = (self.newest_term(), self.leaders().count());
+        if serving == 0 && self.voters_among(self.said.keys()) >= self.quorum() {
+            let what = "no member leads: the group's queues can be neither written nor read";
+            let advice = "an election takes about a second; if there is still no leader, run \
+                          raftStatus and check that the members reach each other on the ports in \
+                          dLegerPeers";
+            findings.push(error(self.name, what, advice));
+        }
+        if serving > 1 {
+            let what = format!("{serving} members say that they lead in term {newest}");
+            let advice = "this must never happen: stop the clients, keep the members' directories, \
+                          and report it";
+            findings.push(error(self.name, what, advice));
+        }
+    }
+
+    fn progress(&self, findings: &mut Vec<Finding>) {
+        let committed = self.committed();
+        for (member, (_, said)) in &self.said {
+            let status = &said.status;
+            if status.role.eq_ignore_ascii_case("recovering") {
+                let what = "it may have lost votes or entries, so it does not vote yet";
+                let advice = "start all other members: it needs an answer from each of them";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+            let lag = committed.saturating_sub(status.applied);
+            if lag > LAG_ENTRIES {
+                let what = format!("is {lag} entries behind what its group has committed");
+                let advice = "it is catching up, or its disk or network is too slow: run this \
+                              again, the number must fall";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    fn clocks(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let of_group_ms = said.status.clock_ahead_ms;
+            let (ahead_ms, error_ms, whose, advice) = match of_group_ms.abs() > CLOCK_WRONG_MS {
+                true => (of_group_ms, 0, "what most members' clocks show", ONE_CLOCK),
+                false => (said.clock_ahead_ms, said.clock_error_ms, "this machine's", ALL_CLOCKS),
+            };
+            let apart_ms = ahead_ms.abs() - error_ms;
+            if apart_ms > CLOCK_APART_MS {
+                let ahead = if ahead_ms > 0 { "ahead of" } else { "behind" };
+                let what = format!("its clock is {apart_ms} ms {ahead} {whose}");
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    fn disks(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let ratio = said.runtime.get("commitLogDiskRatio").and_then(|text| text.parse().ok());
+            let used: f64 = ratio.unwrap_or(0.0) * 100.0;
+            let limit = |key: &str| said.config.get(key).and_then(|text| text.parse::<f64>().ok());
+            let reaches = |key: &str| limit(key).is_some_and(|limit| used >= limit);
+            let what = format!("its disk is {used:.0} % full");
+            if reaches("diskSpaceWarningLevelRatio") {
+                let what = format!("{what}: sends are refused while it leads");
+                let advice = "free space, or lower fileReservedTime or diskMaxUsedSpaceRatio to \
+                              keep fewer messages";
+                findings.push(error(self.place(*member), what, advice));
+            } else if reaches("diskMaxUsedSpaceRatio") {
+                let what = format!("{what}: expired segments are deleted at any hour");
+                let advice = "enlarge the disk, or lower fileReservedTime to keep fewer messages";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    fn clients(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let figure =
+                |key: &str| said.runtime.get(key).and_then(|text| text.parse::<u64>().ok());
+            let ago_s = figure("clientsRefusedSecondsAgo");
+            let Some(ago_s) = ago_s.filter(|ago_s| *ago_s < REFUSED_LATELY_S) else { continue };
+            let what = format!(
+                "it has no room for more clients: it refused the last one {ago_s} s ago, and {} \
+                 since its start; it may have {} files open",
+                figure("clientsRefusedTotal").unwrap_or(1),
+                figure("openFilesLimit").unwrap_or(0),
+            );
+            findings.push(warning(self.place(*member), what, MORE_ROOM));
+        }
+    }
+
+    /// The members of a consumer group share the queues of all its topics, so each has to want the same messages.
+    fn subscriptions(&self, findings: &mut Vec<Finding>) {
+        let named =
+            self.said.values().filter_map(|(_, said)| said.runtime.get("groupsThatDisagree"));
+        let groups: BTreeSet<&str> = named.flat_map(|names| names.split(',')).collect();
+        for group in groups.into_iter().filter(|group| !group.is_empty()) {
+            let what =
+                format!("members of consumer group {group} subscribe to different topics or tags");
+            let advice = "give all members the same subscriptions, or those with others another group: until then \
+                          each member skips messages that only the others want";
+            findings.push(warning(self.name, what, advice));
+        }
+    }
+
+    /// Too many keys shorten the time for which copies are recognised.
+    fn copies(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let number = |text: Option<&String>| text.and_then(|text| text.parse::<u64>().ok());
+            let now_ms = number(said.runtime.get("dedupWindowNowMs"));
+            let wanted_ms = number(said.config.get("dedupWindowMs"));
+            let (Some(now_ms), Some(wanted_ms)) = (now_ms, wanted_ms) else { continue };
+            if now_ms < wanted_ms {
+                let what = format!(
+                    "it recognises copies of a message for {} s only, and not for {} s (dedupWindowMs): it has too \
+                     many keys",
+                    now_ms / 1000,
+                    wanted_ms / 1000
+                );
+                let advice =
+                    "raise dedupKeysMax, about 70 bytes of memory each, or lower dedupWindowMs";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+    }
+
+    /// Whatever does not belong to one member should be the same for all: anybody may lead.
+    fn configurations(&self, findings: &mut Vec<Finding>) {
+        let keys: BTreeSet<&String> =
+            self.said.values().flat_map(|(_, said)| said.config.keys()).collect();
+        let own = |key: &&String| {
+            MEMBER_KEYS.contains(&key.as_str())
+                || ROLE_FACTS.contains(&key.as_str())
+                || (*key == "dLegerPeers" && self.has_changed())
+        };
+        for key in keys.into_iter().filter(|key| !own(key)) {
+            let mut members: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+            for (member, (_, said)) in &self.said {
+                // A program of an earlier version does not have the key.
+                let Some(value) = said.config.get(key) else { continue };
+                members.entry(value).or_default().push(MemberName(*member).to_string());
+            }
+            if members.len() > 1 {
+                let each: Vec<String> = members
+                    .iter()
+                    .map(|(value, members)| format!("{key}={value} on {}", members.join(", ")))
+                    .collect();
+                let what = format!("members are configured differently: {}", each.join("; "));
+                let advice = "make their files equal and restart the members one after the other: \
+                              each leader uses its own file";
+                findings.push(warning(self.name, what, advice));
+            }
+        }
+    }
+
+    /// While a group is upgraded, and until it can no longer go back.
+    fn versions(&self, findings: &mut Vec<Finding>) {
+        let levels = || self.said.values().map(|(_, said)| &said.status);
+        let newest = levels().map(|status| status.known_feature_level).max().unwrap_or(0);
+        let group_level = levels().map(|status| status.feature_level).max().unwrap_or(0);
+        if newest <= group_level || self.said.len() < self.members.len() {
+            return;
+        }
+        let earlier: Vec<String> = self
+            .said
+            .iter()
+            .filter(|(_, (_, said))| said.status.known_feature_level < newest)
+            .map(|(member, _)| MemberName(*member).to_string())
+            .collect();
+        findings.push(match earlier.is_empty() {
+            true => information(
+                self.name,
+                format!(
+                    "all members know feature level {newest}, and the group is at {group_level}: it can \
+                     still go back to the earlier version"
+                ),
+                "the leader raises it after featureLevelRaiseAfterMs; raftmq admin \
+                 raiseFeatureLevel does so at once",
+            ),
+            false => information(
+                self.name,
+                format!("an earlier version runs on {}", earlier.join(", ")),
+                "upgrade the other members too: features of the newer version wait for them",
+            ),
+        });
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+pub(super) mod tests {
+    use raftmq_protocol::body::{RaftPeer, RaftStatus};
+
+    use super::*;
+
+    fn said(member: u64, leads: bool) -> Said {
+        let peers = (1..=3).filter(|&peer| peer != member);
+        let peers = peers.map(|member| RaftPeer { member, ..RaftPeer::default() });
+        let status = RaftStatus {
+            member,
+            role: if leads { "Leader" } else { "Follower" }.to_owned(),
+            serving: leads,
+            term: 4,
+            commit: 50_000,
+            applied: 50_000,
+            peers: peers.collect(),
+            ..RaftStatus::default()
+        };
+        let pairs = |pairs: &[(&str, &str)]| {
+            pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+        };
+        Said {
+            status,
+            runtime: pairs(&[("commitLogDiskRatio", "0.3")]),
+            config: pairs(&[
+                ("fileReservedTime", "72"),
+                ("diskMaxUsedSpaceRatio", "75"),
+                ("diskSpaceWarningLevelRatio", "90"),
+                ("listenPort", &member.to_string()),
+            ]),
+            ..Said::default()
+        }
+    }
+
+    pub fn healthy() -> Facts {
+        let broker = |member: u64| {
+            let said = Ok(said(member, member == 1));
+            (format!("h:{member}"), Broker { group: "g".to_owned(), said })
+        };
+        Facts {
+            fenced: BTreeSet::new(),
+            name_servers: vec![("ns:1".to_owned(), None)],
+            brokers: (1..=3).map(broker).collect(),
+        }
+    }
+
+    pub fn one(facts: &Facts) -> Finding {
+        let findings = examine(facts);
+        assert_eq!(findings.len(), 1, "{findings:?}");
+        findings[0].clone()
+    }
+
+    /// Judges a healthy cluster of which one member says something else.
+    pub fn with(change: impl FnOnce(&mut Said)) -> Finding {
+        let mut facts = healthy();
+        change(facts.brokers.get_mut("h:2").unwrap().said.as_mut().unwrap());
+        one(&facts)
+    }
+
+    #[test]
+    fn nothing_is_wrong_with_a_healthy_cluster() {
+        assert_eq!(examine(&healthy()), []);
+    }
+
+    #[test]
+    fn a_member_with_too_many_keys_says_so() {
+        let with_window = |now_ms: &str| {
+            let now_ms = now_ms.to_owned();
+            move |said: &mut Said| {
+                said.runtime.insert("dedupWindowNowMs".to_owned(), now_ms);
+                said.config.insert("dedupWindowMs".to_owned(), "600000".to_owned());
+            }
+        };
+        let finding = with(with_window("20500"));
+        assert_eq!(finding.severity, Severity::Warning);
+        assert!(finding.what.contains("for 20 s only, and not for 600 s"), "{finding:?}");
+        let mut facts = healthy();
+        with_window("600000")(facts.brokers.get_mut("h:2").unwrap().said.as_mut().unwrap());
+        assert_eq!(examine(&facts), []);
+    }
+
+    #[test]
+    fn a_silent_member_is_a_warning_and_a_missing_majority_an_error() {
+        let mut facts = healthy();
+        facts.brokers.get_mut("h:3").unwrap().said = Err("refused".to_owned());
+        let finding = one(&facts);
+        assert_eq!((finding.severity, finding.place.as_str()), (Severity::Warning, "g n2"));
+        assert!(finding.what.contains("2 of 3 members are left, and 2 must be"), "{finding:?}");
+        facts.brokers.remove("h:2");
+        let severities: Vec<_> = examine(&facts).iter().map(|finding| finding.severity).collect();
+        assert_eq!(severities, [Severity::Error, Severity::Error]);
+    }
+
+    #[test]
+    fn a_member_that_sends_clients_away_is_not_to_be_started() {
+        let mut facts = healthy();
+        let closed = format!("h:3: {}", InvokeError::Closed);
+        facts.brokers.get_mut("h:3").unwrap().said = Err(closed);
+        for broker in facts.brokers.values_mut() {
+            let Ok(said) = &mut broker.said else { continue };
+            for peer in &mut said.status.peers {
+                peer.client_addr = Some(format!("h:{}", peer.member));
+            }
+        }
+        let finding = one(&facts);
+        assert_eq!((finding.severity, finding.place.as_str()), (Severity::Warning, "g n2"));
+        assert_eq!((finding.what.as_str(), finding.advice.as_str()), (SENDS_AWAY, MORE_ROOM));
+        let reset = std::io::Error::from(Errno::CONNRESET);
+        for broker in facts.brokers.values_mut() {
+            broker.said = Err(format!("h:3: cannot connect to h:3: {reset}"));
+        }
+        assert!(examine(&facts).iter().all(|finding| finding.what == SENDS_AWAY));
+    }
+
+    #[test]
+    fn a_group_without_a_leader_and_one_with_two_are_errors() {
+        let mut facts = healthy();
+        for broker in facts.brokers.values_mut() {
+            broker.said.as_mut().unwrap().status.serving = false;
+        }
+        assert!(one(&facts).what.contains("no member leads"));
+        let finding = with(|said| said.status.serving = true);
+        assert_eq!(finding.severity, Severity::Error);
+        assert!(finding.what.contains("2 members say that they lead in term 4"));
+    }
+
+    #[test]
+    fn lag_clock_disk_clients_and_memory_are_told_with_their_member() {
+        let cases: [(&str, Finding); 6] = [
+            ("entries behind", with(|said| said.status.applied = 20_000)),
+            (
+                "4000 ms behind this machine's",
+                with(|said| {
+                    (said.clock_ahead_ms, said.clock_error_ms) = (-4_005, 5);
+                }),
+            ),
+            (
+                "3600000 ms ahead of what most members' clocks show",
+                with(|said| {
+                    said.status.clock_ahead_ms = 3_600_000;
+                    (said.clock_ahead_ms, said.clock_error_ms) = (3_600_001, 5);
+                }),
+            ),
+            (
+                "92 % full: sends are refused",
+                with(|said| {
+                    said.runtime.insert("commitLogDiskRatio".to_owned(), "0.92".to_owned());
+                }),
+            ),
+            (
+                "refused the last one 7 s ago, and 12 since its start; it may have 1024 files open",
+                with(|said| {
+                    for (key, value) in [
+                        ("clientsRefusedSecondsAgo", "7"),
+                        ("clientsRefusedTotal", "12"),
+                        ("openFilesLimit", "1024"),
+                    ] {
+                        said.runtime.insert(key.to_owned(), value.to_owned());
+                    }
+                }),
+            ),
+            ("lost votes or entries", with(|said| said.status.role = "Recovering".to_owned())),
+        ];
+        for (what, finding) in cases {
+            assert!(finding.what.contains(what), "{what}: {finding:?}");
+            assert_eq!(finding.place, "g n1 (h:2)");
+        }
+    }
+
+    #[test]
+    fn groups_that_lose_messages_and_open_ports_are_told() {
+        let finding =
+            with(|said| drop(said.runtime.insert("groupsThatDisagree".into(), "a".into())));
+        assert_eq!(finding.severity, Severity::Warning);
+        assert!(finding.what.contains("consumer group a subscribe to different"), "{finding:?}");
+        let mut facts = healthy();
+        for broker in facts.brokers.values_mut() {
+            let config = &mut broker.said.as_mut().unwrap().config;
+            config.insert("authenticationEnabled".into(), "false".into());
+        }
+        assert_eq!(one(&facts).severity, Severity::Information);
+    }
+
+    #[test]
+    fn configurations_that_differ_are_told_but_not_what_belongs_to_a_member() {
+        let finding = with(|said| drop(said.config.insert("fileReservedTime".into(), "1".into())));
+        assert_eq!(
+            finding.what,
+            "members are configured differently: fileReservedTime=1 on n1; fileReservedTime=72 on n0, n2"
+        );
+    }
+
+    #[test]
+    fn members_of_two_versions_are_no_fault() {
+        let finding = with(|said| {
+            said.status.known_feature_level = 1;
+            said.config.insert("aKeyOfTheNewerVersion".into(), "1".into());
+        });
+        assert_eq!(finding.severity, Severity::Information);
+        assert_eq!(finding.what, "an earlier version runs on n0, n2");
+        let mut facts = healthy();
+        for broker in facts.brokers.values_mut() {
+            broker.said.as_mut().unwrap().status.known_feature_level = 1;
+        }
+        let finding = one(&facts);
+        assert_eq!(finding.severity, Severity::Information);
+        assert!(finding.what.contains("can still go back to the earlier version"), "{finding:?}");
+        for broker in facts.brokers.values_mut() {
+            broker.said.as_mut().unwrap().status.feature_level = 1;
+        }
+        assert_eq!(examine(&facts), []);
+    }
+
+    #[test]
+    fn a_name_server_is_missed_less_when_there_is_another() {
+        let mut facts = healthy();
+        facts.name_servers.push(("ns:2".to_owned(), Some("refused".to_owned())));
+        assert_eq!(one(&facts).severity, Severity::Warning);
+        let none = Facts { name_servers: vec![facts.name_servers.remove(1)], ..Facts::default() };
+        assert_eq!(one(&none).severity, Severity::Error);
+    }
+}

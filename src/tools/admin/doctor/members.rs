@@ -1,0 +1,75 @@
+//! Findings about changes of members: one that is under way, and one that is due.
+
+use raftmq_replication::MemberName;
+
+use super::examine::{Finding, Group, information};
+
+/// A restart of a machine takes less.
+const GONE_AFTER_S: u64 = 15 * 60;
+
+impl Group<'_> {
+    /// The values that the members report under a key.
+    pub(super) fn reported<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a String> {
+        self.said.values().filter_map(move |(_, said)| said.runtime.get(key))
+    }
+
+    /// Whether the log names the members, and `dLegerPeers` no longer does.
+    pub(super) fn has_changed(&self) -> bool {
+        self.reported("raftMembersVersion").any(|version| version != "0")
+    }
+
+    /// Whether a member does not count for a majority yet.
+    pub(super) fn is_learner(&self, member: u64) -> bool {
+        let mut names = self.reported("raftLearners").flat_map(|names| names.split(", "));
+        names.any(|name| MemberName::parse(name) == Some(MemberName(member)))
+    }
+
+    pub(super) fn change(&self, findings: &mut Vec<Finding>) {
+        if let Some(goal) = self.reported("raftMembersGoal").next() {
+            let what = format!("its members are changing to {goal}");
+            let advice = "raftStatus shows how far the learners are; removeMember with a learner's \
+                          name takes the change back";
+            findings.push(information(self.name, what, advice));
+        }
+    }
+
+    /// The advice for a voter that has been gone for long.
+    pub(super) fn replacement(&self, member: u64) -> Option<String> {
+        let name = MemberName(member);
+        let key = format!("raftAbsentSeconds.{name}");
+        let absent_s: u64 = self.reported(&key).filter_map(|text| text.parse().ok()).max()?;
+        let new = self.reported("raftUnusedName").next()?;
+        (absent_s >= GONE_AFTER_S && !self.is_learner(member)).then(|| {
+            format!(
+                "it has been gone for {} minutes; if its machine is lost, start {new} with \
+                 raftJoinsGroup=true and run raftmq admin replaceMember -g {} -m {name} --with \
+                 {new}-HOST:PORT",
+                absent_s / 60,
+                self.name
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Said;
+    use super::*;
+
+    #[test]
+    fn a_replacement_is_proposed_after_a_quarter_of_an_hour() {
+        let reported = [
+            ("raftAbsentSeconds.n1", "899"),
+            ("raftAbsentSeconds.n2", "960"),
+            ("raftUnusedName", "n5"),
+        ];
+        let runtime = reported.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let leader = Said { runtime, ..Said::default() };
+        let said = [(1, ("host:1", &leader))].into();
+        let group = Group { name: "a", said, silent: Vec::new(), members: (1..=5).collect() };
+        assert_eq!(group.replacement(2), None);
+        let advice = group.replacement(3).unwrap();
+        assert!(advice.contains("gone for 16 minutes"), "{advice}");
+        assert!(advice.ends_with("replaceMember -g a -m n2 --with n5-HOST:PORT"), "{advice}");
+    }
+}

@@ -1,0 +1,28 @@
+//! A message that one member of a group is told to consume at once, whoever consumed it before.
+//!
+//! Invariant: only a member with a listener is told.
+
+use raftmq_client::{Admin, ClientError, ReceivedMessage};
+use raftmq_protocol::body::ConsumedDirectly;
+
+use super::track::stored_at;
+use crate::admin::common::AdminError;
+use crate::admin::group::connection::brokers_of_group;
+use crate::admin::group::running;
+
+/// What became of it. The member is a group and a client's id.
+pub async fn consume(
+    admin: &Admin,
+    message: &ReceivedMessage,
+    (group, client_id): (&str, &str),
+) -> Result<ConsumedDirectly, AdminError> {
+    let brokers = brokers_of_group(admin, group, None).await?;
+    let info = running::ask(admin, &brokers, group, client_id, false).await?;
+    if !running::is_push(&info) {
+        return Err(AdminError::NoListener(client_id.to_owned()));
+    }
+    let route = admin.route(&message.topic).await?;
+    let leader = stored_at(&route, message).and_then(|broker| broker.master());
+    let leader = leader.ok_or_else(|| ClientError::NoLeader(message.broker_name.clone()))?;
+    Ok(admin.consume_directly(leader, group, client_id, message).await?)
+}

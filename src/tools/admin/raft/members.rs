@@ -1,0 +1,113 @@
+//! `addMember`, `removeMember` and `replaceMember`: begin a change of members, and wait for its end.
+
+use parking_lot::Mutex;
+use raft_log::Membership;
+use raftmq_client::{Admin, ClientError};
+use raftmq_protocol::body::RaftStatus;
+use raftmq_protocol::code::response;
+use raftmq_replication::MemberName;
+use serde_json::json;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::{leader_of, member_name};
+use crate::admin::arguments::ChangeArgs;
+use crate::admin::common::{AdminError, print};
+use crate::progress;
+
+const LOOK: Duration = Duration::from_millis(200);
+/// How long a group may be without a leader that answers. It is enough for several elections.
+const LEADER_PATIENCE: Duration = Duration::from_secs(30);
+
+pub(in crate::admin) async fn change(
+    admin: &Admin,
+    arguments: &ChangeArgs,
+    add: &str,
+    remove: &str,
+) -> Result<(), AdminError> {
+    let group = &arguments.broker_name;
+    let begin = |leader: String| async move { admin.change_members(&leader, add, remove).await };
+    let mut members = at_leader(admin, group, begin).await?;
+    if !arguments.no_wait {
+        let doing = Mutex::new(String::new());
+        let line = || format!("admin: {}", doing.lock());
+        members = progress::during(await_end(admin, group, members, &doing), line).await?;
+    }
+    let (names, peers) = (MemberName::list(&members.goal), peers_setting(&members));
+    let text = || {
+        let has_peers = members.goal.len() > 1;
+        let has = if members.is_changing() { "is changing to" } else { "has" };
+        format!(
+            "{group} {has} the members {names}. Write this into their files; no restart is needed:\n\
+             dLegerPeers={peers}\nraftJoinsGroup={has_peers}\n"
+        )
+    };
+    let json = || {
+        json!({
+            "brokerName": group,
+            "members": Vec::from_iter(members.goal.iter().copied().map(member_name)),
+            "finished": !members.is_changing(),
+            "dLegerPeers": peers,
+        })
+    };
+    print(&arguments.common, text, json)
+}
+
+/// Waits as long as new members need for the log. `doing` says how far they are.
+async fn await_end(
+    admin: &Admin,
+    group: &str,
+    mut members: Membership,
+    doing: &Mutex<String>,
+) -> Result<Membership, AdminError> {
+    let goal = members.goal.clone();
+    while members.is_changing() {
+        sleep(LOOK).await;
+        let look = |leader: String| async move { admin.members(&leader).await };
+        let (status, told) = at_leader(admin, group, look).await?;
+        // During an election a follower answers, which may be behind.
+        if told.version > members.version {
+            members = told;
+        }
+        if members.goal != goal {
+            return Err(AdminError::OtherMembers(MemberName::list(&members.goal)));
+        }
+        *doing.lock() = describe(&members, &status);
+    }
+    Ok(members)
+}
+
+/// Calls the group's leader, and again if the call may have met a failover.
+async fn at_leader<T, F: Future<Output = Result<T, ClientError>>>(
+    admin: &Admin,
+    group: &str,
+    call: impl Fn(String) -> F,
+) -> Result<T, AdminError> {
+    let deadline = Instant::now() + LEADER_PATIENCE;
+    let may_pass = |error: &ClientError| {
+        error.is_transport() || error.code() == Some(response::SERVICE_NOT_AVAILABLE)
+    };
+    loop {
+        admin.renew_patience();
+        match call(leader_of(admin.brokers(None).await?, group)?).await {
+            Err(error) if may_pass(&error) && Instant::now() < deadline => sleep(LOOK).await,
+            answer => return Ok(answer?),
+        }
+    }
+}
+
+fn describe(members: &Membership, status: &RaftStatus) -> String {
+    let learners = status.peers.iter().filter(|peer| !members.votes(peer.member));
+    let Some(last) = learners.min_by_key(|peer| (peer.connected, peer.matched)) else {
+        return format!("waiting for a majority of {}", MemberName::list(&members.goal));
+    };
+    let name = MemberName(last.member);
+    match last.connected {
+        true => format!("{name} has the log up to entry {} of {}", last.matched, status.commit),
+        false => format!("{name} does not answer: start it, or run removeMember -m {name}"),
+    }
+}
+
+fn peers_setting(members: &Membership) -> String {
+    let of_goal = members.addresses.iter().filter(|(id, _)| members.goal.contains(id));
+    Vec::from_iter(of_goal.map(|(id, address)| format!("{}-{address}", MemberName(*id)))).join(";")
+}

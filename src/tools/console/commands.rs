@@ -1,0 +1,147 @@
+//! Runs commands of `raftmq admin` for the page.
+//!
+//! Invariant: only the commands and flags that are listed here are taken. None of them names a file or runs without
+//! end, and a broker's address has to be one that the name servers know. A value is never read as a flag.
+
+use std::collections::BTreeMap;
+
+use clap::{Args as _, FromArgMatches as _};
+use raftmq_base::output;
+use raftmq_client::Admin;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::refusal::Refusal;
+use crate::admin::{self, AdminArgs};
+
+/// Commands that change nothing, each with its flags.
+const LOOKS: &[(&str, &str)] = &[
+    ("status", ""),
+    ("raftStatus", ""),
+    ("topicStatus", "topic"),
+    ("queryMsgByOffset", "topic brokerName queueId offset"),
+    ("queryMsgTraceById", "msgId"),
+    ("listUser", "clusterName"),
+    ("listAcl", "clusterName"),
+    ("auditLog", "clusterName"),
+];
+
+/// Commands that change something, each with its flags.
+const CHANGES: &[(&str, &str)] = &[
+    (
+        "updateTopic",
+        "clusterName brokerAddr topic readQueueNums writeQueueNums perm order unit hasUnitSub \
+         attributes",
+    ),
+    ("deleteTopic", "clusterName topic"),
+    (
+        "updateSubGroup",
+        "clusterName groupName consumeEnable consumeFromMinEnable consumeBroadcastEnable \
+         consumeMessageOrderly retryQueueNums retryMaxTimes groupRetryPolicy brokerId \
+         whichBrokerWhenConsumeSlowly notifyConsumerIdsChanged",
+    ),
+    ("deleteSubGroup", "clusterName groupName removeOffset"),
+    ("resetOffsetByTime", "group topic timestamp"),
+    ("skipAccumulatedMessage", "group topic"),
+    ("transferLeader", "brokerName member"),
+    ("sendMessage", "topic body key tags msgTraceEnable"),
+    ("consumeMessage", "topic brokerName queueId offset messageNumber resendTo"),
+    ("createUser", "clusterName username password userType"),
+    ("updateUser", "clusterName username password userType userStatus"),
+    ("deleteUser", "clusterName username"),
+    ("updateAcl", "clusterName subject resources actions sourceIp decision"),
+    ("deleteAcl", "clusterName subject resources"),
+];
+
+/// A command with the long names of its flags.
+#[derive(Deserialize)]
+pub struct Asked {
+    pub name: String,
+    flags: BTreeMap<String, String>,
+}
+
+impl Asked {
+    pub fn is_change(&self) -> bool {
+        CHANGES.iter().any(|(name, _)| *name == self.name)
+    }
+
+    /// What the command printed, and why it failed. It may have done both, as `status` does with a warning.
+    pub async fn run(&self, admin: &Admin) -> Result<Value, Refusal> {
+        let command = self.parse()?.command;
+        if let Some(address) = self.flags.get("brokerAddr")
+            && !admin.brokers(None).await?.iter().any(|broker| broker.address == *address)
+        {
+            return Err(Refusal::forbidden(format!("{address} is not a broker of this cluster")));
+        }
+        let (done, written) = output::captured(Box::pin(admin::carry_out(admin, &command))).await;
+        Ok(json!({
+            "answer": serde_json::from_str::<Value>(&written.answer).ok(),
+            "remarks": written.remarks,
+            "failure": done.err().map(|error| error.to_string()),
+        }))
+    }
+
+    fn parse(&self) -> Result<AdminArgs, Refusal> {
+        self.check_listed()?;
+        // The console's environment must not fill in what a user left out, such as a new password.
+        let parser = parser().mut_subcommand(&self.name, |it| it.mut_args(|flag| flag.env(None)));
+        let words = ["admin", &self.name, "--output=json"].map(str::to_owned);
+        let flags = self.flags.iter().map(|(flag, value)| format!("--{flag}={value}"));
+        let matches = parser.try_get_matches_from(words.into_iter().chain(flags));
+        matches.and_then(|matches| AdminArgs::from_arg_matches(&matches)).map_err(|error| {
+            // The paragraphs after the first are about a command line.
+            Refusal::invalid(error.to_string().split("\n\n").next().unwrap_or_default())
+        })
+    }
+
+    fn check_listed(&self) -> Result<(), Refusal> {
+        let Asked { name, flags } = self;
+        let refused = |how: &str| {
+            Err(Refusal::forbidden(format!(
+                "the console does not run {name}{how}: use raftmq admin"
+            )))
+        };
+        let Some((_, listed)) = LOOKS.iter().chain(CHANGES).find(|(known, _)| known == name) else {
+            return refused("");
+        };
+        let is_listed = |flag: &str| listed.split_whitespace().any(|known| known == flag);
+        if let Some(flag) = flags.keys().find(|flag| !is_listed(flag)) {
+            return refused(&format!(" with --{flag}"));
+        }
+        // It would hold all messages in memory.
+        if name == "consumeMessage" && !flags.contains_key("resendTo") {
+            return refused(" without --resendTo");
+        }
+        Ok(())
+    }
+}
+
+fn parser() -> clap::Command {
+    AdminArgs::augment_args(clap::Command::new("admin"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::AdminCommand;
+
+    #[test]
+    fn every_listed_flag_is_one_of_its_command_and_names_no_file() {
+        let parser = parser();
+        for (name, flags) in LOOKS.iter().chain(CHANGES) {
+            let command = parser.find_subcommand(name).expect(name);
+            for flag in flags.split_whitespace() {
+                let known = command.get_arguments().find(|known| known.get_long() == Some(flag));
+                assert_ne!(known.expect(flag).get_value_hint(), clap::ValueHint::AnyPath, "{flag}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_value_that_looks_like_a_flag_stays_a_value() {
+        let asked = json!({"name": "sendMessage", "flags": {"topic": "-h", "body": "x --qid=1"}});
+        let parsed = serde_json::from_value::<Asked>(asked).unwrap().parse().unwrap();
+        let AdminCommand::SendMessage(sent) = parsed.command else { panic!("another command") };
+        assert_eq!((&*sent.topic, &*sent.body, sent.queue_id), ("-h", "x --qid=1", None));
+    }
+}

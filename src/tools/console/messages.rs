@@ -1,0 +1,176 @@
+//! Finds messages for the page. A list has the beginning of each body; the whole body comes as bytes.
+//!
+//! Invariant: no offset of a group is committed. The address inside a message id is never connected to.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use raftmq_client::{Admin, ReceivedMessage, StoredMessage};
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::{properties, sysflag};
+use raftmq_server::front::grpc::decompressed;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::queries::one_of_each;
+use super::refusal::Refusal;
+
+/// The most messages of one answer by time, and of each broker group by key.
+const MESSAGES_MAX: usize = 64;
+const PREVIEW_BYTES: usize = 160;
+
+/// Which messages are wanted.
+#[derive(Deserialize)]
+#[serde(tag = "by", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Search {
+    /// An offset id, or with a topic also a unique id.
+    Id {
+        topic: Option<String>,
+        id: String,
+    },
+    Key {
+        topic: String,
+        key: String,
+    },
+    /// The newest of each queue within a span of time.
+    Time {
+        topic: String,
+        begin_ms: Option<i64>,
+        end_ms: Option<i64>,
+    },
+    /// The newest of what an earlier answer has left.
+    Rest {
+        rest: Vec<Span>,
+    },
+}
+
+/// The messages of a queue from `first` on and before `end`.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Span {
+    queue: MessageQueue,
+    first: i64,
+    end: i64,
+}
+
+/// Where one message is.
+#[derive(Deserialize)]
+pub struct Place {
+    queue: MessageQueue,
+    offset: i64,
+}
+
+pub async fn find(admin: &Admin, search: Search) -> Result<Value, Refusal> {
+    let found = match search {
+        Search::Id { topic, id } => by_id(admin, topic.as_deref(), &id).await?,
+        Search::Key { topic, key } => {
+            admin.query_by_key(&topic, None, &key, MESSAGES_MAX as i32, (0, i64::MAX)).await?
+        }
+        Search::Time { topic, begin_ms, end_ms } => {
+            return newest(admin, spans(admin, &topic, begin_ms, end_ms).await?).await;
+        }
+        Search::Rest { rest } => return newest(admin, rest).await,
+    };
+    let messages: Value =
+        found.iter().map(|stored| summary(&stored.topic, &stored.message)).collect();
+    Ok(json!({"messages": messages, "spans": [], "rest": []}))
+}
+
+pub async fn whole(admin: &Admin, Place { queue, offset }: Place) -> Result<Value, Refusal> {
+    let gone = || Refusal::missing("the queue has no message at this offset, or no longer");
+    let message = admin.message_at(&queue, offset).await?.ok_or_else(gone)?.message;
+    let mut shown = summary(&queue.topic, &message);
+    shown["offsetId"] = message.offset_message_id().into();
+    shown["bornMs"] = message.born_timestamp_ms.into();
+    shown["bornHost"] = message.born_host.to_string().into();
+    shown["attempts"] = message.reconsume_times.into();
+    shown["properties"] = json!(message.properties().collect::<BTreeMap<_, _>>());
+    shown["body"] = STANDARD.encode(body(&message)).into();
+    Ok(shown)
+}
+
+async fn by_id(
+    admin: &Admin,
+    topic: Option<&str>,
+    id: &str,
+) -> Result<Vec<StoredMessage>, Refusal> {
+    let mut found = match topic {
+        Some(topic) => admin.query_by_unique_id(topic, None, id).await?,
+        None => Vec::new(),
+    };
+    if found.is_empty()
+        && let Ok(place) = OffsetMessageId::decode(id)
+    {
+        // Every member has the message at the same position, so it is found after a failover too.
+        for broker in one_of_each(admin).await? {
+            let there = admin.message_at_position(&broker, place.offset).await?;
+            found.extend(there.filter(|stored| stored.message.store_host == place.store_host));
+        }
+    }
+    Ok(found)
+}
+
+async fn spans(
+    admin: &Admin,
+    topic: &str,
+    begin_ms: Option<i64>,
+    end_ms: Option<i64>,
+) -> Result<Vec<Span>, Refusal> {
+    let mut spans = Vec::new();
+    for queue in admin.readable_queues(topic).await? {
+        let (mut first, mut end) = admin.offsets_of(&queue).await?;
+        if let Some(time_ms) = begin_ms {
+            first = admin.offset_at(&queue, time_ms).await?;
+        }
+        if let Some(time_ms) = end_ms {
+            end = admin.offset_at(&queue, time_ms).await?;
+        }
+        spans.push(Span { queue, first, end });
+    }
+    Ok(spans)
+}
+
+/// An equal share from the end of each span, and what is left of the spans.
+async fn newest(admin: &Admin, mut spans: Vec<Span>) -> Result<Value, Refusal> {
+    spans.retain(|span| (0..span.end).contains(&span.first));
+    let turns = spans.len().min(MESSAGES_MAX);
+    let share = (MESSAGES_MAX / turns.max(1)) as i64;
+    let (mut messages, mut rest) = (Vec::new(), spans.clone());
+    for Span { queue, first, end } in &mut rest[..turns] {
+        let begin = (*end - share).max(*first);
+        let mut offset = begin;
+        while offset < *end {
+            let stretch = admin.stretch(queue, offset, "*", (*end - offset) as usize).await?;
+            messages
+                .extend(stretch.found.iter().map(|stored| summary(&queue.topic, &stored.message)));
+            offset = stretch.next_offset.max(offset + 1);
+        }
+        *end = begin;
+    }
+    // Queues that had no turn come first next time.
+    rest.rotate_left(turns);
+    rest.retain(|span| span.first < span.end);
+    Ok(json!({"messages": messages, "spans": spans, "rest": rest}))
+}
+
+fn summary(topic: &str, message: &ReceivedMessage) -> Value {
+    let body = body(message);
+    json!({
+        "id": message.message_id(),
+        "queue": {"topic": topic, "brokerName": message.broker_name, "queueId": message.queue_id},
+        "offset": message.queue_offset,
+        "storedMs": message.store_timestamp_ms,
+        "tag": message.tag(),
+        "keys": message.property(properties::KEYS),
+        "preview": String::from_utf8_lossy(&body[..body.len().min(PREVIEW_BYTES)]),
+    })
+}
+
+/// The body as its producer's application gave it, or as it is stored if it cannot be decompressed.
+fn body(message: &ReceivedMessage) -> Bytes {
+    let compression = message.compression() & sysflag::COMPRESSION_TYPE_MASK;
+    let plain = (compression != 0).then(|| decompressed(&message.body, compression)).flatten();
+    plain.unwrap_or_else(|| message.body.clone())
+}

@@ -1,0 +1,139 @@
+//! Reads brokers, topics and consumer groups for the page.
+//!
+//! Invariant: nothing is changed here. A broker that does not answer is named, so that a part is never shown as the
+//! whole.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use raftmq_client::{Admin, BrokerAddress, ClientError};
+use raftmq_protocol::body::ConsumerConnection;
+use raftmq_protocol::code::response;
+use raftmq_protocol::heartbeat::ConsumeType;
+use raftmq_protocol::queue::MessageQueue;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::refusal::Refusal;
+
+/// The members of a consumer group that are asked which queues they read.
+const READERS_MAX: usize = 64;
+const READER_PATIENCE: Duration = Duration::from_secs(1);
+
+/// One of the tables that brokers have for the console.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Table {
+    name: String,
+    key: String,
+    of_all_members: bool,
+}
+
+/// One member of each broker group: its leader, if it has one.
+pub async fn one_of_each(admin: &Admin) -> Result<Vec<BrokerAddress>, ClientError> {
+    let mut brokers = admin.brokers(None).await?;
+    brokers.dedup_by(|later, first| later.broker_name == first.broker_name);
+    Ok(brokers)
+}
+
+pub async fn brokers(admin: &Admin) -> Result<Value, Refusal> {
+    Ok(one_of_each(admin).await?.iter().map(described).collect())
+}
+
+/// Each broker with its rows, or with why there are none. The rows pass through unread, because there are many.
+pub async fn table(admin: &Admin, table: &Table) -> Result<String, Refusal> {
+    let brokers = match table.of_all_members {
+        true => admin.brokers(None).await?,
+        false => one_of_each(admin).await?,
+    };
+    let of_broker = async |broker: &BrokerAddress| {
+        let rows = admin.table(&broker.address, &table.name, &table.key).await;
+        let problem = match rows {
+            Ok(rows) => {
+                let (broker, rows) = (described(broker), String::from_utf8_lossy(&rows));
+                return format!(r#"{{"broker":{broker},"rows":{rows}}}"#);
+            }
+            Err(error) if error.code() == Some(response::SYSTEM_ERROR) => {
+                format!("{error}; a broker of an earlier version has to be upgraded for this")
+            }
+            Err(error) => error.to_string(),
+        };
+        json!({"broker": described(broker), "rows": [], "problem": problem}).to_string()
+    };
+    Ok(format!("[{}]", join_all(brokers.iter().map(of_broker)).await.join(",")))
+}
+
+/// A topic's settings and consumer groups, at each broker group that has it.
+pub async fn topic(admin: &Admin, topic: &str) -> Result<Value, Refusal> {
+    let route = admin.route(topic).await?.broker_datas;
+    let mut brokers = one_of_each(admin).await?;
+    brokers.retain(|broker| route.iter().any(|known| known.broker_name == broker.broker_name));
+    let at = async |broker: &BrokerAddress| {
+        let config = admin.topic_config(&broker.address, topic).await?;
+        let groups = admin.groups_of_topic(&broker.address, topic).await?;
+        Ok::<_, Refusal>(json!({"broker": described(broker), "config": config, "groups": groups}))
+    };
+    Ok(try_join_all(brokers.iter().map(at)).await?.into())
+}
+
+/// A consumer group's settings, members and progress.
+pub async fn group(admin: &Admin, group: &str) -> Result<Value, Refusal> {
+    let (mut first, mut members, mut read_by) = (None, None, BTreeMap::new());
+    let (mut offsets, mut rate, mut problems) = (BTreeMap::new(), 0.0, Vec::new());
+    for broker in one_of_each(admin).await? {
+        let address = &broker.address;
+        let ask = async {
+            let Some(config) = admin.group_config(address, group).await? else { return Ok(()) };
+            first.get_or_insert((described(&broker), config));
+            let stats = admin.consume_stats(address, group, None).await?;
+            rate += stats.consume_tps;
+            offsets.extend(stats.offset_table.0);
+            if members.is_none()
+                && let Some(found) = admin.consumer_connection(address, group).await?
+            {
+                read_by = readers(admin, address, group, &found).await;
+                members = Some(found);
+            }
+            Ok::<(), ClientError>(())
+        };
+        problems.extend(ask.await.err());
+    }
+    let Some((broker, config)) = first else {
+        let missing = || Refusal::missing(format!("there is no consumer group {group}"));
+        return Err(problems.pop().map_or_else(missing, Refusal::from));
+    };
+    let queues = offsets.iter().map(|(queue, offsets)| json!({"queue": queue, "offsets": offsets, "reader": read_by.get(queue)}));
+    Ok(json!({
+        "broker": broker,
+        "config": config,
+        "members": members,
+        "rate": rate,
+        "queues": queues.collect::<Value>(),
+        "problems": problems.iter().map(ToString::to_string).collect::<Value>(),
+    }))
+}
+
+/// Which member reads which queue, as far as the members say. Only they know it.
+async fn readers(
+    admin: &Admin,
+    address: &str,
+    group: &str,
+    members: &ConsumerConnection,
+) -> BTreeMap<MessageQueue, String> {
+    if members.consume_type == ConsumeType::Pop {
+        return BTreeMap::new();
+    }
+    // A silent consumer must not use up the patience with the brokers.
+    let admin = &Admin::new(admin.client());
+    let asked = members.connection_set.iter().take(READERS_MAX).map(|member| async move {
+        let info = admin.running_info(address, group, &member.client_id, false);
+        let info = tokio::time::timeout(READER_PATIENCE, info).await.ok()?.ok()?;
+        Some(info.mq_table.0.into_keys().map(|queue| (queue, member.client_id.clone())))
+    });
+    join_all(asked).await.into_iter().flatten().flatten().collect()
+}
+
+fn described(broker: &BrokerAddress) -> Value {
+    json!({"cluster": broker.cluster, "name": broker.broker_name, "address": broker.address})
+}

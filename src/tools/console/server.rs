@@ -1,0 +1,207 @@
+//! The console's port: the page's files, and its calls below `/api/`.
+//!
+//! Invariant: connections, the size of a request and its time are bounded. Only files and signing in need no session.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderValue, Method, Request, StatusCode, header};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use raftmq_net::tls::Port;
+use raftmq_protocol::credentials::Credentials;
+use serde_json::{Value, from_slice, json};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout};
+
+use super::commands::Asked;
+use super::refusal::Refusal;
+use super::sessions::{Session, Sessions};
+use super::{guard, messages, queries};
+
+const CONNECTIONS_MAX: usize = 256;
+const HEAD_BYTES_MAX: usize = 64 << 10;
+const BODY_BYTES_MAX: usize = 1 << 20;
+/// For a handshake, and for the head of each request.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+const CALL_TIME_MAX: Duration = Duration::from_secs(60);
+/// After this a connection ends with its next answer. So one that reads no answer does not keep its place for ever.
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(300);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How often sessions are looked over while nobody connects.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+const JSON: &str = "application/json";
+
+type Response = http::Response<Full<Bytes>>;
+
+#[derive(rust_embed::Embed)]
+#[folder = "console/page/"]
+struct Page;
+
+/// What all connections share.
+pub struct Site {
+    pub sessions: Sessions,
+    pub tls: Option<Port>,
+    pub host_names: Vec<String>,
+    pub is_read_only: bool,
+}
+
+/// One connection. It has its place until its last call has ended.
+struct Visit {
+    site: Rc<Site>,
+    peer: SocketAddr,
+    _place: OwnedSemaphorePermit,
+}
+
+pub async fn accept(listener: TcpListener, site: Rc<Site>) -> Infallible {
+    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    loop {
+        site.sessions.expire();
+        match timeout(EXPIRY_INTERVAL, listener.accept()).await {
+            Ok(Ok((stream, peer))) => {
+                let Ok(_place) = Arc::clone(&places).try_acquire_owned() else { continue };
+                spawn_local(converse(
+                    stream,
+                    Rc::new(Visit { site: Rc::clone(&site), peer, _place }),
+                ));
+            }
+            Ok(Err(error)) => {
+                tracing::debug!(%error, "a connection to the console was not accepted");
+                sleep(ACCEPT_PAUSE).await;
+            }
+            Err(_nobody) => {}
+        }
+    }
+}
+
+async fn converse(stream: TcpStream, visit: Rc<Visit>) -> std::io::Result<()> {
+    stream.set_nodelay(true)?;
+    let stream = match &visit.site.tls {
+        Some(port) => timeout(SILENCE_MAX, port.open(stream)).await??,
+        None => stream.into(),
+    };
+    // A task of its own, so that a change goes on to its end when the browser leaves.
+    let service = service_fn(|request| spawn_local(Rc::clone(&visit).answer(request)));
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(SILENCE_MAX).max_buf_size(HEAD_BYTES_MAX);
+    let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
+    if timeout(CONNECTION_AGE_MAX, connection.as_mut()).await.is_err() {
+        connection.as_mut().graceful_shutdown();
+        timeout(CALL_TIME_MAX, connection).await?.map_err(std::io::Error::other)?;
+    }
+    Ok(())
+}
+
+impl Visit {
+    async fn answer(self: Rc<Self>, request: Request<Incoming>) -> Response {
+        let late = |_| {
+            let why =
+                "the call took too long; a change may have been made, so look before you repeat it";
+            Refusal::new(StatusCode::GATEWAY_TIMEOUT, why)
+        };
+        let answered = timeout(CALL_TIME_MAX, self.route(request)).await.map_err(late).flatten();
+        answered.unwrap_or_else(|Refusal { status, why }| {
+            let mut response = respond(JSON, json!({"error": why}).to_string());
+            *response.status_mut() = status;
+            response
+        })
+    }
+
+    async fn route(&self, request: Request<Incoming>) -> Result<Response, Refusal> {
+        let (head, body) = request.into_parts();
+        guard::check_host(&head.headers, &self.site.host_names)?;
+        match (head.method, head.uri.path().strip_prefix("/api/")) {
+            (Method::GET | Method::HEAD, None) => file(head.uri.path()),
+            (Method::POST, Some(name)) => {
+                guard::check_call(&head.headers)?;
+                let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|_| {
+                    let why = format!("a call has at most {BODY_BYTES_MAX} bytes");
+                    Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, why)
+                })?;
+                let answer = self.call(name, guard::token(&head.headers), &body.to_bytes()).await?;
+                Ok(respond(JSON, answer))
+            }
+            _ => Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "GET a file, or POST a call")),
+        }
+    }
+
+    async fn call(&self, name: &str, token: &str, body: &[u8]) -> Result<String, Refusal> {
+        if name == "sign-in" {
+            return Ok(self.sign_in(from_slice(body)?).await?.to_string());
+        }
+        let session = self.site.sessions.find(token)?;
+        let admin = &session.admin();
+        let answer = match name {
+            "sign-out" => {
+                self.site.sessions.close(token);
+                Value::Null
+            }
+            "session" => json!({
+                "user": session.user,
+                "isReadOnly": self.site.is_read_only,
+                "nameServers": admin.name_servers().join(";"),
+            }),
+            "command" => self.command(&session, &from_slice(body)?).await?,
+            "table" => return queries::table(admin, &from_slice(body)?).await,
+            "brokers" => queries::brokers(admin).await?,
+            "topic" => queries::topic(admin, &from_slice::<String>(body)?).await?,
+            "group" => queries::group(admin, &from_slice::<String>(body)?).await?,
+            "messages" => messages::find(admin, from_slice(body)?).await?,
+            "message" => messages::whole(admin, from_slice(body)?).await?,
+            _ => return Err(Refusal::missing("there is no such call")),
+        };
+        Ok(answer.to_string())
+    }
+
+    async fn sign_in(&self, credentials: Option<Credentials>) -> Result<Value, Refusal> {
+        let user = credentials.as_ref().map(|given| format!("{:.64}", given.access_key));
+        let opened = self.site.sessions.open(credentials).await;
+        if user.is_some() {
+            tracing::info!(user, from = %self.peer, succeeded = opened.is_ok(), "sign-in at the console");
+        }
+        Ok(json!({"token": opened?}))
+    }
+
+    async fn command(&self, session: &Session, asked: &Asked) -> Result<Value, Refusal> {
+        if asked.is_change() {
+            if self.site.is_read_only {
+                return Err(Refusal::forbidden("this console was started with --readOnly"));
+            }
+            // Brokers record the console's address. This line has the browser's.
+            let (user, command) = (&session.user, &asked.name);
+            tracing::info!(user, from = %self.peer, command, "a change is asked for at the console");
+        }
+        asked.run(&session.admin()).await
+    }
+}
+
+fn file(path: &str) -> Result<Response, Refusal> {
+    let name = path.strip_prefix('/').filter(|name| !name.is_empty()).unwrap_or("index.html");
+    // Only listed names, because a debug build reads from the disk.
+    let file = Page::iter().find(|known| known == name).and_then(|known| Page::get(&known));
+    let file = file.ok_or_else(|| Refusal::missing("there is no such file"))?;
+    let content_type = match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "application/octet-stream",
+    };
+    Ok(respond(content_type, file.data.into_owned()))
+}
+
+fn respond(content_type: &'static str, body: impl Into<Bytes>) -> Response {
+    let mut response = Response::new(Full::new(body.into()));
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    guard::protect(response.headers_mut());
+    response
+}

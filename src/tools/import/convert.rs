@@ -1,0 +1,399 @@
+//! Turns a RocketMQ store into entries, in one pass over its log.
+//!
+//! Topics and groups come first, then the messages. Timers, open transactions and the offsets of groups come last,
+//! because only the end of the log tells what became of them.
+//!
+//! Invariant: a message that consumers could read keeps its queue offset and all its fields except its position. If it
+//! is left out, the report counts it.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use bytes::{Bytes, BytesMut};
+use raftmq_engine::state::{Command, CommittedOffset, Kind, LEVEL, SetRequestMode, schedule_topic};
+use raftmq_protocol::names::{
+    self, SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC, TRANSACTION_OP_TOPIC,
+};
+use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH, PGROUP, REAL_TOPIC, TIMER_OUT_MS};
+use raftmq_protocol::record::{RecordParts, RecordView};
+use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_protocol::{sysflag, timer};
+use raftmq_server::config::BrokerConfig;
+use serde::{Deserialize, Serialize};
+
+use super::entries::{Entries, Sink, Step, Written};
+use super::error::ImportError;
+use super::popped::{self, Popped};
+use super::report::Report;
+use super::source::Source;
+use super::source::settings::{
+    ROCKSDB_HALF_TOPIC, ROCKSDB_OP_TOPIC, Settings, is_internal, is_place,
+};
+use super::waiting::{self, Waiting};
+
+/// After so much of the source, or after a segment if that is less, an entry ends and a bookmark may follow.
+const STRETCH_BYTES: u64 = 64 << 20;
+/// A bookmark grows with the messages that wait. At least this many times its size is read before the next one.
+const BOOKMARK_DISTANCE: u64 = 16;
+/// How many messages a record of a `BatchCQ` topic holds.
+const INNER_NUM: &str = "INNER_NUM";
+const ONLY_TIERED: &str = "only in tiered storage";
+
+/// All that is needed to go on at a position of the source.
+#[derive(Serialize, Deserialize)]
+pub struct Bookmark {
+    /// What must not have changed since.
+    pub premises: String,
+    pub position: u64,
+    pub written: Written,
+    next_offsets: NextOffsets,
+    waiting: Waiting,
+    popped: Popped,
+    report: Report,
+}
+
+/// The next offset of each queue that has begun, by its topic's whole name.
+#[derive(Default, Serialize, Deserialize)]
+struct NextOffsets(BTreeMap<String, BTreeMap<i32, i64>>);
+
+pub struct Converter<'a> {
+    source: Source,
+    at: Bookmark,
+    entries: Entries<'a>,
+    stretch_bytes: u64,
+}
+
+impl Bookmark {
+    pub fn first(source: &Source, config: &BrokerConfig) -> Bookmark {
+        let (version, segment_bytes) =
+            (env!("CARGO_PKG_VERSION"), config.mapped_file_size_commit_log);
+        // Positions depend on the size of segments, and payloads are summed before they have positions.
+        let checksum = crc32fast::hash(&segment_bytes.to_be_bytes());
+        Bookmark {
+            premises: format!("{version} {LEVEL} {segment_bytes} {:08x}", source.fingerprint()),
+            position: source.start,
+            written: Written { checksum, ..Written::default() },
+            next_offsets: NextOffsets::default(),
+            waiting: Waiting::default(),
+            popped: Popped::default(),
+            report: source.findings.clone(),
+        }
+    }
+
+    fn note_pop(&mut self, record: &RecordView<'_>, is_open: bool) {
+        if !self.popped.note(record, is_open) {
+            self.report.leave_out_of(record.topic, "malformed note about a pop", 1);
+        }
+    }
+
+    /// A queue begins at this offset in the new store. Tiered storage may have its earlier messages.
+    fn note_begin(&mut self, settings: &Settings, (topic, queue_id): (&str, i32), offset: i64) {
+        let tiered = settings.tiered.get(topic).and_then(|queues| queues.get(&queue_id));
+        if let Some(count @ 1..) = tiered.map(|tiered| tiered.count_below(offset)) {
+            self.report.leave_out_of(topic, ONLY_TIERED, count);
+        }
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("its keys are texts and numbers, which always encode")
+    }
+}
+
+impl NextOffsets {
+    fn get(&self, topic: &str, queue_id: i32) -> Option<i64> {
+        self.0.get(topic)?.get(&queue_id).copied()
+    }
+
+    fn set(&mut self, topic: &str, queue_id: i32, offset: i64) {
+        match self.0.get_mut(topic) {
+            Some(queues) => queues.insert(queue_id, offset),
+            None => self.0.entry(topic.to_owned()).or_default().insert(queue_id, offset),
+        };
+    }
+}
+
+impl<'a> Converter<'a> {
+    pub fn new(source: Source, config: &BrokerConfig, at: Bookmark, sink: Sink<'a>) -> Self {
+        let stretch_bytes = STRETCH_BYTES.min(config.mapped_file_size_commit_log);
+        Converter { source, entries: Entries::new(config, at.written, sink), at, stretch_bytes }
+    }
+
+    /// Makes all entries behind the bookmark. `percent` says how much of the log is read.
+    pub fn run(mut self, percent: &AtomicU8) -> Result<Report, ImportError> {
+        if self.at.written.entries == 0 {
+            self.topics_and_groups()?;
+        }
+        self.log(percent)?;
+        self.entries.reach(self.source.last_stored_ms);
+        for position in self.at.waiting.positions(&self.source.settings) {
+            let bytes = self.source.frame(position)?.0.record.unwrap_or_default();
+            self.still_waiting(&parse(&bytes, position)?)?;
+        }
+        self.queue_ends()?;
+        self.group_offsets()?;
+        self.entries.end_entry()?;
+        self.at.report.checksum = self.entries.written.checksum;
+        Ok(self.at.report)
+    }
+
+    fn topics_and_groups(&mut self) -> Result<(), ImportError> {
+        let (settings, report) = (&self.source.settings, &mut self.at.report);
+        self.entries.command(Command::raise_level(LEVEL))?;
+        self.entries.end_entry()?;
+        let for_waiting = [
+            schedule_topic(),
+            TopicConfig::new(TIMER_TOPIC, timer::QUEUES, permission::READ_WRITE),
+            TopicConfig::new(TRANSACTION_HALF_TOPIC, 1, permission::READ_WRITE),
+        ];
+        let topics = settings.topics.values().chain(&for_waiting).map(Command::upsert_topic);
+        let groups = settings.groups.values().map(Command::upsert_group);
+        let modes = settings.request_modes.values().flat_map(BTreeMap::values);
+        let modes = modes.filter(|mode| mode.mode == "POP").map(|mode| {
+            let (group, topic) = (mode.consumer_group.clone(), mode.topic.clone());
+            let pops_sharing = Some(mode.pop_share_queue_num);
+            Kind::SetRequestMode(SetRequestMode { group, topic, pops_sharing }).into()
+        });
+        for (topic, reason) in &settings.refused_topics {
+            report.leave_out_of(topic, reason, 0);
+        }
+        (report.topics, report.groups) = (settings.topics.len(), settings.groups.len());
+        topics.chain(groups).chain(modes).try_for_each(|command| self.entries.command(command))
+    }
+
+    fn log(&mut self, percent: &AtomicU8) -> Result<(), ImportError> {
+        let (start, end) = (self.source.start, self.source.end);
+        let mut next_bookmark = 0;
+        while self.at.position < end {
+            self.stretch(end.min(self.at.position + self.stretch_bytes))?;
+            let share = (self.at.position.min(end) - start) as f64 / (end - start) as f64;
+            percent.store((share * 100.0) as u8, Ordering::Relaxed);
+            if self.at.position >= next_bookmark {
+                self.at.written = self.entries.written;
+                let bookmark = self.at.encode();
+                next_bookmark = self.at.position + bookmark.len() as u64 * BOOKMARK_DISTANCE;
+                (self.entries.sink)(Step::Bookmark(bookmark))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn stretch(&mut self, until: u64) -> Result<(), ImportError> {
+        while self.at.position < until {
+            let (frame, is_from_other) = self.source.frame(self.at.position)?;
+            if let Some(bytes) = &frame.record {
+                let record = parse(bytes, self.at.position)?;
+                // If RocketMQ's clock was once far ahead, the group's time must not stay there.
+                self.entries.reach(record.store_timestamp_ms.min(self.source.last_stored_ms));
+                self.record(&record, bytes)?;
+                self.at.report.from_other_members += u64::from(is_from_other);
+            }
+            self.at.position = frame.end;
+        }
+        self.entries.end_entry()
+    }
+
+    fn record(&mut self, record: &RecordView<'_>, bytes: &Bytes) -> Result<(), ImportError> {
+        let (at, settings) = (&mut self.at, &self.source.settings);
+        match record.topic {
+            SCHEDULE_TOPIC => return self.delayed(record),
+            TRANSACTION_HALF_TOPIC | ROCKSDB_HALF_TOPIC => at.waiting.half(record, at.position),
+            ROCKSDB_OP_TOPIC => at.waiting.outcome_by_position(record),
+            TRANSACTION_OP_TOPIC => at.waiting.outcomes(record),
+            TIMER_TOPIC if record.property(REAL_TOPIC).is_some_and(popped::is_revive_topic) => {
+                // The copy of a pop must not undo the acknowledgements since.
+                let is_open = waiting::is_in_wheel(record, settings) && !waiting::is_copy(record);
+                at.note_pop(record, is_open);
+            }
+            TIMER_TOPIC if waiting::is_in_wheel(record, settings) => {
+                at.waiting.timer(record, at.position);
+            }
+            TIMER_TOPIC => {}
+            topic if popped::is_revive_topic(topic) => {
+                at.note_pop(record, popped::awaits_revival(record, settings));
+            }
+            _ => {
+                at.waiting.arrival(record);
+                return self.message(record, bytes);
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes a message of a topic that consumers read.
+    fn message(&mut self, record: &RecordView<'_>, bytes: &Bytes) -> Result<(), ImportError> {
+        let RecordView { topic, queue_id, queue_offset: offset, .. } = *record;
+        let next = self.at.next_offsets.get(topic, queue_id);
+        if let Some(reason) = self.why_left_out(record, next) {
+            let count = record.property(INNER_NUM).and_then(|count| count.parse::<u16>().ok());
+            self.at.report.leave_out_of(topic, reason, count.unwrap_or(1).max(1).into());
+            return Ok(());
+        }
+        if next.is_some_and(|next| next != offset) || !is_place(queue_id, offset) {
+            let (position, topic) = (self.at.position, topic.to_owned());
+            return Err(ImportError::Gap { position, topic, queue_id, offset });
+        }
+        self.at.next_offsets.set(topic, queue_id, offset + 1);
+        self.at.report.messages += 1;
+        if next.is_none() {
+            self.at.note_begin(&self.source.settings, (topic, queue_id), offset);
+        }
+        if let Some(queues) = record.property(INNER_MULTI_DISPATCH) {
+            let what = format!("light queues and lite topics; topic {topic} has them");
+            self.at.report.leave_out(what, queues.split(',').count() as u64);
+        }
+        let shortened = names::shortened(topic);
+        let parts = RecordParts { topic: shortened.as_deref().unwrap_or(topic), ..record.parts() };
+        let begins_late = next.is_none() && offset > 0;
+        let begin = begins_late.then(|| Command::begin_queue(parts.topic, queue_id, offset));
+        // Each form that raftmq does not write, such as version 2, is longer than its own.
+        let bytes =
+            if parts.encoded_len() == bytes.len() { bytes.clone() } else { encoded(&parts) };
+        self.entries.record((topic, queue_id), bytes, begin)
+    }
+
+    /// `next` is the next offset of the message's queue, if that has begun.
+    fn why_left_out(&self, record: &RecordView<'_>, next: Option<i64>) -> Option<&'static str> {
+        let (queues, RecordView { topic, queue_id, .. }) = (&self.source.queues, *record);
+        if record.sys_flag & sysflag::TRANSACTION_PREPARED != 0 {
+            return Some("never committed");
+        }
+        let Some(next) = next else {
+            let position = record.physical_offset.cast_unsigned();
+            let is_deleted = position < queues.first_position(topic, queue_id);
+            let deleted = is_deleted.then_some("in no ConsumeQueue, as after a deletion");
+            return self.why_no_topic(topic).or(deleted);
+        };
+        // A ConsumeQueue keeps the first message with an offset. Offset zero is rather a topic that was created again.
+        let repeats =
+            (1..next).contains(&record.queue_offset) && queues.get(topic, queue_id).is_some();
+        repeats.then_some("with the offset of an earlier message")
+    }
+
+    fn why_no_topic(&self, topic: &str) -> Option<&'static str> {
+        let settings = &self.source.settings;
+        (!settings.topics.contains_key(topic)).then(|| match settings.refused_topics.get(topic) {
+            Some(reason) => *reason,
+            None if is_internal(topic) => "RocketMQ's own",
+            None => "not in topics.json, as after a deletion",
+        })
+    }
+
+    /// Takes a message of a delay level if it still waits. Its store time says when it is due.
+    fn delayed(&mut self, record: &RecordView<'_>) -> Result<(), ImportError> {
+        let level = record.queue_id.saturating_add(1);
+        if Some(&record.queue_offset) >= self.source.settings.delay_offsets.get(&level) {
+            self.at.report.delayed += self.park(record.parts(), |_| None)?;
+        }
+        Ok(())
+    }
+
+    /// Stores a half message or a timer again, at the time of the log's end.
+    fn still_waiting(&mut self, record: &RecordView<'_>) -> Result<(), ImportError> {
+        let now_ms = self.source.last_stored_ms;
+        let parts = RecordParts { store_timestamp_ms: now_ms, ..record.parts() };
+        if record.topic != TIMER_TOPIC {
+            let group = record.property(PGROUP).unwrap_or_default();
+            let check_at_ms = waiting::check_at_ms(record);
+            let open = |offset| Some(Command::open_transaction(offset, group, check_at_ms, None));
+            let parts = RecordParts { topic: TRANSACTION_HALF_TOPIC, queue_id: 0, ..parts };
+            self.at.report.transactions += self.park(parts, open)?;
+        } else if !self.at.waiting.is_recalled(record) {
+            // A timer is due later than the entry that stores it.
+            let due_ms = waiting::due_ms(record).max(now_ms.saturating_add(1));
+            let properties =
+                &properties::with(record.properties, TIMER_OUT_MS, &due_ms.to_string());
+            let parts = RecordParts { queue_id: timer::queue_of(due_ms), properties, ..parts };
+            self.at.report.timers += self.park(parts, |_| None)?;
+        }
+        Ok(())
+    }
+
+    /// Appends a message to the queue in which it waits, with a command for its new offset. Returns 1, or 0 if it has
+    /// to be left out.
+    fn park(
+        &mut self,
+        parts: RecordParts<'_>,
+        command: impl FnOnce(i64) -> Option<Command>,
+    ) -> Result<u64, ImportError> {
+        let RecordParts { topic, queue_id, properties, .. } = parts;
+        let destination = properties::get(properties, REAL_TOPIC).unwrap_or(topic);
+        let shortened = names::shortened(destination);
+        let changed = shortened.map(|kept| properties::with(properties, REAL_TOPIC, &kept));
+        let properties = changed.as_deref().unwrap_or(properties);
+        let queue_offset = self.at.next_offsets.get(topic, queue_id).unwrap_or(0);
+        // A position of RocketMQ's log would be taken for the one at which the message began to wait here.
+        let prepared_transaction_offset = 0;
+        let parts = RecordParts { queue_offset, properties, prepared_transaction_offset, ..parts };
+        let is_malformed = parts.check().is_err() || !is_place(queue_id, queue_offset);
+        if let Some(reason) = self.why_no_topic(destination).or(is_malformed.then_some("malformed"))
+        {
+            self.at.report.leave_out_of(destination, reason, 1);
+            return Ok(0);
+        }
+        self.at.next_offsets.set(topic, queue_id, queue_offset + 1);
+        self.entries.record((topic, queue_id), encoded(&parts), command(queue_offset))?;
+        Ok(1)
+    }
+
+    /// Lets queues without messages go on where they ended, and compares the others with their ConsumeQueues.
+    fn queue_ends(&mut self) -> Result<(), ImportError> {
+        let Source { queues, settings, .. } = &self.source;
+        let mut ends: BTreeMap<(&str, i32), i64> =
+            queues.iter().map(|(topic, id, queue)| ((topic, id), queue.end_offset)).collect();
+        if ends.is_empty() {
+            // Without ConsumeQueues, only the groups know how far a queue has been.
+            for (topic, _, queue_id, offset) in settings.offsets() {
+                let end = ends.entry((topic, queue_id)).or_default();
+                *end = offset.max(*end);
+            }
+        }
+        for ((topic, queue_id), end) in ends {
+            match self.at.next_offsets.get(topic, queue_id) {
+                Some(next) if next < end => {
+                    self.at.report.leave_out_of(topic, "missing at the end", end.abs_diff(next));
+                }
+                Some(_) => {}
+                None => {
+                    self.at.next_offsets.set(topic, queue_id, end);
+                    self.at.note_begin(settings, (topic, queue_id), end);
+                    let kept = names::kept_topic(topic.to_owned());
+                    self.entries.command(Command::begin_queue(&kept, queue_id, end))?;
+                }
+            }
+        }
+        for (topic, queues) in settings.tiered.iter().filter(|(topic, _)| !is_internal(topic)) {
+            for &queue_id in queues.keys() {
+                if self.at.next_offsets.get(topic, queue_id).is_none() {
+                    self.at.note_begin(settings, (topic, queue_id), i64::MAX);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn group_offsets(&mut self) -> Result<(), ImportError> {
+        for (topic, group, queue_id, committed) in self.source.settings.offsets() {
+            let in_flight = self.at.popped.first_offset(topic, group, queue_id);
+            // A group beyond the end of its queue would pass over the next messages.
+            let end = self.at.next_offsets.get(topic, queue_id).unwrap_or(0);
+            let offset = committed.min(in_flight.unwrap_or(committed)).clamp(0, end);
+            let (group, topic) = (group.to_owned(), names::kept_topic(topic.to_owned()));
+            let offsets = vec![CommittedOffset { group, topic, queue_id, offset }];
+            self.entries.command(Command::commit_offsets(offsets))?;
+            self.at.report.group_offsets += 1;
+        }
+        self.at.report.popped = self.at.popped.count();
+        Ok(())
+    }
+}
+
+fn parse(bytes: &[u8], position: u64) -> Result<RecordView<'_>, ImportError> {
+    RecordView::parse(bytes)
+        .map_err(|why| ImportError::Damaged { position, reason: why.to_string() })
+}
+
+fn encoded(parts: &RecordParts<'_>) -> Bytes {
+    let mut record = BytesMut::new();
+    parts.encode(&mut record);
+    record.freeze()
+}

@@ -1,0 +1,211 @@
+//! The directory `config` of a RocketMQ store: topics, groups, their offsets, and how far waiting messages are.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use bytes::Buf as _;
+use raftmq_base::text_file;
+use raftmq_protocol::body::RequestModeBody;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_protocol::{fastjson, names};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
+
+use super::files;
+use crate::import::error::ImportError;
+use crate::import::report::Report;
+
+/// With `transRocksDBEnable`, half messages wait in the first topic, and their outcomes are noted in the second.
+pub const ROCKSDB_HALF_TOPIC: &str = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC";
+pub const ROCKSDB_OP_TOPIC: &str = "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC";
+/// The offsets of all groups are in the first file, or with `enableLmq` in the second.
+const OFFSET_FILES: [&str; 2] = ["consumerOffset.json", "lmqConsumerOffset.json"];
+/// Tables that are not imported: file, key, and the words for the report.
+const TABLES_NOT_TAKEN: [(&str, &str, &str); 4] = [
+    ("tieredStoreMetadata.json", "topicMetadataTable", "tiered storage, of topics"),
+    ("topicQueueMapping.json", "topicQueueMappingInfoMap", "queue mappings of static topics"),
+    (
+        "subscriptionGroup.json",
+        "forbiddenTable",
+        "lists of topics that a group is forbidden to read",
+    ),
+    (OFFSET_FILES[1], "lmqOffsetTable", "offsets of MQTT groups in light queues"),
+];
+
+type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
+
+/// The offsets of a queue that tiered storage has.
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct TieredQueue {
+    min_offset: i64,
+    max_offset: i64,
+}
+
+impl TieredQueue {
+    /// How many of its messages lie before an offset.
+    pub fn count_below(&self, offset: i64) -> u64 {
+        self.max_offset.min(offset).saturating_sub(self.min_offset).max(0).cast_unsigned()
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Settings {
+    /// The topics that are imported, by their whole names.
+    pub topics: BTreeMap<String, TopicConfig>,
+    /// The other topics, with the reason.
+    pub refused_topics: BTreeMap<String, &'static str>,
+    pub groups: BTreeMap<String, SubscriptionGroupConfig>,
+    /// By `topic@group` and queue.
+    offsets: Offsets,
+    /// By topic and queue.
+    pub tiered: BTreeMap<String, BTreeMap<i32, TieredQueue>>,
+    /// By topic and group.
+    pub request_modes: BTreeMap<String, BTreeMap<String, RequestModeBody>>,
+    /// For each delay level, the offset of its first waiting message.
+    pub delay_offsets: BTreeMap<i32, i64>,
+    /// The timer wheel has taken in the timers below this offset, and delivered those that were due before this time.
+    pub timer_offset: i64,
+    pub timer_read_ms: i64,
+}
+
+impl Settings {
+    pub fn read(root: &Path, without_topics: &[String]) -> Result<Settings, ImportError> {
+        let mut settings = Settings {
+            groups: table(root, "subscriptionGroup.json", "subscriptionGroupTable")?,
+            offsets: read_offsets(root)?,
+            tiered: table(root, "tieredStoreMetadata.json", "queueMetadataTable")?,
+            request_modes: table(root, "messageRequestMode.json", "messageRequestModeMap")?,
+            delay_offsets: table(root, "delayOffset.json", "offsetTable")?,
+            ..Settings::default()
+        };
+        let topics: BTreeMap<String, TopicConfig> = table(root, "topics.json", "topicConfigTable")?;
+        if topics.is_empty() {
+            let reason = "it is missing or names no topic".to_owned();
+            return Err(ImportError::Settings { path: root.join("config/topics.json"), reason });
+        }
+        for (name, mut config) in topics.into_iter().filter(|(name, _)| !is_internal(name)) {
+            config.topic_name = names::kept_topic(name.clone());
+            let is_unwanted = without_topics.contains(&name);
+            if let Some(reason) = is_unwanted.then_some("--without-topic").or(refusal(&config)) {
+                settings.refused_topics.insert(name, reason);
+            } else {
+                settings.topics.insert(name, config);
+            }
+        }
+        let path = root.join("config/timercheck");
+        let checkpoint = files::if_present(std::fs::read(&path), &path)?.unwrap_or_default();
+        if let Some(mut fields) = checkpoint.get(..3 * size_of::<i64>()) {
+            let (read_ms, _flushed, offset) =
+                (fields.get_i64(), fields.get_i64(), fields.get_i64());
+            (settings.timer_read_ms, settings.timer_offset) = (read_ms, offset);
+        }
+        Ok(settings)
+    }
+
+    pub fn offset(&self, topic: &str, group: &str, queue_id: i32) -> Option<i64> {
+        self.offsets.get(&format!("{topic}@{group}"))?.get(&queue_id).copied()
+    }
+
+    /// Topic, group, queue and offset of what groups have committed in imported topics.
+    pub fn offsets(&self) -> impl Iterator<Item = (&str, &str, i32, i64)> {
+        let named =
+            self.offsets.iter().filter_map(|(key, queues)| Some((key.split_once('@')?, queues)));
+        let all = named.flat_map(|((topic, group), queues)| {
+            queues.iter().map(move |(queue_id, offset)| (topic, group, *queue_id, *offset))
+        });
+        all.filter(|(topic, _, queue_id, offset)| {
+            self.topics.contains_key(*topic) && is_place(*queue_id, *offset)
+        })
+    }
+
+    /// Names the settings and offsets that are not imported, each kind with its number.
+    pub fn name_what_is_left_out(
+        &self,
+        root: &Path,
+        report: &mut Report,
+    ) -> Result<(), ImportError> {
+        let mut name = |what: &str, count: usize| {
+            if count > 0 {
+                report.leave_out(format!("{what}: {count}"), 0);
+            }
+        };
+        for (file, key, what) in TABLES_NOT_TAKEN {
+            name(what, table::<BTreeMap<String, IgnoredAny>>(root, file, key)?.len());
+        }
+        let of_clients = self
+            .offsets
+            .iter()
+            .filter(|(key, _)| !key.split_once('@').is_some_and(|(topic, _)| is_internal(topic)));
+        let committed: usize = of_clients.map(|(_, queues)| queues.len()).sum();
+        let what = "group offsets in light queues and in topics that are not imported";
+        name(what, committed - self.offsets().count());
+        for (topic, config) in &self.topics {
+            let policy = config.attributes.get("cleanup.policy");
+            if policy.is_some_and(|policy| policy.eq_ignore_ascii_case("COMPACTION")) {
+                let what =
+                    format!("the compaction of topic {topic}; its messages expire like all others");
+                report.leave_out(what, 0);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a queue can have this number and offset. No checksum protects them in RocketMQ's files.
+pub fn is_place(queue_id: i32, offset: i64) -> bool {
+    u16::try_from(queue_id).is_ok() && (0..i64::MAX / 2).contains(&offset)
+}
+
+/// Whether a broker keeps the topic for itself. raftmq creates its own.
+pub fn is_internal(topic: &str) -> bool {
+    let own = [
+        names::AUTO_CREATE_TOPIC,
+        names::SCHEDULE_TOPIC,
+        names::TRANSACTION_HALF_TOPIC,
+        names::TRANSACTION_OP_TOPIC,
+        ROCKSDB_HALF_TOPIC,
+        ROCKSDB_OP_TOPIC,
+    ];
+    own.contains(&topic) || topic.starts_with(names::SYSTEM_TOPIC_PREFIX)
+}
+
+fn refusal(config: &TopicConfig) -> Option<&'static str> {
+    if names::validate_topic(&config.topic_name).is_err() {
+        return Some("raftmq does not allow its name");
+    }
+    let has_batches = config.attributes.get("queue.type").is_some_and(|kind| kind == "BatchCQ");
+    has_batches.then_some("its queue.type is BatchCQ")
+}
+
+/// No file says whether `enableLmq` was set, so offsets in both files must agree.
+fn read_offsets(root: &Path) -> Result<Offsets, ImportError> {
+    let [plain, light] = OFFSET_FILES.map(|file| table::<Offsets>(root, file, "offsetTable"));
+    match (plain?, light?) {
+        (plain, light) if light.is_empty() || light == plain => Ok(plain),
+        (plain, light) if plain.is_empty() => Ok(light),
+        _ => Err(ImportError::TwoOffsetFiles(root.join("config"))),
+    }
+}
+
+/// One table of a JSON file. As in RocketMQ, the backup stands in for a file that is missing or empty.
+fn table<T: DeserializeOwned + Default>(
+    root: &Path,
+    file: &str,
+    key: &str,
+) -> Result<T, ImportError> {
+    for name in [file.to_owned(), format!("{file}.bak")] {
+        let path = root.join("config").join(name);
+        let text = files::if_present(text_file::read(&path), &path)?.unwrap_or_default();
+        if !text.is_empty() {
+            let failed = |reason| ImportError::Settings { path: path.clone(), reason };
+            let tables = fastjson::decode::<BTreeMap<String, Value>>(text.as_bytes(), "file");
+            let table = tables.map_err(|error| failed(error.to_string()))?.remove(key);
+            let table = serde_json::from_value::<Option<T>>(table.unwrap_or_default());
+            return Ok(table.map_err(|error| failed(error.to_string()))?.unwrap_or_default());
+        }
+    }
+    Ok(T::default())
+}

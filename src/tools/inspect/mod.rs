@@ -1,0 +1,169 @@
+//! `raftmq inspect`: shows what the store of a stopped broker holds, and checks it.
+//!
+//! Invariants: the store is only read. Entries and messages are printed while they are read, so memory holds one
+//! entry and the group's state, however long the log is.
+
+mod entries;
+mod messages;
+mod overview;
+mod replay;
+mod terminal;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{ArgGroup, Args, ValueEnum};
+use raft_log::{Depth, LogError, LogIndex, RealDisk, StoppedLog, is_log_in_use};
+use raftmq_base::output::{self, Unwritten};
+use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
+
+use self::replay::Replay;
+use self::terminal::{Terminal, escaped};
+
+const EXIT_CONFIGURATION: u8 = 78;
+
+/// The command line of `raftmq inspect`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("store").required(true).args(["directory", "config"])))]
+#[command(group(ArgGroup::new("list").args(["entries", "topic"])))]
+pub struct InspectArgs {
+    /// The broker's storePathRootDir, or the directory of its log.
+    #[arg(value_name = "DIR")]
+    directory: Option<PathBuf>,
+    /// Configuration file of the broker, in place of a directory.
+    #[arg(short = 'c', long = "configFile", value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Reads the whole log and checks every checksum.
+    #[arg(long, conflicts_with = "list")]
+    check: bool,
+    /// Lists the entries with their commands.
+    #[arg(long)]
+    entries: bool,
+    /// Lists the messages of this topic.
+    #[arg(short = 't', long, value_name = "TOPIC")]
+    topic: Option<String>,
+    /// Only the messages of this queue.
+    #[arg(long, value_name = "ID", requires = "topic")]
+    queue: Option<i32>,
+    /// Only the messages from this queue offset on.
+    #[arg(long, value_name = "OFFSET", requires = "topic")]
+    from_offset: Option<i64>,
+    /// Begins the list at the entry with this index.
+    #[arg(long, value_name = "INDEX", requires = "list")]
+    from_index: Option<u64>,
+    /// Ends the list after so many entries or messages.
+    #[arg(long, value_name = "COUNT", requires = "list")]
+    limit: Option<u64>,
+    /// Text, or JSON with one object in each line.
+    #[arg(short = 'o', long, value_name = "FORMAT", default_value = "text")]
+    output: Format,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Format {
+    // `admin` calls it so.
+    #[value(alias = "table")]
+    Text,
+    Json,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum InspectError {
+    #[error(transparent)]
+    Configuration(#[from] ConfigError),
+    #[error("{0}: {1}; name a broker's storePathRootDir, or its configuration file with -c")]
+    Directory(PathBuf, io::Error),
+    #[error("{0} holds several logs; name one of them: {1}")]
+    SeveralLogs(PathBuf, String),
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error("entry {0} needs feature level {1}; use the newer version of raftmq that wrote it")]
+    Newer(LogIndex, u32),
+    #[error("the log has no topic {0}, and no message of it; --entries shows what it holds")]
+    NoTopic(String),
+    #[error(transparent)]
+    Output(#[from] Unwritten),
+}
+
+/// Prints what was asked for. Fails if damage was found.
+pub fn run(arguments: &InspectArgs) -> ExitCode {
+    let mut flaws = 0;
+    // The state logs what it applies, as if it happened now.
+    let silence = tracing::subscriber::NoSubscriber::default();
+    match tracing::subscriber::with_default(silence, || inspect(arguments, &mut flaws)) {
+        Ok(()) => {}
+        Err(InspectError::Output(unwritten)) if unwritten.is_unread() => {}
+        Err(error) => {
+            output::remark(format_args!("raftmq: {}", escaped(&error.to_string())));
+            return match error {
+                InspectError::Configuration(_) => ExitCode::from(EXIT_CONFIGURATION),
+                _ => ExitCode::FAILURE,
+            };
+        }
+    }
+    if flaws == 0 {
+        return ExitCode::SUCCESS;
+    }
+    output::remark(format_args!(
+        "raftmq: the store is damaged (flaws: {flaws}); a member repairs its entries from the others \
+         when it is started in its group"
+    ));
+    ExitCode::FAILURE
+}
+
+fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError> {
+    let directory = match (&arguments.directory, &arguments.config) {
+        (Some(directory), _) => log_directory(directory)?,
+        (None, Some(file)) => BrokerConfig::load(file, &[])?.store_path_dledger_commit_log,
+        (None, None) => unreachable!("the command line requires one of them"),
+    };
+    let is_in_use = is_log_in_use(&directory);
+    if is_in_use {
+        output::remark(format_args!(
+            "raftmq: a running broker has {} open, so its files change while they are read",
+            escaped(&directory.to_string_lossy())
+        ));
+    }
+    let log = StoppedLog::open(RealDisk::new(), &directory)?;
+    let mut terminal = Terminal::new(arguments.output);
+    let printed = if arguments.entries || arguments.topic.is_some() {
+        let from = LogIndex(arguments.from_index.unwrap_or(0));
+        let replay = Replay::new(&log, from, flaws)?;
+        let limit = arguments.limit.unwrap_or(u64::MAX);
+        match &arguments.topic {
+            Some(topic) => messages::list(replay, topic, arguments, limit, &mut terminal),
+            None => entries::list(replay, limit, &mut terminal),
+        }
+    } else {
+        let depth = if arguments.check { Depth::All } else { Depth::End };
+        let (found, checked) = overview::read(&log, depth)?;
+        *flaws = found.flaw_count;
+        let shown = overview::Shown { directory: &directory, is_in_use, found: &found, checked };
+        Ok(terminal.print(|| shown.text(), || shown.json())?)
+    };
+    // What was read before an error is printed too.
+    let flushed = terminal.flush();
+    printed.and(flushed.map_err(InspectError::from))
+}
+
+/// The directory of the log: the given one, or the one in it that holds a log.
+fn log_directory(given: &Path) -> Result<PathBuf, InspectError> {
+    let holds_log = |directory: &Path| {
+        ["identity", "hard-state"].iter().any(|name| directory.join(name).is_file())
+    };
+    let inside = std::fs::read_dir(given);
+    let inside = inside.map_err(|error| InspectError::Directory(given.to_owned(), error))?;
+    let mut logs: Vec<PathBuf> =
+        inside.flatten().map(|entry| entry.path()).filter(|path| holds_log(path)).collect();
+    logs.sort();
+    match &logs[..] {
+        _ if holds_log(given) => Ok(given.to_owned()),
+        [] => Ok(given.to_owned()),
+        [only] => Ok(only.clone()),
+        _ => {
+            let names: Vec<_> = logs.iter().map(|log| log.to_string_lossy()).collect();
+            Err(InspectError::SeveralLogs(given.to_owned(), names.join(", ")))
+        }
+    }
+}

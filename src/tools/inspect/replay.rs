@@ -1,0 +1,185 @@
+//! Applies the entries of a stopped log to a state in memory, to learn which of them are void.
+//!
+//! Invariant: an entry is called void only if the state before it is known. After damage the state is unknown until
+//! the next snapshot.
+
+use std::sync::Arc;
+
+use raft_log::{EntryKind, Found, LogIndex, Position, RealDisk, StoppedLog, StoredEntry, Walk};
+use raftmq_base::output;
+use raftmq_engine::state::payload::{self, Payload};
+use raftmq_engine::state::{Kind, LEVEL, LIGHT_QUEUE_ID, QueueRun, State};
+use raftmq_engine::store::extent::RecordFacts;
+
+use super::InspectError;
+use super::terminal::escaped;
+
+/// An entry, and what it means for the group.
+pub struct Replayed {
+    pub entry: StoredEntry,
+    /// None for an entry without commands and records, or one that does not parse.
+    pub payload: Option<Payload>,
+    /// Its messages by queue.
+    pub runs: Vec<QueueRun>,
+    /// Whether this member knew the entry to be committed.
+    pub is_committed: bool,
+    pub effect: Effect,
+}
+
+/// Whether an entry fits the state before it.
+pub enum Effect {
+    Fits,
+    /// All members ignore it, for this reason.
+    Void(String),
+    /// Damage hides the state before it.
+    Unknown,
+}
+
+impl Replayed {
+    /// The words that mark the entry and its messages, each after a blank.
+    pub fn marks(&self) -> String {
+        let committed = if self.is_committed { "" } else { " UNCOMMITTED" };
+        let effect = match self.effect {
+            Effect::Fits => "",
+            Effect::Void(_) => " VOID",
+            Effect::Unknown => " AFTER-DAMAGE",
+        };
+        format!("{committed}{effect}")
+    }
+
+    /// Whether it is void, if that is known.
+    pub fn is_void(&self) -> Option<bool> {
+        match self.effect {
+            Effect::Fits => Some(false),
+            Effect::Void(_) => Some(true),
+            Effect::Unknown => None,
+        }
+    }
+}
+
+/// The entries of a log from an index on. Flaws go to standard error, and are counted.
+pub struct Replay<'a> {
+    log: &'a StoppedLog<RealDisk>,
+    walk: Walk<'a, RealDisk>,
+    from: LogIndex,
+    state: Option<State>,
+    flaws: &'a mut u64,
+}
+
+impl<'a> Replay<'a> {
+    pub fn new(
+        log: &'a StoppedLog<RealDisk>,
+        from: LogIndex,
+        flaws: &'a mut u64,
+    ) -> Result<Replay<'a>, InspectError> {
+        Ok(Replay { log, walk: log.walk(from)?, from, state: None, flaws })
+    }
+
+    /// Whether the state after the last entry is known and has no such topic.
+    pub fn lacks_topic(&self, topic: &str) -> bool {
+        self.state.as_ref().is_some_and(|state| state.topics().get(topic).is_none())
+    }
+
+    pub fn next_entry(&mut self) -> Result<Option<Replayed>, InspectError> {
+        while let Some(found) = self.walk.next() {
+            match found? {
+                Found::Entry(entry) => {
+                    let replayed = self.apply(entry)?;
+                    if replayed.entry.index >= self.from {
+                        return Ok(Some(replayed));
+                    }
+                }
+                Found::Flaw(flaw) => {
+                    output::remark(format_args!("raftmq: {}", escaped(&flaw.to_string())));
+                    *self.flaws += 1;
+                    self.state = None;
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn apply(&mut self, entry: StoredEntry) -> Result<Replayed, InspectError> {
+        if self.state.is_none() {
+            self.state = self.state_before(entry.position)?;
+        }
+        let is_committed = self.log.hard_state().is_some_and(|hard| entry.index <= hard.commit);
+        let (payload, runs, effect) = (None, Vec::new(), Effect::Fits);
+        let mut replayed = Replayed { entry, payload, runs, is_committed, effect };
+        let entry = &replayed.entry;
+        if entry.kind != EntryKind::Normal || entry.payload.is_empty() {
+            return Ok(replayed);
+        }
+        let level = payload::level(&entry.payload);
+        if level > LEVEL {
+            return Err(InspectError::Newer(entry.index, level));
+        }
+        let parsed = payload::parse(&entry.payload).map_err(|error| error.to_string());
+        let parsed = parsed.and_then(|payload| Ok((runs_of(entry, &payload)?, payload)));
+        let (runs, payload) = match parsed {
+            Ok(parsed) => parsed,
+            Err(reason) => return Ok(Replayed { effect: Effect::Void(reason), ..replayed }),
+        };
+        replayed.effect = match &mut self.state {
+            None => Effect::Unknown,
+            Some(state) => match state.check(entry.position, &payload.batch, &runs) {
+                Err(misfit) => Effect::Void(misfit.to_string()),
+                Ok(()) => {
+                    state.apply(entry.position, &payload.batch, &runs);
+                    Effect::Fits
+                }
+            },
+        };
+        Ok(Replayed { payload: Some(payload), runs, ..replayed })
+    }
+
+    fn state_before(&self, position: Position) -> Result<Option<State>, InspectError> {
+        if position == Position(0) {
+            return Ok(Some(State::default()));
+        }
+        Ok(self.log.snapshot(position)?.and_then(|snapshot| State::restore(&snapshot.state).ok()))
+    }
+}
+
+/// The runs of an entry as a broker gathers them: those of topics in their order, then those of light queues.
+fn runs_of(entry: &StoredEntry, payload: &Payload) -> Result<Vec<QueueRun>, String> {
+    let mut records = Vec::new();
+    let mut at = payload.records_start;
+    for _ in 0..payload.record_count {
+        let position = Position(entry.payload_position.0 + at as u64);
+        let record = RecordFacts::parse(&entry.payload[at..], position);
+        let record = record.map_err(|error| error.to_string())?;
+        at += record.size as usize;
+        records.push(record);
+    }
+    if at != entry.payload.len() {
+        return Err("it has bytes after its last record".to_owned());
+    }
+    for command in &payload.batch.commands {
+        if let Some(Kind::EnterLightQueues(enter)) = &command.kind {
+            for number in &enter.records {
+                if let Some(record) = records.get_mut(*number as usize) {
+                    record.enters_light_queues = true;
+                }
+            }
+        }
+    }
+    let mut light: Vec<_> = records.iter().flat_map(RecordFacts::light_places).collect();
+    light.sort_unstable();
+    let light = light.into_iter().map(|(queue, offset)| (queue, LIGHT_QUEUE_ID, offset));
+    let places = records.iter().map(|record| (record.topic, record.queue_id, record.queue_offset));
+    let mut runs: Vec<QueueRun> = Vec::new();
+    for (topic, queue_id, first_offset) in places.chain(light) {
+        match runs.last_mut() {
+            Some(run)
+                if (&*run.topic, run.queue_id) == (topic, queue_id)
+                    && run.first_offset + i64::from(run.count) == first_offset =>
+            {
+                run.count += 1;
+            }
+            _ => runs.push(QueueRun { topic: Arc::from(topic), queue_id, first_offset, count: 1 }),
+        }
+    }
+    Ok(runs)
+}

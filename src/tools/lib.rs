@@ -1,0 +1,21 @@
+//! The commands for operators. Each module is one subcommand of `raftmq`, or a part that several of them share.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+pub mod admin;
+pub mod bench;
+pub mod console;
+pub mod import;
+pub mod inspect;
+pub mod mirror;
+mod progress;
+pub mod quickstart;
+pub mod recover;
+pub mod sign_in;
+pub mod tls_flags;

@@ -1,0 +1,163 @@
+//! Creates the source's topics and groups at the target, and starts a copier for each queue.
+//!
+//! Invariant: nothing is deleted at the target, and no setting is changed there but to add queues. So two mirrors in
+//! opposite directions come to rest, and a mistake at one site does not destroy the other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raftmq_base::output;
+use raftmq_client::ClientError;
+use raftmq_engine::DEDUP_ATTRIBUTE;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::names;
+use raftmq_protocol::topic::{TopicConfig, permission};
+use tokio::task::JoinHandle;
+
+use super::link::Link;
+use super::site::{Queue, Site};
+use super::{copier, writer};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+struct Catalog {
+    copiers: BTreeMap<Queue, JoinHandle<()>>,
+    /// Topics that the operator was told of.
+    unreadable: BTreeSet<String>,
+    /// Something that the target refused in this round. It does not hold up the rest.
+    refused: Option<String>,
+}
+
+pub(super) async fn follow(link: &Arc<Link>) {
+    let mut catalog = Catalog::default();
+    loop {
+        let failed = catalog.round(link).await.err();
+        let failed = failed.map(|error| format!("topics and groups: {error}"));
+        link.state.lock().catalog_problem = failed.or(catalog.refused.take());
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+pub(super) async fn topics(site: &Site) -> Result<BTreeMap<String, TopicConfig>, ClientError> {
+    Ok(site.admin.all_topic_configs(&site.leader()).await?.topic_config_table)
+}
+
+/// The topics of the source that are copied. Those that cannot be read are named, unless they are in `told`.
+pub(super) async fn copied_topics(
+    link: &Link,
+    told: &mut BTreeSet<String>,
+) -> Result<Vec<TopicConfig>, ClientError> {
+    let all = topics(&link.source).await?.into_values();
+    let (readable, others): (Vec<_>, Vec<_>) = all
+        .filter(|topic| link.takes_topic(&topic.topic_name))
+        .partition(|topic| permission::is_readable(topic.perm));
+    for TopicConfig { topic_name, .. } in others {
+        if told.insert(topic_name.clone()) {
+            output::remark(format_args!(
+                "mirror: {topic_name} of {} is left out until it is readable (updateTopicPerm -p 6)",
+                link.source.name
+            ));
+        }
+    }
+    Ok(readable)
+}
+
+pub(super) fn queues_of(topic: &TopicConfig) -> impl Iterator<Item = Queue> + use<> {
+    let name: Arc<str> = topic.topic_name.as_str().into();
+    (0..topic.read_queue_nums).map(move |id| Queue { topic: Arc::clone(&name), id })
+}
+
+impl Catalog {
+    async fn round(&mut self, link: &Arc<Link>) -> Result<(), ClientError> {
+        let wanted = copied_topics(link, &mut self.unreadable).await?;
+        let groups = self.create_groups(link).await?;
+        let known = topics(&link.target).await?;
+        for topic in &wanted {
+            let created = create_topic(&link.target, topic, known.get(&topic.topic_name)).await;
+            self.note(&topic.topic_name, created)?;
+        }
+        self.copy(link, wanted.iter().flat_map(queues_of).collect());
+        if wanted.is_empty() {
+            self.refused = Some("no topic to copy: create one, or check --topics".to_owned());
+        }
+        link.state.lock().groups = Some(Arc::new(groups));
+        Ok(())
+    }
+
+    /// Returns the groups of the source.
+    async fn create_groups(&mut self, link: &Link) -> Result<BTreeSet<String>, ClientError> {
+        let Link { source, target, .. } = link;
+        let mut groups =
+            source.admin.all_group_configs(&source.leader()).await?.subscription_group_table;
+        groups.retain(|name, _| !names::is_system_group(name));
+        let names = groups.keys().cloned().collect();
+        let known =
+            target.admin.all_group_configs(&target.leader()).await?.subscription_group_table;
+        let mut wanted: Vec<_> = groups.into_values().collect();
+        if !target.is_raftmq {
+            wanted.extend(writer::bookmark_groups(link).map(SubscriptionGroupConfig::new));
+        }
+        wanted.retain(|group| !known.contains_key(&group.group_name));
+        for mut group in wanted {
+            let attributes = group.attributes.into_iter();
+            group.attributes = attributes.map(|(key, value)| (format!("+{key}"), value)).collect();
+            self.note(
+                &group.group_name,
+                target.admin.update_group(&target.leader(), &group).await,
+            )?;
+        }
+        Ok(names)
+    }
+
+    fn note(&mut self, name: &str, created: Result<(), ClientError>) -> Result<(), ClientError> {
+        if let Err(error @ ClientError::Refused { .. }) = &created {
+            self.refused = Some(format!("{name} cannot be created: {error}"));
+            return Ok(());
+        }
+        created
+    }
+
+    /// Has exactly these queues copied.
+    fn copy(&mut self, link: &Arc<Link>, queues: BTreeSet<Queue>) {
+        let mut states = link.queues.lock();
+        states.retain(|queue, _| queues.contains(queue));
+        self.copiers.retain(|queue, copier| {
+            let stays = queues.contains(queue) && !copier.is_finished();
+            if !stays {
+                copier.abort();
+            }
+            stays
+        });
+        for queue in queues {
+            self.copiers.entry(queue).or_insert_with_key(|queue| {
+                let state = Arc::clone(states.entry(queue.clone()).or_default());
+                tokio::spawn(copier::follow(Arc::clone(link), queue.clone(), state))
+            });
+        }
+    }
+}
+
+async fn create_topic(
+    target: &Site,
+    wanted: &TopicConfig,
+    known: Option<&TopicConfig>,
+) -> Result<(), ClientError> {
+    let Some(known) = known else {
+        // RocketMQ refuses attributes that it does not know.
+        let attributes =
+            wanted.attributes.iter().filter(|(key, _)| target.is_raftmq || *key != DEDUP_ATTRIBUTE);
+        let changes: Vec<_> = attributes.map(|(key, value)| format!("+{key}={value}")).collect();
+        return target.admin.update_topic(&target.leader(), wanted, Some(&changes.join(","))).await;
+    };
+    if known.read_queue_nums >= wanted.read_queue_nums {
+        return Ok(());
+    }
+    let grown = TopicConfig {
+        read_queue_nums: wanted.read_queue_nums,
+        write_queue_nums: wanted.write_queue_nums.max(known.write_queue_nums),
+        ..known.clone()
+    };
+    target.admin.update_topic(&target.leader(), &grown, None).await
+}

@@ -1,0 +1,202 @@
+//! Copies one queue, in order, with one batch under way.
+//!
+//! Invariant: after any failure the target says where to go on. A message that cannot be copied holds its queue up,
+//! and is never passed over.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use parking_lot::Mutex;
+use raftmq_base::output;
+use raftmq_protocol::code::response;
+use raftmq_protocol::mirror::COPIES_MAX;
+use raftmq_protocol::names;
+use raftmq_protocol::record::{RecordParts, records};
+use tokio::time::{Instant, sleep};
+
+use super::error::MirrorError;
+use super::ledger::Ledgers;
+use super::link::Link;
+use super::mark;
+use super::site::{Page, Queue};
+use super::writer::{Batch, Writer};
+
+/// A mirror that is no further behind is in step.
+pub(super) const IN_STEP: Duration = Duration::from_secs(1);
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(250);
+/// No further page is added to a batch of this size.
+const BATCH_BYTES: usize = 128 << 10;
+
+/// How far the copy of a queue is.
+#[derive(Default)]
+pub(super) struct QueueState {
+    /// The offset of the source below which all is copied.
+    pub next: i64,
+    /// The end of the source's queue at the last pull.
+    pub end: i64,
+    /// Messages that this process has copied.
+    pub copied: u64,
+    /// Messages that the source removed before they were copied.
+    pub expired: i64,
+    pub problem: Option<String>,
+    pub ledgers: Ledgers,
+    /// An end of the source's queue that is not reached yet, and when it was seen. Its age needs no broker's clock.
+    goal: Option<(i64, Instant)>,
+    reached_in_time: bool,
+    /// The offset and the store time of the last message below `next` that this process has read.
+    last: Option<(i64, i64)>,
+}
+
+impl QueueState {
+    pub fn is_in_step(&self) -> bool {
+        self.reached_in_time && self.goal.is_none_or(|(_, seen)| seen.elapsed() <= IN_STEP)
+    }
+
+    fn reach(&mut self, next: i64) {
+        self.next = next;
+        self.problem = None;
+        if let Some((_, seen)) = self.goal.take_if(|(end, _)| *end <= next) {
+            self.reached_in_time = seen.elapsed() <= IN_STEP;
+        }
+    }
+}
+
+struct Copier<'a> {
+    link: &'a Link,
+    queue: &'a Queue,
+    state: &'a Mutex<QueueState>,
+    writer: Writer<'a>,
+    /// Falls when the target finds a batch too large.
+    messages_max: usize,
+}
+
+pub(super) async fn follow(link: Arc<Link>, queue: Queue, state: Arc<Mutex<QueueState>>) {
+    let (link, queue, state) = (&*link, &queue, &*state);
+    let mut copier =
+        Copier { link, queue, state, writer: Writer::new(link, queue), messages_max: COPIES_MAX };
+    loop {
+        let Err(error) = copier.copy().await;
+        if matches!(&error, MirrorError::Client(error) if error.code() == Some(response::MESSAGE_ILLEGAL))
+        {
+            copier.messages_max = copier.messages_max.div_ceil(4);
+        }
+        state.lock().problem = Some(format!("{queue}: {error}"));
+        sleep(PAUSE_AFTER_FAILURE).await;
+    }
+}
+
+impl Copier<'_> {
+    async fn copy(&mut self) -> Result<std::convert::Infallible, MirrorError> {
+        let mut next = self.resume().await?;
+        loop {
+            let is_in_step = self.state.lock().is_in_step();
+            let _turn = if is_in_step { None } else { self.link.catching_up.acquire().await.ok() };
+            let (batch, expired) = self.read(next, is_in_step).await?;
+            if !batch.span.is_empty() {
+                let offsets = self.writer.store(&batch).await?;
+                self.stored(&batch, &offsets, expired);
+            } else if self.state.lock().end > next {
+                // The source has messages that it does not hand out yet.
+                sleep(PAUSE_AFTER_FAILURE).await;
+            }
+            next = batch.span.end;
+            self.state.lock().reach(next);
+        }
+    }
+
+    async fn resume(&mut self) -> Result<i64, MirrorError> {
+        let _turn = self.link.catching_up.acquire().await;
+        let next = self.writer.progress().await?;
+        self.check_source(next).await?;
+        let mut state = self.state.lock();
+        if next < state.next {
+            // The target's topic was deleted.
+            state.ledgers = Ledgers::default();
+        }
+        (state.next, state.goal, state.reached_in_time) = (next, None, false);
+        Ok(next)
+    }
+
+    /// After a crash, RocketMQ may have lost the end of a queue and given its offsets to other messages.
+    async fn check_source(&self, next: i64) -> Result<(), MirrorError> {
+        let last = self.state.lock().last.filter(|(offset, _)| *offset < next);
+        let Some((offset, stored_ms)) = last else { return Ok(()) };
+        let page = self.link.source.page(self.queue, offset, 1, false).await?;
+        match records(&page.records).next().transpose()? {
+            Some(record) if record.store_timestamp_ms != stored_ms => {
+                Err(MirrorError::Rewritten(offset))
+            }
+            None if page.end <= offset => Err(MirrorError::Shrunk { end: page.end, copied: next }),
+            _ => Ok(()),
+        }
+    }
+
+    /// The next batch, and how many messages before it the source has removed since the last one.
+    async fn read(&self, from: i64, waits: bool) -> Result<(Batch, i64), MirrorError> {
+        let mut batch =
+            Batch { span: from..from, records: BytesMut::new(), origins: Vec::new(), last: None };
+        let mut read = 0;
+        loop {
+            let (at, room) = (batch.span.end, self.messages_max - read);
+            let page = self.link.source.page(self.queue, at, room, waits && read == 0).await?;
+            if page.end < at {
+                return Err(MirrorError::Shrunk { end: page.end, copied: at });
+            }
+            read += self.add(&page, &mut batch)?;
+            let is_full = read >= self.messages_max || batch.records.len() >= BATCH_BYTES;
+            if is_full || page.records.is_empty() || page.next >= page.end {
+                let expired = if from == 0 { 0 } else { page.next - from - read as i64 };
+                return Ok((batch, expired));
+            }
+        }
+    }
+
+    /// Adds the copies of a page to a batch. Returns the number of messages in the page.
+    fn add(&self, page: &Page, batch: &mut Batch) -> Result<usize, MirrorError> {
+        let Copier { link, queue, .. } = self;
+        let topic = &names::kept_topic(queue.topic.to_string());
+        let (mut state, mut count) = (self.state.lock(), 0);
+        state.end = page.end;
+        state.goal.get_or_insert((page.end, Instant::now()));
+        for record in records(&page.records) {
+            let record = record?;
+            count += 1;
+            batch.last = Some((record.queue_offset, record.store_timestamp_ms));
+            state
+                .ledgers
+                .source
+                .note(record.queue_offset, mark::origin(queue, &record, &link.target.name));
+            if !link.takes(queue, &record) {
+                continue;
+            }
+            if !record.body_is_intact() {
+                return Err(MirrorError::Damaged(record.queue_offset));
+            }
+            let properties = &mark::marked(queue, &record, &link.source.name);
+            let copy = RecordParts { topic, properties, ..record.parts() };
+            copy.check()?;
+            copy.encode(&mut batch.records);
+            batch.origins.push(record.queue_offset);
+        }
+        batch.span.end = page.next;
+        Ok(count)
+    }
+
+    fn stored(&mut self, batch: &Batch, offsets: &[i64], expired: i64) {
+        self.messages_max = COPIES_MAX.min(self.messages_max + 1);
+        let mut state = self.state.lock();
+        state.last = batch.last.or(state.last);
+        state.copied += batch.origins.len() as u64;
+        for (offset, origin) in offsets.iter().zip(&batch.origins) {
+            state.ledgers.target.note(*offset, Some(*origin));
+        }
+        if expired > 0 {
+            state.expired += expired;
+            output::remark(format_args!(
+                "mirror: {} removed {expired} messages of {} before they were copied",
+                self.link.source.name, self.queue
+            ));
+        }
+    }
+}

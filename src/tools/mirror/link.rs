@@ -1,0 +1,78 @@
+//! What the tasks share that copy one broker group into another.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use raftmq_protocol::record::RecordView;
+use raftmq_protocol::{light_queue, names};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::copier::QueueState;
+use super::mark;
+use super::site::{Queue, Site};
+
+/// So many queues catch up at a time. This bounds memory, and the load on both clusters.
+const CATCHING_UP_MAX: usize = 8;
+
+pub(super) struct Link {
+    pub source: Arc<Site>,
+    pub target: Arc<Site>,
+    /// The patterns of `--topics`.
+    topics: Vec<String>,
+    pub catching_up: Semaphore,
+    pub queues: Mutex<BTreeMap<Queue, Arc<Mutex<QueueState>>>>,
+    pub state: Mutex<LinkState>,
+}
+
+#[derive(Default)]
+pub(super) struct LinkState {
+    /// The consumer groups of the source; none until its topics and groups were first created at the target.
+    pub groups: Option<Arc<BTreeSet<String>>>,
+    pub catalog_problem: Option<String>,
+    /// When the offsets were read that have all been translated.
+    pub offsets_read_at: Option<Instant>,
+    pub offsets_problem: Option<String>,
+    /// The groups that have offsets in the copied queues.
+    pub consuming: BTreeSet<String>,
+}
+
+impl Link {
+    pub fn new(source: &Arc<Site>, target: &Arc<Site>, topics: &[String]) -> Arc<Link> {
+        Arc::new(Link {
+            source: Arc::clone(source),
+            target: Arc::clone(target),
+            topics: topics.to_vec(),
+            catching_up: Semaphore::new(CATCHING_UP_MAX),
+            queues: Mutex::default(),
+            state: Mutex::default(),
+        })
+    }
+
+    /// Whether a topic is copied. Those that brokers create for themselves are not.
+    pub fn takes_topic(&self, topic: &str) -> bool {
+        let is_of = |site: &Site| {
+            topic == site.cluster
+                || topic == site.broker_name
+                || names::is_reply_topic(topic, &site.cluster)
+        };
+        let is_internal = names::is_system_topic(topic)
+            || topic.starts_with("RMQ_SYS_")
+            || light_queue::is_light(topic)
+            || names::group_of_retry_topic(topic).is_some_and(names::is_system_group)
+            || is_of(&self.source)
+            || is_of(&self.target);
+        let matches = |pattern: &String| match pattern.strip_suffix('*') {
+            Some(beginning) => topic.starts_with(beginning),
+            None => topic == pattern,
+        };
+        !is_internal && (self.topics.is_empty() || self.topics.iter().any(matches))
+    }
+
+    /// Whether a message of the source is copied. One that has left the source before has gone round: that happens if
+    /// two mirrors call a site by different names.
+    pub fn takes(&self, queue: &Queue, record: &RecordView<'_>) -> bool {
+        ![&self.target, &self.source].iter().any(|site| mark::has_left(queue, record, &site.name))
+    }
+}

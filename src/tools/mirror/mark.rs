@@ -1,0 +1,99 @@
+//! The property by which a copy names its origin: `offset seal site…`, with the nearest site first.
+//!
+//! Properties are passed on to other messages: by a broker to a retry, by an application to what it forwards. Those
+//! are new messages and must be copied. So a mark counts only if its seal fits the message that carries it.
+
+use bytes::BytesMut;
+use raftmq_protocol::properties;
+use raftmq_protocol::record::RecordView;
+
+use super::site::Queue;
+
+pub(super) const PROPERTY: &str = "MIRRORED_FROM";
+
+/// The offset at the nearest site, and all sites.
+fn read<'a>(queue: &Queue, record: &RecordView<'a>) -> Option<(i64, &'a str)> {
+    let (offset, rest) = record.property(PROPERTY)?.split_once(' ')?;
+    let (sealed, sites) = rest.split_once(' ')?;
+    let offset = offset.parse().ok().filter(|offset| (0..i64::MAX).contains(offset))?;
+    (u32::from_str_radix(sealed, 16) == Ok(seal(queue, record))).then_some((offset, sites))
+}
+
+fn seal(queue: &Queue, record: &RecordView<'_>) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(queue.topic.as_bytes());
+    hasher.update(&queue.id.to_be_bytes());
+    hasher.update(&record.reconsume_times.to_be_bytes());
+    hasher.update(&record.born_timestamp_ms.to_be_bytes());
+    hasher.finalize()
+}
+
+/// The offset of a message at `site`, if it was copied directly from there.
+pub(super) fn origin(queue: &Queue, record: &RecordView<'_>, site: &str) -> Option<i64> {
+    let (offset, sites) = read(queue, record)?;
+    (sites.split(' ').next() == Some(site)).then_some(offset)
+}
+
+/// Whether a message was copied from `site`, directly or not.
+pub(super) fn has_left(queue: &Queue, record: &RecordView<'_>, site: &str) -> bool {
+    read(queue, record).is_some_and(|(_, sites)| sites.split(' ').any(|left| left == site))
+}
+
+/// The properties for the copy of a message of `site`.
+pub(super) fn marked(queue: &Queue, record: &RecordView<'_>, site: &str) -> BytesMut {
+    let earlier = read(queue, record).map_or("", |(_, sites)| sites);
+    let mark = format!("{} {:x} {site} {earlier}", record.queue_offset, seal(queue, record));
+    properties::with(record.properties, PROPERTY, mark.trim_end())
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub fn record(queue_offset: i64, properties: &[u8]) -> RecordView<'_> {
+        let host = "10.0.0.1:1".parse().unwrap();
+        RecordView {
+            bytes: &[],
+            body_crc: 0,
+            queue_id: 0,
+            flag: 0,
+            queue_offset,
+            physical_offset: 0,
+            sys_flag: 0,
+            born_timestamp_ms: 5,
+            born_host: host,
+            store_timestamp_ms: 6,
+            store_host: host,
+            reconsume_times: 0,
+            prepared_transaction_offset: 0,
+            body: b"body",
+            topic: "t",
+            properties,
+        }
+    }
+
+    fn queue(topic: &str) -> Queue {
+        Queue { topic: topic.into(), id: 0 }
+    }
+
+    #[test]
+    fn a_copy_names_every_site_that_it_has_left() {
+        let queue = queue("t");
+        let once = marked(&queue, &record(7, b""), "a");
+        let twice = marked(&queue, &record(9, &once), "b");
+        let copy = record(0, &twice);
+        assert_eq!(["a", "b"].map(|site| origin(&queue, &copy, site)), [None, Some(9)]);
+        assert_eq!(["a", "b", "c"].map(|site| has_left(&queue, &copy, site)), [true, true, false]);
+    }
+
+    #[test]
+    fn a_message_that_inherits_a_mark_is_no_copy() {
+        let mark = marked(&queue("t"), &record(7, b""), "a");
+        assert!(!has_left(&queue("%RETRY%g"), &record(0, &mark), "a"));
+        let retried = RecordView { reconsume_times: 1, ..record(0, &mark) };
+        let sent_again = RecordView { born_timestamp_ms: 8, ..record(0, &mark) };
+        for new in [retried, sent_again, record(0, b"MIRRORED_FROM\x01a")] {
+            assert!(!has_left(&queue("t"), &new, "a"));
+        }
+    }
+}

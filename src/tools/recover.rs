@@ -1,0 +1,211 @@
+//! The command lines of `raftmq recover` and `raftmq init`, and what they print.
+//!
+//! Invariant: a recovery changes one store, and only after the operator has seen what each survivor holds and has
+//! agreed.
+
+use std::fmt::Write as _;
+use std::io::{BufRead as _, Read as _};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+use raft_log::RealDisk;
+use raftmq_base::{open_files, output};
+use raftmq_engine::host::ThisMachine;
+use raftmq_replication::MemberName;
+use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
+use raftmq_server::survivor::{RecoverError, Survivor, declare_new};
+
+const EXIT_CONFIGURATION: u8 = 78;
+/// The longest answer that is read from the operator.
+const ANSWER_BYTES_MAX: u64 = 1024;
+
+/// The command line of `raftmq recover`.
+#[derive(Debug, Args)]
+pub struct RecoverArgs {
+    /// Configuration file of a stopped member that has its data; give one for each survivor on this machine.
+    #[arg(short = 'c', long = "configFile", value_name = "FILE", required = true)]
+    config: Vec<PathBuf>,
+    /// Shows what the survivors hold, and recovers nothing.
+    #[arg(long)]
+    check: bool,
+    /// Does not ask.
+    #[arg(long, conflicts_with = "check")]
+    yes: bool,
+}
+
+/// The command line of `raftmq init`.
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// Configuration file of a first member; give one for each of them on this machine.
+    #[arg(short = 'c', long = "configFile", value_name = "FILE", required = true)]
+    config: Vec<PathBuf>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Configuration(#[from] ConfigError),
+    #[error(transparent)]
+    Store(#[from] RecoverError),
+    #[error(transparent)]
+    Output(#[from] output::Unwritten),
+    #[error(transparent)]
+    System(#[from] std::io::Error),
+    #[error("{0}; nothing was changed")]
+    Refused(String),
+}
+
+/// A survivor with its configuration.
+type Member = (BrokerConfig, Survivor<RealDisk>);
+
+/// Makes the furthest log of the survivors the group.
+pub fn run(arguments: &RecoverArgs) -> ExitCode {
+    open_files::raise_limit();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    finish(runtime.map_err(Error::from).and_then(|runtime| runtime.block_on(recover(arguments))))
+}
+
+/// Creates the stores of a new group's first members.
+pub fn init(arguments: &InitArgs) -> ExitCode {
+    let declare = |path: &PathBuf| {
+        let config = load(path)?;
+        if config.raft_joins_group {
+            let path = path.display();
+            return Err(Error::Refused(format!(
+                "{path} has raftJoinsGroup=true: remove that line"
+            )));
+        }
+        declare_new(&ThisMachine, &config)?;
+        let (member, group) = (config.member_id(), &config.dleger_group);
+        output::announce(format_args!("{member} founds group {group} at its next start."));
+        Ok(())
+    };
+    finish(arguments.config.iter().try_for_each(declare))
+}
+
+fn finish(outcome: Result<(), Error>) -> ExitCode {
+    let Err(error) = outcome else { return ExitCode::SUCCESS };
+    output::remark(format_args!("raftmq: {error}"));
+    match error {
+        Error::Configuration(_) => ExitCode::from(EXIT_CONFIGURATION),
+        _ => ExitCode::FAILURE,
+    }
+}
+
+fn load(path: &Path) -> Result<BrokerConfig, Error> {
+    Ok(BrokerConfig::load(path, &[])?)
+}
+
+async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
+    let mut members: Vec<Member> = Vec::new();
+    for path in &arguments.config {
+        let config = load(path)?;
+        let survivor = Survivor::open(&ThisMachine, &config)?;
+        members.push((config, survivor));
+    }
+    // The furthest log comes first. An interrupted recovery has begun a successor already.
+    members.sort_by_key(|(_, survivor)| {
+        let generation = survivor.history().map_or(0, |history| history.generation);
+        std::cmp::Reverse((generation, survivor.end()))
+    });
+    output::answer(table(&members))?;
+    refuse_mixed(&members)?;
+    if arguments.check {
+        return Ok(());
+    }
+    refuse_running(&members).await?;
+    let (config, survivor) = members.swap_remove(0);
+    let (member, group) = (config.member_id(), &config.dleger_group);
+    output::line(format_args!(
+        "\n{member} becomes the only member of group {group}. Messages that the group acknowledged \
+         after the end of its log are lost, and nobody can count them. All other members are fenced."
+    ))?;
+    if !arguments.yes {
+        confirm(group)?;
+    }
+    let history = survivor.recover().await?;
+    output::announce(format_args!(
+        "Recovered: the new history is {history}, generation {}.\n\
+         1. Start {member}.\n\
+         2. Start the other members with empty directories.\n\
+         3. Run raftmq admin addMember -g {} -m 'NAME-HOST:PORT;NAME-HOST:PORT'.",
+        history.generation, config.broker_name
+    ));
+    Ok(())
+}
+
+fn table(members: &[Member]) -> String {
+    let mut text = String::new();
+    let mut row = |[member, history, term, index, stored, standing]: [&str; 6]| {
+        // Writing to a string does not fail.
+        let _ = writeln!(
+            text,
+            "{member:<8} {history:<16} {term:>9} {index:>12}  {stored:<24} {standing}"
+        );
+    };
+    row(["#Member", "#History", "#LastTerm", "#LastIndex", "#LastStored", "#Log"]);
+    for (config, survivor) in members {
+        let history = survivor.history().map_or_else(|| "-".to_owned(), ToString::to_string);
+        let (term, index) = survivor.end();
+        let stored = survivor.last_stored_ms().map(jiff::Timestamp::from_millisecond);
+        let stored =
+            stored.and_then(Result::ok).map_or_else(|| "-".to_owned(), |at| at.to_string());
+        let standing = if survivor.is_whole() { "whole" } else { "was catching up" };
+        row([
+            config.member_id(),
+            &history,
+            &term.to_string(),
+            &index.to_string(),
+            &stored,
+            standing,
+        ]);
+    }
+    text
+}
+
+/// Logs of two groups, or of two unrelated histories, cannot be compared.
+fn refuse_mixed(members: &[Member]) -> Result<(), Error> {
+    let [(first_config, first), others @ ..] = members else { return Ok(()) };
+    let group_of =
+        |config: &BrokerConfig| (config.broker_cluster_name.clone(), config.dleger_group.clone());
+    for (config, other) in others {
+        let is_related = match (first.history(), other.history()) {
+            (Some(one), Some(other)) => one.id == other.id || one.succeeds(Some(other)),
+            _ => true,
+        };
+        if group_of(config) != group_of(first_config) || !is_related {
+            return Err(Error::Refused(
+                "these members belong to different groups or histories: name those of one"
+                    .to_owned(),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// A member that runs may have more, or may even be part of a majority.
+async fn refuse_running(members: &[Member]) -> Result<(), Error> {
+    for (_, survivor) in members {
+        if let Some((peer, address)) = survivor.running_peers().await?.pop_first() {
+            return Err(Error::Refused(format!(
+                "member {} runs at {} and has entries. If a majority of the members has its data, \
+                 start those: the group needs no recovery. Otherwise stop that member, and compare \
+                 it with raftmq recover --check",
+                MemberName(peer),
+                address.escape_debug()
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn confirm(group: &str) -> Result<(), Error> {
+    output::line("Type the name of the group to go on:")?;
+    let mut answer = String::new();
+    std::io::stdin().lock().take(ANSWER_BYTES_MAX).read_line(&mut answer)?;
+    match answer.trim() == group {
+        true => Ok(()),
+        false => Err(Error::Refused(format!("the answer is not {group}; scripts pass --yes"))),
+    }
+}
