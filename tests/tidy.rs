@@ -34,6 +34,8 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[(
     "the one place where tests ask again: other processes announce nothing",
 )];
 
+/// The first line of the programs in tests/api.
+const GENERATED: &str = "// Written by generate.py.";
 const ADDED_BY_CARGO: &[&str] =
     &[".cargo_vcs_info.json", "Cargo.lock", "Cargo.toml", "Cargo.toml.orig"];
 const SOURCE_FOLDERS: &[&str] = &["src", "raft-log", "tests", "fuzz", "benches", "simulation"];
@@ -48,7 +50,10 @@ fn rust_files_keep_the_rules_of_the_house() {
         for path in files_below(&root.join(folder), "rs") {
             files += 1;
             let name = path.strip_prefix(&root).unwrap().to_str().unwrap();
-            check_rust_file(name, &fs::read_to_string(&path).unwrap(), &mut problems);
+            let text = fs::read_to_string(&path).unwrap();
+            if !text.starts_with(GENERATED) {
+                check_rust_file(name, &text, &mut problems);
+            }
         }
     }
     assert!(files > 20, "found only {files} files: is this the source tree?");

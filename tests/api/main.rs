@@ -1,0 +1,7 @@
+//! The first promise for Rust programs: this test compiles only while everything that a release exported is there,
+//! unchanged. README.md in this folder says how the included program is made.
+
+#[allow(warnings, clippy::all, reason = "generated, and never run")]
+mod release_53e8eb0 {
+    include!("53e8eb0.rs");
+}
