@@ -41,6 +41,7 @@ mod open;
 mod overlay;
 mod popped;
 mod proposal;
+pub mod released;
 mod retention;
 mod select;
 mod sequencer;

@@ -128,7 +128,7 @@ impl GroupMachine {
 
     fn fold_in(&mut self, entry: &LogEntry, payload: &Payload) -> ApplyOutcome {
         let effects =
-            self.shared.state.write().apply(entry.position, &payload.batch, &self.runs.runs);
+            self.shared.state.write().apply_entry(entry.position, &payload.batch, &self.runs.runs);
         if !effects.topics_changed.is_empty() {
             self.shared.publish_topics(&effects.topics_changed);
             self.runs.forget_gone(&effects.topics_changed, &self.shared);
@@ -316,7 +316,7 @@ impl RecordSink for Candidate<'_> {
 
     fn takes_entry(&mut self) -> bool {
         self.runs.gather_light_queues();
-        let checked = self.state.read().check(self.position, self.batch, &self.runs.runs);
+        let checked = self.state.read().check_entry(self.position, self.batch, &self.runs.runs);
         self.misfit = checked.err();
         self.misfit.is_none()
     }

@@ -250,7 +250,7 @@ impl Overlay {
                 self.advance_schedule(advance.queue_id, advance.until);
             }
             Some(Kind::AdvanceTimers(_) | Kind::RecallTimers(_)) => {
-                self.timers(state).command(command);
+                self.timers(state).apply_command(command);
             }
             Some(Kind::Retain(retain)) => {
                 self.retained = self.retained.max(Position(retain.position));

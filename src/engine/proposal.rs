@@ -21,7 +21,7 @@ use crate::state::Command;
 use crate::state::audit::AuditRecord;
 
 /// About how many bytes of memory a proposal takes beside its content.
-const OVERHEAD_BYTES: usize = 256;
+pub(crate) const OVERHEAD_BYTES: usize = 256;
 
 /// Called with the outcome of a send. It runs on the task that applies entries, so it must not block.
 pub type SendReply = Box<dyn FnOnce(SendOutcome) + Send>;

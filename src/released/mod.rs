@@ -89,16 +89,19 @@ pub mod contained {
 }
 
 pub mod engine {
+    pub use raftmq_engine::released::{
+        Group, GroupSequencer, KeyedProposal, NotedProposal, Proposal, open,
+    };
     pub use raftmq_engine::{
         Advance, Arrival, Boundary, CommandOutcome, CommandReply, DEDUP_ATTRIBUTE, DedupFigures,
         DedupLimits, DeliveryOutcome, DeliveryProposal, DeliveryReply, DiskUse, DueMessages,
-        EffectsSink, FetchLimits, FetchResult, FetchStatus, Group, GroupMachine, GroupOptions,
-        GroupPending, GroupSequencer, GroupView, KeyQuery, KeyQueryResult, KeyedProposal, Mark,
-        MessageKey, MessagesProposal, NewMessage, NotedProposal, OldTimers, PlacedMessage,
-        Proposal, QueueBounds, RetentionSettings, Revival, SegmentAge, SendOutcome, SendReply,
-        StateSnapshot, Stored, Timeline, TimersAdvance, TimersRead, TopicRef, TransactionChange,
-        TransactionOutcome, TransactionProposal, TransactionReply, Verdict, WaitingTimer, Wanted,
-        deduplicates, may_deduplicate, newest_snapshot, open, retain_position,
+        EffectsSink, FetchLimits, FetchResult, FetchStatus, GroupMachine, GroupOptions,
+        GroupPending, GroupView, KeyQuery, KeyQueryResult, Mark, MessageKey, MessagesProposal,
+        NewMessage, OldTimers, PlacedMessage, QueueBounds, RetentionSettings, Revival, SegmentAge,
+        SendOutcome, SendReply, StateSnapshot, Stored, Timeline, TimersAdvance, TimersRead,
+        TopicRef, TransactionChange, TransactionOutcome, TransactionProposal, TransactionReply,
+        Verdict, WaitingTimer, Wanted, deduplicates, may_deduplicate, newest_snapshot,
+        retain_position,
     };
 }
 

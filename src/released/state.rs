@@ -1,13 +1,14 @@
 //! The items of `raftmq::state`.
 
+pub use raftmq_engine::released::{Command, CommandBatch, Kind};
 pub use raftmq_engine::state::{
-    AckedBatch, BatchId, Change, ChangeInvisibleTime, Command, CommandBatch, CommittedOffset,
-    DefaultTopics, Effects, GroupLocks, GroupQueue, Groups, Kind, LEVEL, LIGHT_QUEUE_ID,
-    LOCK_BELIEF_MS, LOCK_LIFE_MS, LightQueue, LightQueues, Locks, Misfit, Offsets,
-    POP_MESSAGES_MAX, PopMessages, Popped, PoppedBatch, PoppedInOrder, QueueLock, QueueName,
-    QueueOffsets, QueueProgress, QueueRun, RequestModes, Schedule, SetRequestMode, SnapshotError,
-    State, TimerPlace, TimerProgress, Timers, Topic, Topics, Transaction, Transactions,
-    VoidEntries, default_groups, default_topics, schedule_topic, trace_topic,
+    AckedBatch, BatchId, Change, ChangeInvisibleTime, CommittedOffset, DefaultTopics, Effects,
+    GroupLocks, GroupQueue, Groups, LEVEL, LIGHT_QUEUE_ID, LOCK_BELIEF_MS, LOCK_LIFE_MS,
+    LightQueue, LightQueues, Locks, Misfit, Offsets, POP_MESSAGES_MAX, PopMessages, Popped,
+    PoppedBatch, PoppedInOrder, QueueLock, QueueName, QueueOffsets, QueueProgress, QueueRun,
+    RequestModes, Schedule, SetRequestMode, SnapshotError, State, TimerPlace, TimerProgress,
+    Timers, Topic, Topics, Transaction, Transactions, VoidEntries, default_groups, default_topics,
+    schedule_topic, trace_topic,
 };
 
 pub mod audit {
@@ -15,13 +16,13 @@ pub mod audit {
 }
 
 pub mod command {
+    pub use raftmq_engine::released::{Command, CommandBatch, Kind};
     pub use raftmq_engine::state::command::{
         AckMessages, AckedBatch, AdvanceSchedule, AdvanceTimers, ChangeInvisibleTime,
-        CheckTransactions, Command, CommandBatch, CommitOffsets, CommittedOffset, DeleteGroup,
-        DeleteTopic, EndTransaction, EnterLightQueues, ForgetLightQueues, ForgetTopics,
-        GroupSettings, KeepTransaction, Kind, LockQueues, OpenTransaction, PopMessages, QueueName,
-        RaiseLevel, RecallTimers, ReleaseLocks, Retain, SetAccount, SetRequestMode, TimerMark,
-        TopicSettings,
+        CheckTransactions, CommitOffsets, CommittedOffset, DeleteGroup, DeleteTopic,
+        EndTransaction, EnterLightQueues, ForgetLightQueues, ForgetTopics, GroupSettings,
+        KeepTransaction, LockQueues, OpenTransaction, PopMessages, QueueName, RaiseLevel,
+        RecallTimers, ReleaseLocks, Retain, SetAccount, SetRequestMode, TimerMark, TopicSettings,
     };
 }
 
@@ -33,7 +34,8 @@ pub mod level {
 }
 
 pub mod payload {
+    pub use raftmq_engine::released::{Payload, begin, parse};
     pub use raftmq_engine::state::payload::{
-        PREFIX_BYTES, Payload, PayloadError, begin, entering_light_queues, level, parse, prefix,
+        PREFIX_BYTES, PayloadError, entering_light_queues, level, prefix,
     };
 }

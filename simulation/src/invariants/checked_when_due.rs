@@ -35,7 +35,7 @@ mod tests {
         };
         let mut state = State::default();
         let opened = batch(Command::open_transaction(0, "payers", 1_000, None), 1);
-        state.apply(Position(0), &opened, &[]);
+        state.apply_entry(Position(0), &opened, &[]);
         for (at_ms, is_early) in [(999, true), (1_000, false)] {
             let findings = Findings::default();
             judge(&state, &batch(Command::check_transactions(vec![0], 2_000), at_ms), &findings);

@@ -222,7 +222,7 @@ fn apply(
         enter(&parsed.records, number, &mut runs, &mut stored[first..])?;
     }
     checked_when_due::judge(state, &parsed.batch, findings);
-    state.apply(entry.position, &parsed.batch, &runs);
+    state.apply_entry(entry.position, &parsed.batch, &runs);
     Ok(Some(parsed.batch.store_timestamp_ms))
 }
 

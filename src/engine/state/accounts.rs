@@ -53,7 +53,7 @@ mod tests {
         let account = secret.map(|secret| Account::new(Secret::new(secret), false));
         let command = Command::set_account(changes, user, account.as_ref());
         let batch = CommandBatch { commands: vec![command], store_timestamp_ms: 1 };
-        state.apply(Position(8), &batch, &[]);
+        state.apply_entry(Position(8), &batch, &[]);
         let restored = State::restore(&state.snapshot()).unwrap();
         assert_eq!(restored.accounts(), state.accounts());
         let text = |(name, account): (&Arc<str>, &Arc<Account>)| {

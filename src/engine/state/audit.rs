@@ -123,7 +123,7 @@ mod tests {
     fn note(state: &mut State, after: &str) {
         let record = AuditRecord { after: after.to_owned(), ..AuditRecord::default() };
         let commands = vec![Kind::NoteChange(record).into()];
-        state.apply(Position(8), &CommandBatch { commands, store_timestamp_ms: 7 }, &[]);
+        state.apply_entry(Position(8), &CommandBatch { commands, store_timestamp_ms: 7 }, &[]);
     }
 
     #[test]

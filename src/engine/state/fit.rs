@@ -111,7 +111,7 @@ impl State {
     ///
     /// # Errors
     /// What does not fit.
-    pub fn check(
+    pub fn check_entry(
         &self,
         at: Position,
         batch: &CommandBatch,

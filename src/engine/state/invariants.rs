@@ -116,7 +116,7 @@ mod tests {
         let topic = Command::upsert_topic(&TopicConfig::new("t", 1, 6));
         let commands = vec![topic, Command::commit_offsets(vec![offset])];
         let mut state = State::default();
-        state.apply(Position(8), &CommandBatch { commands, store_timestamp_ms: 1 }, &[]);
+        state.apply_entry(Position(8), &CommandBatch { commands, store_timestamp_ms: 1 }, &[]);
         state.topics.by_name.clear();
         state
     }

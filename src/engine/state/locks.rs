@@ -161,7 +161,7 @@ mod tests {
 
     fn apply(state: &mut State, store_timestamp_ms: i64, command: Command) {
         let batch = CommandBatch { commands: vec![command], store_timestamp_ms };
-        state.apply(Position(8), &batch, &[]);
+        state.apply_entry(Position(8), &batch, &[]);
     }
 
     fn with_topic() -> State {

@@ -1,6 +1,6 @@
 //! The deterministic state: what a broker group knows, as a function of its committed log.
 //!
-//! [`State::apply`] folds one committed entry into it. Invariant: no clock, no I/O and no order that
+//! [`State::apply_entry`] folds one committed entry into it. Invariant: no clock, no I/O and no order that
 //! depends on anything but the entries, so members that applied the same entries hold the same
 //! bytes, which [`State::snapshot`] shows.
 
@@ -121,8 +121,13 @@ impl State {
     /// Folds in one committed entry that begins at `at`: its commands, then its records.
     ///
     /// # Panics
-    /// When it does not fit, which [`State::check`] tells before.
-    pub fn apply(&mut self, at: Position, batch: &CommandBatch, runs: &[QueueRun]) -> Effects {
+    /// When it does not fit, which [`State::check_entry`] tells before.
+    pub fn apply_entry(
+        &mut self,
+        at: Position,
+        batch: &CommandBatch,
+        runs: &[QueueRun],
+    ) -> Effects {
         let mut effects = Effects::default();
         self.last_store_timestamp_ms = self.last_store_timestamp_ms.max(batch.store_timestamp_ms);
         mistake!(AppliesWithClock => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());

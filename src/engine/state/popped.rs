@@ -410,8 +410,8 @@ mod tests {
 
     fn apply(state: &mut State, command: impl Into<Command>) {
         let batch = CommandBatch { commands: vec![command.into()], store_timestamp_ms: 1 };
-        assert_eq!(state.check(Position(8), &batch, &[]), Ok(()));
-        state.apply(Position(8), &batch, &[]);
+        assert_eq!(state.check_entry(Position(8), &batch, &[]), Ok(()));
+        state.apply_entry(Position(8), &batch, &[]);
         *state = State::restore(&state.snapshot()).unwrap();
     }
 

@@ -162,7 +162,7 @@ mod tests {
 
     fn apply(state: &mut State, command: impl Into<Command>) {
         let batch = CommandBatch { commands: vec![command.into()], store_timestamp_ms: 1 };
-        state.apply(Position(8), &batch, &[]);
+        state.apply_entry(Position(8), &batch, &[]);
         *state = State::restore(&state.snapshot()).unwrap();
     }
 
@@ -254,7 +254,7 @@ mod tests {
             commands: vec![Command::raise_level(level::LIGHT_QUEUES)],
             store_timestamp_ms: 1,
         };
-        state.apply(Position(9), &batch, &[run]);
+        state.apply_entry(Position(9), &batch, &[run]);
         let pop = PopMessages {
             group: "g".into(),
             topic: queue.into(),

@@ -103,7 +103,7 @@ mod tests {
 
     fn apply(state: &mut State, command: impl Into<Command>) {
         let batch = CommandBatch { commands: vec![command.into()], store_timestamp_ms: 1 };
-        state.apply(Position(8), &batch, &[]);
+        state.apply_entry(Position(8), &batch, &[]);
         *state = State::restore(&state.snapshot()).unwrap();
     }
 

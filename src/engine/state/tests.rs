@@ -34,7 +34,7 @@ fn queue(topic: &str, queue_id: i32) -> QueueName {
 fn with_topic(topic: &str) -> State {
     let mut state = State::default();
     let create = Command::create_topic_if_absent(&TopicConfig::new(topic, 4, 6));
-    state.apply(Position(8), &batch(vec![create], 100), &[]);
+    state.apply_entry(Position(8), &batch(vec![create], 100), &[]);
     state
 }
 
@@ -43,7 +43,7 @@ fn creating_a_topic_that_exists_changes_nothing() {
     let mut state = with_topic("t");
     let before = state.snapshot();
     let again = Command::create_topic_if_absent(&TopicConfig::new("t", 9, 7));
-    let effects = state.apply(Position(80), &batch(vec![again], 100), &[]);
+    let effects = state.apply_entry(Position(80), &batch(vec![again], 100), &[]);
     assert_eq!(effects, Effects::default());
     assert_eq!(state.snapshot(), before);
 }
@@ -51,9 +51,10 @@ fn creating_a_topic_that_exists_changes_nothing() {
 #[test]
 fn upserting_keeps_queues_and_position_and_counts_changes() {
     let mut state = with_topic("t");
-    state.apply(Position(80), &batch(vec![], 150), &[run("t", 1, 0, 3)]);
+    state.apply_entry(Position(80), &batch(vec![], 150), &[run("t", 1, 0, 3)]);
     let wider = TopicConfig::new("t", 8, 6);
-    let effects = state.apply(Position(160), &batch(vec![Command::upsert_topic(&wider)], 170), &[]);
+    let effects =
+        state.apply_entry(Position(160), &batch(vec![Command::upsert_topic(&wider)], 170), &[]);
     assert_eq!(effects.topics_changed, [Arc::from("t")]);
     let topic = state.topics().get("t").unwrap();
     assert_eq!((topic.created_position, topic.queues.next(1)), (Position(8), 3));
@@ -65,13 +66,17 @@ fn upserting_keeps_queues_and_position_and_counts_changes() {
 #[test]
 fn a_topic_created_again_begins_anew_without_its_former_progress() {
     let mut state = with_topic("t");
-    state.apply(Position(80), &batch(vec![commit("g", "t", 0, 2)], 100), &[run("t", 0, 0, 3)]);
+    state.apply_entry(
+        Position(80),
+        &batch(vec![commit("g", "t", 0, 2)], 100),
+        &[run("t", 0, 0, 3)],
+    );
     let commands = vec![
         Command::delete_topic("t"),
         commit("g", "t", 0, 3),
         Command::create_topic_if_absent(&TopicConfig::new("t", 4, 6)),
     ];
-    state.apply(Position(160), &batch(commands, 100), &[run("t", 0, 0, 1)]);
+    state.apply_entry(Position(160), &batch(commands, 100), &[run("t", 0, 0, 1)]);
     let topic = state.topics().get("t").unwrap();
     assert_eq!((topic.created_position, topic.queues.next(0)), (Position(160), 1));
     assert_eq!(state.offsets().get("g", "t", 0), None);
@@ -83,13 +88,13 @@ fn lower_offsets_are_taken_and_group_deletion_may_clean() {
     let group = SubscriptionGroupConfig::new("g");
     let commands =
         vec![Command::upsert_group(&group), commit("g", "t", 0, 9), commit("g", "t", 0, 4)];
-    let effects = state.apply(Position(80), &batch(commands, 100), &[]);
+    let effects = state.apply_entry(Position(80), &batch(commands, 100), &[]);
     assert_eq!(effects.groups_changed, [Arc::from("g")]);
     assert_eq!(state.offsets().get("g", "t", 0), Some(4));
     assert_eq!(state.offsets().groups_of("t").count(), 1);
-    state.apply(Position(90), &batch(vec![Command::delete_group("g", false)], 100), &[]);
+    state.apply_entry(Position(90), &batch(vec![Command::delete_group("g", false)], 100), &[]);
     assert_eq!((state.groups().get("g"), state.offsets().get("g", "t", 0)), (None, Some(4)));
-    state.apply(Position(99), &batch(vec![Command::delete_group("g", true)], 100), &[]);
+    state.apply_entry(Position(99), &batch(vec![Command::delete_group("g", true)], 100), &[]);
     assert_eq!(state.offsets().iter().count(), 0);
 }
 
@@ -98,7 +103,7 @@ fn a_reset_stands_until_the_group_pulls_from_there() {
     let at = |at| offset("g", "t", 0, at);
     let mut state = with_topic("t");
     let apply = |state: &mut State, command| {
-        state.apply(Position(80), &batch(vec![command], 100), &[]);
+        state.apply_entry(Position(80), &batch(vec![command], 100), &[]);
     };
     apply(&mut state, commit("g", "t", 0, 9));
     apply(&mut state, Command::reset_offsets(vec![at(2)]));
@@ -121,7 +126,7 @@ fn retention_never_goes_back() {
     let mut state = State::default();
     let retain = |state: &mut State, position| {
         let command = Command::retain(Position(position));
-        state.apply(Position(500), &batch(vec![command], 1), &[]).retain
+        state.apply_entry(Position(500), &batch(vec![command], 1), &[]).retain
     };
     assert_eq!(retain(&mut state, 100), Some(Position(100)));
     assert_eq!(retain(&mut state, 64), None);
@@ -131,7 +136,7 @@ fn retention_never_goes_back() {
 #[test]
 #[should_panic(expected = "but 0 is next")]
 fn a_gap_in_a_queue_is_never_applied() {
-    with_topic("t").apply(Position(80), &batch(vec![], 100), &[run("t", 0, 1, 1)]);
+    with_topic("t").apply_entry(Position(80), &batch(vec![], 100), &[run("t", 0, 1, 1)]);
 }
 
 #[test]
@@ -141,7 +146,7 @@ fn a_delay_level_moves_on_and_is_kept() {
     let before = state.snapshot();
     let advance = |state: &mut State, from, until| {
         let command = Command::advance_schedule(2, from, until);
-        state.apply(Position(80), &batch(vec![command], 100), &[]);
+        state.apply_entry(Position(80), &batch(vec![command], 100), &[]);
     };
     advance(&mut state, 0, 5);
     advance(&mut state, 5, 6);
@@ -159,7 +164,7 @@ fn nothing_is_delivered_twice() {
     let mut state = State::default();
     for (from, until) in [(0, 5), (4, 6)] {
         let command = Command::advance_schedule(0, from, until);
-        state.apply(Position(8), &batch(vec![command], 100), &[]);
+        state.apply_entry(Position(8), &batch(vec![command], 100), &[]);
     }
 }
 
@@ -167,7 +172,7 @@ fn nothing_is_delivered_twice() {
 fn what_does_not_fit_is_known_before_it_is_applied() {
     let state = with_topic("t");
     let check =
-        |commands, runs: &[QueueRun]| state.check(Position(80), &batch(commands, 100), runs);
+        |commands, runs: &[QueueRun]| state.check_entry(Position(80), &batch(commands, 100), runs);
     let misplaced = |first_offset, next| {
         let (topic, queue_id) = (Arc::from("t"), 0);
         Err(Misfit::Queue { topic, queue_id, first_offset, next })
@@ -196,7 +201,7 @@ fn what_does_not_fit_is_known_before_it_is_applied() {
 
 fn at_level_1(topic: &str) -> State {
     let mut state = with_topic(topic);
-    state.apply(Position(16), &batch(vec![Command::raise_level(1)], 100), &[]);
+    state.apply_entry(Position(16), &batch(vec![Command::raise_level(1)], 100), &[]);
     state
 }
 
@@ -204,7 +209,7 @@ fn at_level_1(topic: &str) -> State {
 fn from_level_1_on_a_topic_created_again_goes_on_where_it_ended() {
     let mut state = at_level_1("t");
     let mut apply = |at, commands, runs: &[QueueRun]| {
-        state.apply(Position(at), &batch(commands, 100), runs);
+        state.apply_entry(Position(at), &batch(commands, 100), runs);
         state = State::restore(&state.snapshot()).unwrap();
         state.clone()
     };
@@ -226,7 +231,7 @@ fn from_level_1_on_a_topic_created_again_goes_on_where_it_ended() {
 #[test]
 fn a_level_is_never_lowered_and_its_state_is_closed_to_older_programs() {
     let mut state = at_level_1("t");
-    state.apply(Position(24), &batch(vec![Command::raise_level(0)], 100), &[]);
+    state.apply_entry(Position(24), &batch(vec![Command::raise_level(0)], 100), &[]);
     assert_eq!((state.level(), with_topic("t").level()), (1, 0));
     // The format is the first field: tag 1, a number.
     assert_eq!(
@@ -245,7 +250,7 @@ fn void_entries_are_remembered_as_long_as_their_place() {
     state.leave_out(LogIndex(5), Position(80));
     state.leave_out(LogIndex(7), Position(160));
     let mut state = State::restore(&state.snapshot()).unwrap();
-    state.apply(Position(240), &batch(vec![Command::retain(Position(100))], 100), &[]);
+    state.apply_entry(Position(240), &batch(vec![Command::retain(Position(100))], 100), &[]);
     let voids: Vec<_> = state.void_entries().iter().collect();
     assert_eq!(voids, [(LogIndex(7), Position(160))]);
 }
@@ -413,11 +418,11 @@ proptest! {
                 }
             };
             let batch = batch(commands, 1_000 + i as i64);
-            prop_assert_eq!(state.check(at, &batch, &runs), Ok(()));
-            let effects = state.apply(at, &batch, &runs);
+            prop_assert_eq!(state.check_entry(at, &batch, &runs), Ok(()));
+            let effects = state.apply_entry(at, &batch, &runs);
             // The other member restarts from its snapshot before each entry.
             other = State::restore(&other.snapshot()).unwrap();
-            prop_assert_eq!(other.apply(at, &batch, &runs), effects);
+            prop_assert_eq!(other.apply_entry(at, &batch, &runs), effects);
         }
         prop_assert_eq!(state.snapshot(), other.snapshot());
         prop_assert_eq!(state.digest(), other.digest());

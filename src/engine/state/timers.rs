@@ -99,7 +99,7 @@ impl Timers {
     }
 
     /// Notes what a command changes in timers.
-    pub fn command(&mut self, command: &Command) {
+    pub(crate) fn apply_command(&mut self, command: &Command) {
         match &command.kind {
             Some(Kind::AdvanceTimers(advance)) => self.advance(advance),
             Some(Kind::RecallTimers(recall)) => self.recall(recall),
@@ -220,7 +220,7 @@ impl State {
     }
 
     pub(super) fn timers_command(&mut self, command: &Command) {
-        self.timers.command(command);
+        self.timers.apply_command(command);
         self.changed.extend([Key::Timers, Key::RecalledTimers]);
     }
 }
@@ -246,8 +246,8 @@ mod tests {
 
     fn apply(state: &mut State, command: Command) {
         let batch = batch(vec![command]);
-        assert_eq!(state.check(Position(1), &batch, &[]), Ok(()));
-        state.apply(Position(1), &batch, &[]);
+        assert_eq!(state.check_entry(Position(1), &batch, &[]), Ok(()));
+        state.apply_entry(Position(1), &batch, &[]);
         *state = State::restore(&state.snapshot()).unwrap();
     }
 
@@ -260,18 +260,18 @@ mod tests {
         assert_eq!(state.timers().waiting(5), 2);
         let again = batch(vec![Command::advance_timers(begin, first, 3)]);
         let misfit = Misfit::Timers { from: begin, until: first, next: first };
-        assert_eq!(state.check(Position(1), &again, &[]), Err(misfit));
+        assert_eq!(state.check_entry(Position(1), &again, &[]), Err(misfit));
         for elsewhere in [first, progress(at(20, 6), 9), progress(at(30, 1), 0)] {
             let moved = batch(vec![Command::advance_timers(first, elsewhere, 1)]);
             let fits = elsewhere.delivered > first.delivered;
-            assert_eq!(state.check(Position(1), &moved, &[]).is_ok(), fits, "{elsewhere:?}");
+            assert_eq!(state.check_entry(Position(1), &moved, &[]).is_ok(), fits, "{elsewhere:?}");
         }
         let second = progress(at(20, 8), 0);
         let both = batch(vec![
             Command::advance_timers(first, second, 1),
             Command::advance_timers(second, progress(at(20, 8), 50), 1),
         ]);
-        assert_eq!(state.check(Position(1), &both, &[]), Ok(()));
+        assert_eq!(state.check_entry(Position(1), &both, &[]), Ok(()));
     }
 
     #[test]

@@ -262,13 +262,13 @@ mod tests {
 
     fn apply(state: &mut State, at: u64, commands: Vec<Command>) {
         let batch = batch(commands);
-        assert_eq!(state.check(Position(at), &batch, &[]), Ok(()));
-        state.apply(Position(at), &batch, &[]);
+        assert_eq!(state.check_entry(Position(at), &batch, &[]), Ok(()));
+        state.apply_entry(Position(at), &batch, &[]);
         *state = State::restore(&state.snapshot()).unwrap();
     }
 
     fn misfit(state: &State, commands: Vec<Command>) -> Misfit {
-        state.check(Position(1_000), &batch(commands), &[]).unwrap_err()
+        state.check_entry(Position(1_000), &batch(commands), &[]).unwrap_err()
     }
 
     fn open(transaction: i64, check_at_ms: i64) -> Command {

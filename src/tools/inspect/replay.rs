@@ -123,10 +123,10 @@ impl<'a> Replay<'a> {
         };
         replayed.effect = match &mut self.state {
             None => Effect::Unknown,
-            Some(state) => match state.check(entry.position, &payload.batch, &runs) {
+            Some(state) => match state.check_entry(entry.position, &payload.batch, &runs) {
                 Err(misfit) => Effect::Void(misfit.to_string()),
                 Ok(()) => {
-                    state.apply(entry.position, &payload.batch, &runs);
+                    state.apply_entry(entry.position, &payload.batch, &runs);
                     Effect::Fits
                 }
             },
