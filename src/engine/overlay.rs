@@ -10,7 +10,7 @@ use raft_log::{LogIndex, Position};
 use raftmq_base::hash::FastMap;
 
 use super::light_queues::LightOverlay;
-use crate::state::{Command, CommittedOffset, Kind, State, Timers, level};
+use crate::state::{Command, Kind, QueueBegin, State, Timers, level};
 
 /// Applied transactions are removed from `ended` only when it has at least this many.
 const ENDED_MIN: usize = 1024;
@@ -140,7 +140,7 @@ impl Overlay {
     }
 
     /// Whether [`Command::begin_queue`] will have an effect behind all entries in flight.
-    pub(super) fn can_begin(&mut self, id: u32, begin: &CommittedOffset, state: &State) -> bool {
+    pub(super) fn can_begin(&mut self, id: u32, begin: QueueBegin<'_>, state: &State) -> bool {
         let (topics, queue_id) = (state.topics(), begin.queue_id);
         let next = self.assign(id, queue_id, 0, &|topic, id| topics.next_offset(topic, id));
         let topic = &self.topics[id as usize];
@@ -222,9 +222,9 @@ impl Overlay {
                     self.light_queues.forget(&lite_topics, state);
                 }
             }
-            Some(Kind::ResetOffsets(_)) => {
+            Some(Kind::BeginQueue(_) | Kind::ResetOffsets(_)) => {
                 let Some(begin) = command.queue_begin() else { return };
-                let id = self.topic(&begin.topic, || known(&begin.topic));
+                let id = self.topic(begin.topic, || known(begin.topic));
                 if self.can_begin(id, begin, state) {
                     self.topics[id as usize].next[begin.queue_id as usize] = Some(begin.offset);
                 }

@@ -16,6 +16,7 @@ use smallvec::SmallVec;
 
 use super::dedup::KeyedProposal;
 use super::delivery::{DeliveryOutcome, DeliveryProposal};
+use super::mirrored::Copies;
 use super::transactions::{TransactionOutcome, TransactionProposal};
 use crate::state::Command;
 use crate::state::audit::AuditRecord;
@@ -38,6 +39,8 @@ pub enum Proposal {
     Transaction(TransactionProposal),
     /// Stores messages, unless they are stored already.
     Keyed(KeyedProposal),
+    /// Stores the copies that a mirror brings.
+    Copies(Box<Copies>),
     /// Changes the state for an operator.
     Noted(Box<NotedProposal>),
     /// Changes the state.
@@ -182,6 +185,9 @@ impl Proposal {
             Proposal::Delivery(delivery) => delivery.weight() + OVERHEAD_BYTES,
             Proposal::Transaction(transaction) => transaction.weight() + OVERHEAD_BYTES,
             Proposal::Keyed(keyed) => keyed.proposal.weight(),
+            Proposal::Copies(copies) => {
+                copies.due.messages.iter().map(NewMessage::weight).sum::<usize>() + OVERHEAD_BYTES
+            }
             Proposal::Noted(noted) => {
                 noted.command.encoded_len() + noted.note.encoded_len() + OVERHEAD_BYTES
             }
@@ -198,6 +204,7 @@ impl Proposal {
                 (transaction.reply)(TransactionOutcome::Refused(refusal));
             }
             Proposal::Keyed(keyed) => keyed.proposal.refused(refusal),
+            Proposal::Copies(copies) => (copies.reply)(DeliveryOutcome::Refused(refusal)),
             Proposal::Noted(noted) => (noted.reply)(CommandOutcome::Refused(refusal)),
             Proposal::Command { reply, .. } => reply(CommandOutcome::Refused(refusal)),
         }

@@ -11,7 +11,6 @@ use bytes::BytesMut;
 use prost::Message as _;
 use raft_log::{Position, Term};
 use raftmq_base::hash::FastMap;
-use raftmq_protocol::mirror;
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
@@ -127,12 +126,11 @@ impl GroupSequencer {
             Proposal::Messages(messages) => self.take_messages(plan, messages, slot),
             Proposal::Delivery(delivery) => self.take_delivery(plan, delivery, slot),
             Proposal::Transaction(transaction) => self.take_transaction(plan, transaction, slot),
-            Proposal::Keyed(keyed) if mirror::is_progress(&keyed.topic) => {
-                self.take_mirrored(plan, keyed, slot)
-            }
+            Proposal::Copies(copies) => self.take_copies(plan, *copies, slot),
             Proposal::Keyed(keyed) => self.take_keyed(plan, keyed, slot),
             Proposal::Noted(noted) => self.take_noted(plan, *noted, slot),
-            Proposal::Command { mut command, reply } => {
+            Proposal::Command { command, reply } => {
+                let mut command = self.in_known_form(command);
                 self.stamp(&mut command);
                 let bytes = encoded_bytes(&command);
                 // Commands come before the records of their entry. If this entry holds messages that were sent
@@ -210,6 +208,11 @@ impl GroupSequencer {
         });
         let light_queues = retained.and_then(|position| self.forget_light_queues(position));
         topics.into_iter().chain(light_queues).chain(lite_topics)
+    }
+
+    /// The form of a command that every member can read, behind the entries in flight.
+    pub(super) fn in_known_form(&self, command: Command) -> Command {
+        command.for_level(self.overlay.level(&self.shared.state.read()))
     }
 
     /// Stamps a lock request with the lease time of its entry: the lease counts from the entry, not from the
@@ -388,7 +391,7 @@ impl Sequencer for GroupSequencer {
 
     fn urgency(proposal: &Proposal) -> Urgency {
         match proposal {
-            Proposal::Messages(_) => Urgency::Ordinary,
+            Proposal::Messages(_) | Proposal::Copies(_) => Urgency::Ordinary,
             Proposal::Delivery(delivery) => delivery.urgency(),
             Proposal::Transaction(transaction) => transaction.urgency(),
             Proposal::Keyed(keyed) => Self::urgency(&keyed.proposal),

@@ -14,6 +14,7 @@ mod mirrored;
 mod popped;
 mod queues;
 mod real_log;
+mod released;
 mod sequencing;
 mod timers;
 mod transactions;

@@ -19,6 +19,9 @@ use crate::state::{
     TimerProgress, Timers,
 };
 
+/// The highest feature level of the release.
+const RELEASED_LEVEL: u32 = 6;
+
 /// The released shape of [`state::CommandBatch`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct CommandBatch {
@@ -73,7 +76,7 @@ macro_rules! kinds {
 
         impl Command {
             pub(super) fn of(command: state::Command) -> Command {
-                let kind = match command.kind {
+                let kind = match command.for_level(RELEASED_LEVEL).kind {
                     $(Some(state::Kind::$kind(content)) => Some(Kind::$kind(content)),)*
                     _ => None,
                 };

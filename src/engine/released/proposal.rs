@@ -103,6 +103,7 @@ impl Proposal {
                 let proposal = Box::new(Proposal::of(*proposal));
                 Proposal::Keyed(KeyedProposal { topic, keys, proposal })
             }
+            crate::Proposal::Copies(_) => unreachable!("no released proposal turns into copies"),
             crate::Proposal::Noted(noted) => {
                 let crate::NotedProposal { command, note, reply } = *noted;
                 Proposal::Noted(Box::new(NotedProposal {

@@ -7,8 +7,6 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
 
 use super::audit::AuditRecord;
-use super::level;
-use crate::access::Account;
 
 /// All commands of one entry, with the time the leader gave it.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -27,7 +25,7 @@ pub struct Command {
     /// Absent only when a newer version wrote a kind that this one does not know.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61"
     )]
     pub kind: Option<Kind>,
 }
@@ -65,7 +63,7 @@ pub enum Kind {
     /// Takes a client's locks.
     #[prost(message, tag = "11")]
     ReleaseLocks(ReleaseLocks),
-    /// Sets consumers' progress, which stays until the group pulls from there. Also [`Command::begin_queue`].
+    /// Sets consumers' progress, which stays until the group pulls from there. Also a former [`Kind::BeginQueue`].
     #[prost(message, tag = "12")]
     ResetOffsets(CommitOffsets),
     /// The group pulls from where these resets put it.
@@ -122,6 +120,12 @@ pub enum Kind {
     /// Records what an operator changes with this entry.
     #[prost(message, tag = "51")]
     NoteChange(AuditRecord),
+    /// Lets a queue without messages begin at a higher offset.
+    #[prost(message, tag = "60")]
+    BeginQueue(BeginQueue),
+    /// Moves a mirror's progress on, behind the copies that this entry holds.
+    #[prost(message, tag = "61")]
+    AdvanceMirror(AdvanceMirror),
 }
 
 /// A topic's settings in the JSON that the admin protocol uses: one codec wherever they are kept.
@@ -186,6 +190,37 @@ pub struct CommittedOffset {
     #[prost(int32, tag = "3")]
     pub queue_id: i32,
     /// Offset of the next message to consume.
+    #[prost(int64, tag = "4")]
+    pub offset: i64,
+}
+
+/// See [`Kind::BeginQueue`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct BeginQueue {
+    /// The topic.
+    #[prost(string, tag = "1")]
+    pub topic: String,
+    /// The queue.
+    #[prost(int32, tag = "2")]
+    pub queue_id: i32,
+    /// Offset of its first message.
+    #[prost(int64, tag = "3")]
+    pub offset: i64,
+}
+
+/// See [`Kind::AdvanceMirror`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct AdvanceMirror {
+    /// The name that the mirror gives to the cluster from which it copies.
+    #[prost(string, tag = "1")]
+    pub origin: String,
+    /// The topic.
+    #[prost(string, tag = "2")]
+    pub topic: String,
+    /// The queue.
+    #[prost(int32, tag = "3")]
+    pub queue_id: i32,
+    /// Offset at the origin of the next message to copy.
     #[prost(int64, tag = "4")]
     pub offset: i64,
 }
@@ -483,186 +518,17 @@ pub struct SetAccount {
     pub account_json: Option<Vec<u8>>,
 }
 
-fn topic_settings(config: &TopicConfig) -> TopicSettings {
+pub(crate) fn topic_settings(config: &TopicConfig) -> TopicSettings {
     TopicSettings { topic: config.topic_name.clone(), config_json: to_json(config) }
 }
 
-fn group_settings(config: &SubscriptionGroupConfig) -> GroupSettings {
+pub(crate) fn group_settings(config: &SubscriptionGroupConfig) -> GroupSettings {
     GroupSettings { group: config.group_name.clone(), config_json: to_json(config) }
 }
 
 /// The JSON under which a config is kept.
 pub(super) fn to_json<T: serde::Serialize>(config: &T) -> Vec<u8> {
     serde_json::to_vec(config).expect("configs have text keys only, which always encode")
-}
-
-impl Command {
-    /// Creates the topic or replaces its settings.
-    pub fn upsert_topic(config: &TopicConfig) -> Command {
-        Kind::UpsertTopic(topic_settings(config)).into()
-    }
-
-    /// Creates the topic unless it exists.
-    pub fn create_topic_if_absent(config: &TopicConfig) -> Command {
-        Kind::CreateTopicIfAbsent(topic_settings(config)).into()
-    }
-
-    /// Removes the topic with its queues and the offsets committed on it.
-    pub fn delete_topic(topic: &str) -> Command {
-        Kind::DeleteTopic(DeleteTopic { topic: topic.to_owned() }).into()
-    }
-
-    /// Creates the group or replaces its settings.
-    pub fn upsert_group(config: &SubscriptionGroupConfig) -> Command {
-        Kind::UpsertGroup(group_settings(config)).into()
-    }
-
-    /// Creates the group unless it exists.
-    pub fn create_group_if_absent(config: &SubscriptionGroupConfig) -> Command {
-        Kind::CreateGroupIfAbsent(group_settings(config)).into()
-    }
-
-    /// Removes the group, and its offsets when asked.
-    pub fn delete_group(group: &str, clean_offset: bool) -> Command {
-        Kind::DeleteGroup(DeleteGroup { group: group.to_owned(), clean_offset }).into()
-    }
-
-    /// Moves consumers' progress.
-    pub fn commit_offsets(offsets: Vec<CommittedOffset>) -> Command {
-        Kind::CommitOffsets(CommitOffsets { offsets }).into()
-    }
-
-    /// Sets consumers' progress; commits of what they consumed before are ignored until they pull
-    /// from there.
-    pub fn reset_offsets(offsets: Vec<CommittedOffset>) -> Command {
-        Kind::ResetOffsets(CommitOffsets { offsets }).into()
-    }
-
-    /// A group pulls from where a reset put it: its commits count again.
-    pub fn reset_taken(offset: CommittedOffset) -> Command {
-        Kind::ResetsTaken(CommitOffsets { offsets: vec![offset] }).into()
-    }
-
-    /// Gives up everything below `position`, which must be a segment's boundary.
-    pub fn retain(position: raft_log::Position) -> Command {
-        Kind::Retain(Retain { position: position.0 }).into()
-    }
-
-    /// Gives a client the locks of queues that nobody else has, and renews its own.
-    pub fn lock_queues(group: &str, client_id: &str, queues: Vec<QueueName>) -> Command {
-        let (group, client_id) = (group.to_owned(), client_id.to_owned());
-        Kind::LockQueues(LockQueues { group, client_id, queues, lease_time_ms: 0 }).into()
-    }
-
-    /// Takes those of a client's locks, all if none is named, that were granted until a time.
-    pub fn release_locks(
-        group: &str,
-        client_id: &str,
-        queues: Vec<QueueName>,
-        granted_until_ms: i64,
-    ) -> Command {
-        let (group, client_id) = (group.to_owned(), client_id.to_owned());
-        Kind::ReleaseLocks(ReleaseLocks { group, client_id, queues, granted_until_ms }).into()
-    }
-
-    /// Raises the group to a feature level that all its members know.
-    pub fn raise_level(level: u32) -> Command {
-        Kind::RaiseLevel(RaiseLevel { level }).into()
-    }
-
-    /// Forgets where the queues of deleted topics ended.
-    pub fn forget_topics(topics: Vec<String>) -> Command {
-        Kind::ForgetTopics(ForgetTopics { topics }).into()
-    }
-
-    /// Has these records of the entry enter the light queues that they name.
-    pub fn enter_light_queues(records: Vec<u32>) -> Command {
-        Kind::EnterLightQueues(EnterLightQueues { records }).into()
-    }
-
-    /// Forgets light queues whose messages are all given up.
-    pub fn forget_light_queues(queues: Vec<String>) -> Command {
-        Kind::ForgetLightQueues(ForgetLightQueues { queues }).into()
-    }
-
-    /// Sets a user's account, or removes it, unless there were more than `changes` changes before.
-    pub fn set_account(changes: u64, user: &str, account: Option<&Account>) -> Command {
-        let account_json = account.map(|account| account.encode(user));
-        Kind::SetAccount(SetAccount { changes, user: user.to_owned(), account_json }).into()
-    }
-
-    /// Whether it creates the topic if that does not exist.
-    pub fn creates(&self, topic: &str) -> bool {
-        match &self.kind {
-            Some(Kind::UpsertTopic(settings) | Kind::CreateTopicIfAbsent(settings)) => {
-                settings.topic == topic
-            }
-            _ => false,
-        }
-    }
-
-    /// The feature level that a member must know to apply it.
-    pub fn level(&self) -> u32 {
-        match &self.kind {
-            Some(Kind::RaiseLevel(raise)) => raise.level,
-            Some(Kind::ForgetTopics(_)) => level::CONTINUES_QUEUES,
-            Some(
-                Kind::OpenTransaction(_)
-                | Kind::CheckTransactions(_)
-                | Kind::EndTransaction(_)
-                | Kind::KeepTransaction(_),
-            ) => level::TRANSACTIONS,
-            Some(Kind::AdvanceTimers(_) | Kind::RecallTimers(_)) => level::TIMERS,
-            Some(
-                Kind::PopMessages(_)
-                | Kind::AckMessages(_)
-                | Kind::ChangeInvisibleTime(_)
-                | Kind::SetRequestMode(_),
-            ) => level::POP,
-            Some(Kind::EnterLightQueues(_) | Kind::ForgetLightQueues(_)) => level::LIGHT_QUEUES,
-            Some(Kind::SetAccount(_)) => level::ACCOUNTS,
-            Some(Kind::NoteChange(_)) => level::AUDIT,
-            _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
-            _ => 0,
-        }
-    }
-
-    /// Opens the transaction of the half message at that offset; `resumes` is where one that was given up lies.
-    pub fn open_transaction(
-        transaction: i64,
-        producer_group: &str,
-        check_at_ms: i64,
-        resumes: Option<i64>,
-    ) -> Command {
-        let producer_group = producer_group.to_owned();
-        let opened = OpenTransaction { transaction, producer_group, check_at_ms, resumes };
-        Kind::OpenTransaction(opened).into()
-    }
-
-    /// Counts a check of each of these transactions; the next is due at a time.
-    pub fn check_transactions(transactions: Vec<i64>, check_at_ms: i64) -> Command {
-        Kind::CheckTransactions(CheckTransactions { transactions, check_at_ms }).into()
-    }
-
-    /// Ends a transaction for good.
-    pub fn end_transaction(transaction: i64) -> Command {
-        Kind::EndTransaction(EndTransaction { transaction }).into()
-    }
-
-    /// Keeps a transaction open; its half message lies at another offset from now on.
-    pub fn keep_transaction(transaction: i64, half_offset: i64) -> Command {
-        Kind::KeepTransaction(KeepTransaction { transaction, half_offset }).into()
-    }
-
-    /// Ends the flight of messages that were handed out.
-    pub fn ack_messages(batches: Vec<AckedBatch>) -> Command {
-        Kind::AckMessages(AckMessages { batches }).into()
-    }
-
-    /// Moves a delay level on from where it stands.
-    pub fn advance_schedule(queue_id: i32, from: i64, until: i64) -> Command {
-        Kind::AdvanceSchedule(AdvanceSchedule { queue_id, from, until }).into()
-    }
 }
 
 impl From<Kind> for Command {

@@ -236,7 +236,7 @@ fn topic_of(command: &Command) -> Option<&str> {
             Some(&settings.topic)
         }
         Some(Kind::DeleteTopic(delete)) => Some(&delete.topic),
-        _ => command.queue_begin().map(|begin| begin.topic.as_str()),
+        _ => command.queue_begin().map(|begin| begin.topic),
     }
 }
 

@@ -14,12 +14,13 @@
 //! | 5 | lite topics, and POP from light queues |
 //! | 6 | members change by the log; queues that begin at any offset; mirrors |
 //! | 7 | every group has a history id; deletions cover all lite topics, and spare the messages in flight of a group |
+//! | 8 | the begin of a queue and the progress of a mirror are commands of their own |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 7;
+pub const LEVEL: u32 = 8;
 
 /// From this level on, a topic that is created again goes on with its queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -66,3 +67,6 @@ pub const HISTORY: u32 = 7;
 /// From this level on, the deletion of a topic ends all lite topics below it. A consumer group that is deleted without
 /// its offsets keeps its messages in flight too.
 pub const WHOLE_DELETIONS: u32 = 7;
+
+/// From this level on, the begin of a queue and the progress of a mirror are commands of their own.
+pub const OWN_MIRROR_COMMANDS: u32 = 8;

@@ -6,8 +6,9 @@
 
 mod accounts;
 pub mod audit;
-mod begins;
 pub mod command;
+mod constructors;
+mod continued_queues;
 mod defaults;
 mod fit;
 mod groups;
@@ -48,6 +49,7 @@ pub use self::command::{
     AckedBatch, ChangeInvisibleTime, Command, CommandBatch, CommittedOffset, Kind, PopMessages,
     QueueName, SetRequestMode,
 };
+pub(crate) use self::continued_queues::QueueBegin;
 pub use self::defaults::{
     DefaultTopics, default_groups, default_topics, schedule_topic, trace_topic,
 };
@@ -220,9 +222,11 @@ impl State {
             Some(Kind::DeleteGroup(delete)) => self.delete_group(delete, effects),
             Some(Kind::CommitOffsets(commit)) => self.commit_offsets(commit),
             Some(Kind::ResetOffsets(reset)) => match command.queue_begin() {
-                Some(begin) if self.level >= level::QUEUE_BEGINS => self.begin_queue(begin),
+                Some(_) if self.level >= level::QUEUE_BEGINS => self.begin_queue(command),
                 _ => self.reset_offsets(reset),
             },
+            Some(Kind::BeginQueue(_)) => self.begin_queue(command),
+            Some(Kind::AdvanceMirror(advance)) => self.commit_offsets(&advance.as_commit()),
             Some(Kind::ResetsTaken(taken)) => self.resets_taken(taken),
             Some(Kind::LockQueues(lock)) => self.lock_queues(lock),
             Some(Kind::ReleaseLocks(release)) => self.release_locks(release),

@@ -2,28 +2,31 @@
 
 use std::ops::Range;
 
-use raftmq_protocol::mirror::progress_name;
-
 use super::*;
-use crate::state::level;
+use crate::released;
+use crate::state::{Kind, State, level, payload};
 
 fn offer(node: &mut Node, span: Range<i64>, bodies: &[&str]) {
     let messages = bodies.iter().map(|body| message(body, "", "")).collect();
     let due = DueMessages { topic: "t".into(), queue_id: 0, messages };
-    let progress = progress_name("east").into();
-    node.propose(Copies { progress, span, due, reply: Box::new(drop) }.into());
+    node.propose(Copies { origin: "east".into(), span, due, reply: Box::new(drop) }.into());
 }
 
-fn with_topic() -> Node {
+fn with_topic(level: u32) -> Node {
     let mut node = Node::new();
-    node.command(Command::raise_level(level::MIRRORS));
+    node.command(Command::raise_level(level));
     node.create_topic("t");
     node
 }
 
 #[test]
 fn repeated_copies_are_stored_once_at_the_offsets_of_their_origin() {
-    let mut node = with_topic();
+    for level in [level::MIRRORS, level::OWN_MIRROR_COMMANDS] {
+        store_repeated_copies(with_topic(level));
+    }
+}
+
+fn store_repeated_copies(mut node: Node) {
     for _ in 0..2 {
         offer(&mut node, 0..42, &["a", "b"]);
         offer(&mut node, 0..43, &["a", "b", "c"]);
@@ -42,11 +45,59 @@ fn repeated_copies_are_stored_once_at_the_offsets_of_their_origin() {
 
 #[test]
 fn copies_follow_what_producers_have_sent() {
-    let mut node = with_topic();
+    let mut node = with_topic(level::LEVEL);
     node.offer("t", 0, &[message("sent", "", "")]);
     for (span, copies) in [(0..41, &["a"][..]), (41..50, &[]), (50..51, &["b"])] {
         offer(&mut node, span, copies);
         node.settle();
     }
     assert_eq!(bodies(&node.fetch("t", 0, 0).records), ["sent", "a", "b"]);
+}
+
+/// The level that a reader of the last entry must know, and the entry's commands.
+fn last_entry(node: &Node) -> (u32, Vec<Kind>) {
+    let entry = node.disk.log.entries().pop().unwrap();
+    let commands = payload::parse(&entry.payload).unwrap().batch.commands;
+    (payload::level(&entry.payload), commands.into_iter().flat_map(|one| one.kind).collect())
+}
+
+#[test]
+fn a_mirror_goes_on_across_the_level_that_gives_it_commands_of_its_own() {
+    let mut node = with_topic(level::OWN_MIRROR_COMMANDS - 1);
+    offer(&mut node, 0..40, &[]);
+    node.settle();
+    let (needed, kinds) = last_entry(&node);
+    assert_eq!(needed, level::QUEUE_BEGINS, "members of the release read it");
+    assert!(matches!(kinds[..], [Kind::CommitOffsets(_), Kind::ResetOffsets(_)]), "{kinds:?}");
+
+    node.command(Command::raise_level(level::OWN_MIRROR_COMMANDS));
+    offer(&mut node, 0..40, &["too late"]);
+    offer(&mut node, 40..51, &["a"]);
+    node.settle();
+    let (needed, kinds) = last_entry(&node);
+    assert_eq!(needed, level::OWN_MIRROR_COMMANDS);
+    assert!(matches!(kinds[..], [Kind::AdvanceMirror(_), Kind::BeginQueue(_)]), "{kinds:?}");
+
+    let mut node = Node::start(node.disk.log_only());
+    offer(&mut node, 51..52, &["b"]);
+    node.settle();
+    assert_eq!(node.bounds("t", 0), (50, 52));
+    assert_eq!(bodies(&node.fetch("t", 0, 50).records), ["a", "b"]);
+}
+
+#[test]
+fn a_program_of_the_release_reaches_the_same_state_from_the_new_commands() {
+    let mut node = with_topic(level::LEVEL);
+    offer(&mut node, 0..40, &[]);
+    node.settle();
+    let (mut current, mut as_released) = (State::default(), State::default());
+    for entry in node.disk.log.entries().iter().filter(|entry| !entry.payload.is_empty()) {
+        current.apply_entry(entry.position, &payload::parse(&entry.payload).unwrap().batch, &[]);
+        let batch = released::parse(&entry.payload).unwrap().batch;
+        assert_eq!(as_released.check(entry.position, &batch, &[]), Ok(()));
+        as_released.apply(entry.position, &batch, &[]);
+    }
+    assert_eq!(as_released.topics().next_offset("t", 0), 40);
+    assert_eq!(as_released.offsets().get("mirror:east", "t", 0), Some(40));
+    assert_eq!(as_released.digest(), current.digest());
 }

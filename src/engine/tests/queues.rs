@@ -264,9 +264,10 @@ fn arrivals_are_told_once_a_batch_with_the_last_offset() {
 #[test]
 fn only_a_queue_without_messages_begins_at_another_offset() {
     // With all proposals in flight at once, and with each applied before the next.
-    for settles in [false, true] {
+    let levels = [crate::state::level::QUEUE_BEGINS, crate::state::level::OWN_MIRROR_COMMANDS];
+    for (settles, level) in levels.into_iter().flat_map(|level| [(false, level), (true, level)]) {
         let mut node = Node::new();
-        node.command(Command::raise_level(crate::state::level::QUEUE_BEGINS));
+        node.command(Command::raise_level(level));
         node.create_topic("t");
         node.offer("t", 0, &[message("early", "", "")]);
         for (queue_id, offset) in [(0, 50), (1, 60), (1, 70), (1, 65), (2, 80)] {

@@ -24,31 +24,31 @@ use crate::broker::lead::feature_level;
 /// Leaves a queue that begins there room for all its messages.
 const OFFSET_MAX: i64 = 1 << 60;
 
-/// The queue that a request names, and the name of the progress in it.
+/// The queue that a request names, and the cluster from which the mirror copies.
 struct Destination {
     topic: Arc<TopicRef>,
     queue_id: i32,
-    progress: Arc<str>,
+    origin: Arc<str>,
 }
 
 /// Answers with the offset at the origin below which a queue is copied.
 pub(crate) async fn progress(core: &Core, command: &RemotingCommand) -> Outcome {
     core.read_barrier().await?;
-    let Destination { topic, queue_id, progress } = destination(core, command)?;
-    let offset = core.view.offset(&progress, &topic.name, queue_id);
+    let Destination { topic, queue_id, origin } = destination(core, command)?;
+    let offset = core.view.offset(&progress_name(&origin), &topic.name, queue_id);
     Ok(success().with_ext("offset", offset.unwrap_or(0)))
 }
 
 /// Stores copies, if the mirror's progress stands where they begin.
 pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
-    let Destination { topic, queue_id, progress } = destination(core, command)?;
+    let Destination { topic, queue_id, origin } = destination(core, command)?;
     core.check_room()?;
     let messages = messages(core, &topic, &command.body)?;
     let count = messages.len() as i64;
     let span = span(command, count)?;
     let due = DueMessages { topic: Arc::clone(&topic.name), queue_id, messages };
     let end_before = core.view.max_offset(&topic.name, queue_id);
-    let copies = |reply| Copies { progress, span, due, reply }.into();
+    let copies = |reply| Copies { origin, span, due, reply }.into();
     match core.ask(copies, DeliveryOutcome::Refused).await {
         DeliveryOutcome::Delivered { .. } => {
             let first = end_before.max(core.view.first_offset(&topic.name, queue_id));
@@ -75,7 +75,7 @@ fn destination(core: &Core, command: &RemotingCommand) -> Result<Destination, Fa
     let topic = core.view.topic(name).ok_or_else(|| Failure::no_topic(name))?;
     let queue_id = fields.get_i32("queueId")?.unwrap_or(-1);
     check_queue(queue_id, topic.config.queue_nums(), name)?;
-    Ok(Destination { topic, queue_id, progress: progress_name(origin).into() })
+    Ok(Destination { topic, queue_id, origin: origin.into() })
 }
 
 fn span(command: &RemotingCommand, count: i64) -> Result<Range<i64>, Failure> {

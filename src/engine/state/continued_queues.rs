@@ -1,0 +1,86 @@
+//! Queues that continue a queue of another store: they begin at any offset, and a mirror notes how far it has copied.
+//!
+//! Below [`level::OWN_MIRROR_COMMANDS`] both commands are written as commands on consumer offsets: a reset that names
+//! no group, and a commit under a name that no group can have. Logs with these former forms stay readable.
+//!
+//! Invariant: only a queue that has had no message begins elsewhere, and only at a higher offset. So its offsets stay
+//! dense, and none is assigned twice. A command and its former form have the same effect.
+
+use std::sync::Arc;
+
+use raftmq_protocol::mirror::progress_name;
+
+use super::command::{AdvanceMirror, BeginQueue, CommitOffsets};
+use super::{Command, CommittedOffset, Kind, State, level};
+
+/// The content of [`Command::begin_queue`], in either form.
+#[derive(Clone, Copy)]
+pub(crate) struct QueueBegin<'a> {
+    pub topic: &'a str,
+    pub queue_id: i32,
+    pub offset: i64,
+}
+
+impl Command {
+    /// Lets a queue begin at `offset`. The same entry may create the topic first, and hold the queue's first messages.
+    ///
+    /// It has no effect if the topic does not exist, or the queue has had a message or begins at a higher offset.
+    pub fn begin_queue(topic: &str, queue_id: i32, offset: i64) -> Command {
+        Kind::BeginQueue(BeginQueue { topic: topic.to_owned(), queue_id, offset }).into()
+    }
+
+    /// Notes that the queue of `origin` is copied below `offset`.
+    pub fn advance_mirror(origin: &str, topic: &str, queue_id: i32, offset: i64) -> Command {
+        let (origin, topic) = (origin.to_owned(), topic.to_owned());
+        Kind::AdvanceMirror(AdvanceMirror { origin, topic, queue_id, offset }).into()
+    }
+
+    /// The form of this command that all members of a group at this feature level know.
+    pub(crate) fn for_level(self, level: u32) -> Command {
+        match self.kind {
+            _ if level >= level::OWN_MIRROR_COMMANDS => self,
+            Some(Kind::BeginQueue(BeginQueue { topic, queue_id, offset })) => {
+                let group = String::new();
+                Command::reset_offsets(vec![CommittedOffset { group, topic, queue_id, offset }])
+            }
+            Some(Kind::AdvanceMirror(advance)) => Kind::CommitOffsets(advance.as_commit()).into(),
+            _ => self,
+        }
+    }
+
+    /// The queue that this command begins; none for other commands.
+    pub(crate) fn queue_begin(&self) -> Option<QueueBegin<'_>> {
+        let (topic, queue_id, offset) = match &self.kind {
+            Some(Kind::BeginQueue(begin)) => (&begin.topic, begin.queue_id, begin.offset),
+            Some(Kind::ResetOffsets(reset)) => match &reset.offsets[..] {
+                [begin] if begin.group.is_empty() => (&begin.topic, begin.queue_id, begin.offset),
+                _ => return None,
+            },
+            _ => return None,
+        };
+        (queue_id >= 0).then_some(QueueBegin { topic, queue_id, offset })
+    }
+}
+
+impl AdvanceMirror {
+    /// The state keeps a mirror's progress among the consumer offsets, where the former form has put it.
+    pub(super) fn as_commit(&self) -> CommitOffsets {
+        let (group, topic) = (progress_name(&self.origin), self.topic.clone());
+        let moved = CommittedOffset { group, topic, queue_id: self.queue_id, offset: self.offset };
+        CommitOffsets { offsets: vec![moved] }
+    }
+}
+
+impl State {
+    pub(super) fn begin_queue(&mut self, command: &Command) {
+        let Some(QueueBegin { topic: name, queue_id, offset }) = command.queue_begin() else {
+            return;
+        };
+        let Some(topic) = self.topics.by_name.get_mut(name) else { return };
+        if topic.is_unused(queue_id) && offset > topic.first_offset(queue_id) {
+            topic.begins.set(queue_id, offset);
+            topic.queues.set(queue_id, offset);
+            self.topic_changed(Arc::from(name));
+        }
+    }
+}
