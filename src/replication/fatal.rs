@@ -6,7 +6,7 @@
 use raft_log::{Fatal, LogError};
 
 use super::applier::ApplyError;
-use super::options::FatalHandler;
+use super::exit::FatalHandler;
 use crate::MemberName;
 
 /// Why a member ends.
@@ -49,9 +49,4 @@ pub(super) fn end_member(group: &str, member: u64, error: &MemberError, handler:
     let fatal = error.fatal();
     tracing::error!(group, member = %MemberName(member), reason = %error, %fatal, "the member cannot go on");
     handler(fatal);
-}
-
-/// Exits the process with the fatal condition's own code.
-pub fn exit(fatal: Fatal) {
-    std::process::exit(fatal.exit_code());
 }

@@ -17,7 +17,6 @@ use super::figures::ReplicaFigures;
 use super::group_clock::GroupClock;
 use super::history::Lineage;
 use super::machine::Refusal;
-use super::owner::ChangeReply;
 use super::peers::Roster;
 use super::queue::ProposalQueue;
 
@@ -339,6 +338,9 @@ impl<P> ReplicaHandle<P> {
         self.inner.applying.abort();
     }
 }
+
+/// Gets the membership that has the goal of a request. It may not be committed yet.
+pub(crate) type ChangeReply = oneshot::Sender<Result<Membership, ChangeError>>;
 
 #[cfg(test)]
 mod tests {

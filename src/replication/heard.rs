@@ -9,7 +9,8 @@ use std::sync::Arc;
 use raft_log::{Disk, HeardFile, HeardOf};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::peers::{PeerTable, Roster};
+use super::peers::Roster;
+use super::peers::peer::PeerTable;
 
 /// How often the claims are compared with the file.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

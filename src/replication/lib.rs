@@ -24,8 +24,10 @@ extern crate raftmq_base;
 mod alarm;
 mod applier;
 mod change;
+mod clock_reading;
 mod conf_change;
 mod disks;
+mod exit;
 mod fatal;
 mod figures;
 pub mod forced;
@@ -59,15 +61,14 @@ use raft_log::{Disk, ENTRY_HEADER_BYTES, Log, LogReader, Membership};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 
+pub use self::exit::FatalHandler;
+pub use self::exit::exit;
 pub use change::{ChangeError, MemberChange};
 pub use disks::GroupDisks;
-pub use fatal::exit;
 pub use figures::ReplicaFigures;
 pub use handle::{PeerState, PeerStatus, ReplicaHandle, ReplicaStatus, Role};
 pub use member::MemberName;
-pub use options::{
-    FatalHandler, FlushMode, Listen, ReplicaOptions, ScrubPace, StartError, handover_limit,
-};
+pub use options::{FlushMode, Listen, ReplicaOptions, ScrubPace, StartError, handover_limit};
 pub use repair::{MendedLog, mend_log, open_log};
 
 use applier::{Applier, ApplierTask};
@@ -78,7 +79,9 @@ use handle::HandleParts;
 use history::Founding;
 use machine::{Machine, Sequencer};
 use owner::{Owner, OwnerParts};
-use peers::{Identity, PeerBounds, Peers, Roster};
+use peers::identity::Identity;
+use peers::peer::PeerBounds;
+use peers::{Peers, Roster};
 use queue::{ProposalQueue, QueueBounds};
 use raftmq_net::spare_port;
 use repair::{LiveLog, Mender};

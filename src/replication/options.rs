@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_log::Fatal;
 use raftmq_net::tls::Members;
 use tokio::net::TcpListener;
+
+use super::exit::FatalHandler;
 
 /// When an entry counts as stored on this member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -48,9 +49,6 @@ const HANDOVER_LIMIT_MAX: Duration = Duration::from_secs(10);
 pub fn handover_limit(election_timeout_ms: u64) -> Duration {
     Duration::from_millis(election_timeout_ms).min(HANDOVER_LIMIT_MAX)
 }
-
-/// Called once when the member must end at once. The default exits the process.
-pub type FatalHandler = Arc<dyn Fn(Fatal) + Send + Sync>;
 
 /// Settings of one member. Sizes are in bytes, times in milliseconds.
 pub struct ReplicaOptions {
@@ -174,7 +172,7 @@ impl ReplicaOptions {
             peer_queue_bytes_max: 64 << 20,
             tls: None,
             scrub: None,
-            on_fatal: Arc::new(super::fatal::exit),
+            on_fatal: Arc::new(super::exit::exit),
         }
     }
 

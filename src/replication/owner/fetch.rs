@@ -6,28 +6,11 @@
 //!
 //! Invariant: the owner task never waits for a read from disk.
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use raft::StateRole;
 use raft_log::{Asker, Brought, Disk, LogError};
-use tokio::task::JoinHandle;
 
 use super::Owner;
 use crate::machine::Sequencer;
-
-/// Reads under way. The log bounds their number.
-#[derive(Default)]
-pub(super) struct Fetches(FuturesUnordered<JoinHandle<Brought>>);
-
-impl Fetches {
-    /// Completes with the next read that ends, and never when none runs. Cancel safe.
-    pub async fn next(&mut self) -> Result<Brought, LogError> {
-        match self.0.next().await {
-            Some(brought) => brought.map_err(|_| LogError::Closed),
-            None => std::future::pending().await,
-        }
-    }
-}
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Starts the reads that raft asked for.

@@ -7,17 +7,10 @@ use raft::{INVALID_ID, StateRole};
 use raft_log::{Disk, HistoryState};
 
 use super::Owner;
-use super::lead::Leading;
+use super::duties::{Leading, Naming};
 use crate::fatal::MemberError;
 use crate::history::Founding;
 use crate::machine::Sequencer;
-
-/// The entry with which a proposed id is committed.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Naming {
-    term: u64,
-    index: u64,
-}
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Acts on what this member has learned of its history. Called before raft's messages are sent.

@@ -13,6 +13,7 @@ use raft_log::{Disk, ENTRY_HEADER_BYTES, ENTRY_MEMORY_BYTES, LogIndex, Position,
 use tokio::time::Duration;
 
 use super::Owner;
+use super::duties::Leading;
 use super::proposals::Sequenced;
 use crate::disks::GroupDisks;
 use crate::fatal::MemberError;
@@ -21,16 +22,6 @@ use crate::queue::Gate;
 
 /// With this many uncommitted entries, proposals gather until they fill an entry.
 const UNCOMMITTED_ENTRIES: u64 = 2;
-
-/// A term in which this member leads.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Leading {
-    pub term: u64,
-    /// Index of the empty entry that opens the term.
-    pub first_index: u64,
-    /// The first entry of the term is applied, and the sequencer has begun the term.
-    pub serving: bool,
-}
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Detects that leadership began or ended. Called after everything that may change the role.
@@ -182,5 +173,17 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         message.from = self.options.member;
         message.set_entries(vec![entry].into());
         self.raft.step(message).expect("a leader with room, not handing over, takes a proposal");
+    }
+}
+
+impl<D: Disk, S: Sequencer> Owner<D, S> {
+    /// Starts a round for all gathered reads. Before this leader serves, raft would drop the
+    /// request.
+    pub(super) fn ask_reads(&mut self) {
+        if self.leading.is_some_and(|leading| leading.serving)
+            && let Some(context) = self.reads.ask()
+        {
+            self.raft.read_index(context);
+        }
     }
 }

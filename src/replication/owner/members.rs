@@ -5,16 +5,13 @@
 //! - A leader proposes a membership only after a quorum has reported the present one in the leader's term.
 //! - A member gives no vote to a candidate whose membership is older than its own.
 
-use std::sync::Arc;
-
 use raft::eraftpb::{Message, MessageType};
 use raft::{INVALID_ID, StateRole};
-use raft_log::{Disk, LogError, MembersFile, Membership};
-use tokio::sync::oneshot;
+use raft_log::{Disk, LogError, Membership};
 use tokio::time::{Duration, Instant};
 
 use super::Owner;
-use super::standing::Saying;
+use super::memory::Saying;
 use crate::change::{self, ChangeError, MemberChange};
 use crate::fatal::MemberError;
 use crate::machine::{Refusal, Sequencer};
@@ -22,45 +19,6 @@ use crate::{MemberName, conf_change};
 
 /// How often a leader tries the next step. A learner has caught up if it holds what was committed that long ago.
 const LOOK: Duration = Duration::from_millis(200);
-
-/// Gets the membership that has the goal of a request. It may not be committed yet.
-pub(crate) type ChangeReply = oneshot::Sender<Result<Membership, ChangeError>>;
-
-/// The group's members, as the owner keeps them.
-pub(super) struct Members<D: Disk> {
-    /// The membership that raft has.
-    pub current: Arc<Membership>,
-    file: MembersFile<D>,
-    /// After the disk was full, the file is not written before this time.
-    store_at: Option<Instant>,
-    asked: Option<(MemberChange, ChangeReply)>,
-    /// The term and the version of this member's last proposal.
-    proposed: (u64, u64),
-    look_at: Instant,
-    /// The commit index at the last look of this change.
-    committed_before: Option<u64>,
-}
-
-impl<D: Disk> Members<D> {
-    pub fn new(current: Arc<Membership>, file: MembersFile<D>, now: Instant) -> Self {
-        Members {
-            current,
-            file,
-            store_at: None,
-            asked: None,
-            proposed: (0, 0),
-            look_at: now,
-            committed_before: None,
-        }
-    }
-
-    /// Keeps a request until raft can take a proposal.
-    pub fn ask(&mut self, change: MemberChange, reply: ChangeReply) {
-        if let Some((_, earlier)) = self.asked.replace((change, reply)) {
-            let _ = earlier.send(Err(Refusal::Overloaded.into()));
-        }
-    }
-}
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// False before this member is added to its group, and after it was removed or fenced. It then takes no part.

@@ -10,12 +10,15 @@
 
 mod claims;
 mod committed;
+mod duties;
 mod fetch;
 mod hint;
 mod history;
 mod lead;
 mod members;
+mod memory;
 mod news;
+mod older_copy;
 mod pace;
 mod persist;
 mod promises;
@@ -25,6 +28,7 @@ mod ready;
 mod room;
 mod standing;
 mod status;
+mod status_publisher;
 mod transfer;
 
 use std::collections::BTreeSet;
@@ -47,26 +51,22 @@ use super::heard;
 use super::history::Lineage;
 use super::machine::{Refusal, Sequencer};
 use super::options::ReplicaOptions;
-use super::peers::{PeerEvent, Peers};
+use super::peers::Peers;
+use super::peers::peer::PeerEvent;
 use super::queue::ProposalQueue;
 use super::wire::Parcel;
 use crate::MemberName;
 use crate::alarm::Alarm;
-use fetch::Fetches;
+use duties::{Fetches, Leading, Members, Naming, Transfer};
 use hint::Hint;
-use history::Naming;
-use lead::Leading;
-pub(super) use members::ChangeReply;
-use members::Members;
+use memory::{Memory, Saying};
 use news::CommitNews;
 use pace::Pace;
 use persist::Persist;
 use promises::Promises;
 use proposals::Proposals;
 use reads::Reads;
-use standing::{Memory, Saying};
-use status::StatusPublisher;
-use transfer::Transfer;
+use status_publisher::StatusPublisher;
 
 /// Events taken in one turn before ticks, proposals and the disk are served.
 const EVENTS_PER_TURN: usize = 128;

@@ -1,4 +1,4 @@
-//! A leader whose own disk is slow hands leadership over.
+//! Decides when a leader hands leadership over because its own disk is slow.
 //!
 //! A group tolerates a slow disk on one follower, but not on the leader: proposals wait for the leader's syncs, and so
 //! do the clients that read what the leader applies. So the leader compares two times: how long its own syncs take, and
@@ -8,13 +8,7 @@
 //! Measuring costs two readings of the clock for each sync. The followers are looked at only while a sync takes longer
 //! than a tick.
 
-use raft_log::Disk;
 use tokio::time::{Duration, Instant};
-
-use super::Owner;
-use super::standing::Saying;
-use crate::machine::Sequencer;
-use crate::options::FlushMode;
 
 /// The leader's disk is slow when its syncs take this many times as long as the fastest follower
 /// needs in all.
@@ -42,8 +36,8 @@ struct Syncing {
 pub(super) struct Pace {
     /// Syncs faster than this are never slow. Zero switches the comparison off.
     floor_us: u64,
-    own_us: u64,
-    follower_us: u64,
+    pub(super) own_us: u64,
+    pub(super) follower_us: u64,
     syncing: Option<Syncing>,
     slow_since: Option<Instant>,
     slow_syncs: u32,
@@ -158,7 +152,7 @@ impl Pace {
 
     /// Whether this member still leads although it offered leadership. It may then offer it again
     /// soon.
-    fn kept(&mut self, now: Instant) -> bool {
+    pub(super) fn kept(&mut self, now: Instant) -> bool {
         let kept = std::mem::take(&mut self.gave);
         if kept {
             self.not_before = Some(now + OFFER_AGAIN_AFTER);
@@ -166,55 +160,8 @@ impl Pace {
         kept
     }
 
-    fn may_lead_again(&self, now: Instant) -> bool {
+    pub(super) fn may_lead_again(&self, now: Instant) -> bool {
         self.not_before.is_none_or(|at| now >= at)
-    }
-}
-
-impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// A sync that makes entries durable begins.
-    pub(super) fn pace_sync(&mut self, now: Instant) {
-        if self.leading.is_some() && self.options.flush_mode == FlushMode::Sync {
-            self.pace.began(now, self.raft.store().last_index().0);
-        }
-    }
-
-    /// Called at every tick. Hands leadership over when this member's disk has been slow for a while.
-    pub(super) fn judge_pace(&mut self, now: Instant) {
-        if self.leading.is_some() {
-            if self.pace.is_curious() {
-                let own = self.options.member;
-                let others = self.raft.raft.prs().iter().filter(|(id, _)| **id != own);
-                let matched = others.map(|(_, progress)| progress.matched).max().unwrap_or(0);
-                self.pace.followed(now, matched);
-            }
-            let under_way = self.transfer.is_some() || self.stopping.is_some();
-            if !under_way && self.pace.kept(now) {
-                self.set_yields(false);
-            }
-            if !under_way && self.pace.gives_up(now) {
-                self.give_away(now);
-            }
-        } else if self.memory.yields && self.pace.may_lead_again(now) {
-            self.set_yields(false);
-        }
-    }
-
-    fn give_away(&mut self, now: Instant) {
-        tracing::warn!(
-            group = %self.options.group, sync_ms = self.pace.own_us / 1000,
-            follower_ms = self.pace.follower_us / 1000,
-            "this leader's disk is slow and a follower's is not: letting another member lead"
-        );
-        self.pace.gave(now);
-        self.start_transfer(None, None);
-        self.set_yields(self.transfer.is_some());
-    }
-
-    fn set_yields(&mut self, yields: bool) {
-        if std::mem::replace(&mut self.memory.yields, yields) != yields {
-            self.report_to_all(Saying::News);
-        }
     }
 }
 

@@ -5,11 +5,10 @@
 
 use std::collections::VecDeque;
 
-use raft_log::{Disk, LogIndex};
+use raft_log::LogIndex;
 use tokio::sync::oneshot;
 
-use super::Owner;
-use crate::machine::{Refusal, Sequencer};
+use crate::machine::Refusal;
 
 type Reply = oneshot::Sender<Result<LogIndex, Refusal>>;
 
@@ -32,7 +31,7 @@ impl Reads {
     }
 
     /// Starts a round with all gathered reads. Returns the round's number as the context for raft.
-    fn ask(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn ask(&mut self) -> Option<Vec<u8>> {
         if self.gathered.is_empty() {
             return None;
         }
@@ -76,18 +75,6 @@ impl Reads {
         let asked = self.asked.drain(..).flat_map(|(_, replies)| replies);
         for reply in asked.chain(self.gathered.drain(..)) {
             let _ = reply.send(Err(refusal.clone()));
-        }
-    }
-}
-
-impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// Starts a round for all gathered reads. Before this leader serves, raft would drop the
-    /// request.
-    pub(super) fn ask_reads(&mut self) {
-        if self.leading.is_some_and(|leading| leading.serving)
-            && let Some(context) = self.reads.ask()
-        {
-            self.raft.read_index(context);
         }
     }
 }

@@ -13,7 +13,7 @@ use raft::eraftpb::{Entry, Message};
 use raft_log::{Disk, LogError};
 use tokio::time::sleep;
 
-use super::standing::Saying;
+use super::memory::Saying;
 use super::{Owner, ROOM_LOOK};
 use crate::MemberName;
 use crate::disks::GroupDisks;

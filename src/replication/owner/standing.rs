@@ -9,172 +9,19 @@
 //! answers it.
 
 use raft::eraftpb::{Message, MessageType};
-use raft_log::{Disk, Log, LogError, Membership, Past, Standing, Term};
+use raft_log::{Disk, LogError, Past, Standing, Term};
 use tokio::time::{Duration, Instant};
 
 use super::Owner;
-use super::claims::Claims;
 use super::hint::Hint;
+use super::memory::{ANSWER_PATIENCE, ASK_EVERY, FOUNDING_PATIENCE, NEXT_WARNING, Saying};
 use crate::MemberName;
 use crate::fatal::MemberError;
 use crate::history::Founding;
 use crate::machine::Sequencer;
 use crate::options::FlushMode;
-use crate::standing::{self, NOBODY, Own, Patience, Reports, Seat};
-use crate::wire::{Parcel, Room, StandingReport};
-
-/// How often a member that is not sure of its memory asks for reports.
-const ASK_EVERY: Duration = Duration::from_millis(250);
-/// After a majority has answered, a group is founded without silent members after this long. Members of an existing
-/// group connect again every second, also those that this member's configuration does not name.
-const ANSWER_PATIENCE: Duration = Duration::from_millis(1250);
-/// After a majority has founded the group, it begins without members that are connected but slower
-/// after this long.
-const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
-/// After this long the operator is told which members are missing, and then every `NEXT_WARNING`.
-const FIRST_WARNING: Duration = Duration::from_secs(3);
-const NEXT_WARNING: Duration = Duration::from_secs(60);
-
-/// Why a report is sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Saying {
-    News,
-    Question,
-    Answer,
-}
-
-/// What this member knows of its own past and of the other members' past.
-pub(super) struct Memory {
-    standing: Standing,
-    /// The last report of each peer.
-    reports: Reports,
-    /// The last report of each peer that answered a question of this member since its start.
-    answers: Reports,
-    /// Since when a majority has reported, or is founding the group.
-    since: Option<Instant>,
-    ask_at: Instant,
-    warn_at: Instant,
-    /// A new report has not been judged yet.
-    news: bool,
-    pub claims: Claims,
-    /// This member has a reason not to lead.
-    pub yields: bool,
-    /// The room on this member's disk, and its used space in percent, as the peers were told.
-    pub told_disk: (Room, u8),
-}
-
-impl Memory {
-    pub fn new<D: Disk>(log: &Log<D>, now: Instant) -> Self {
-        let standing = log.standing();
-        Memory {
-            standing,
-            claims: Claims::new(standing, log.claim(), now),
-            reports: Reports::new(),
-            answers: Reports::new(),
-            since: None,
-            ask_at: now,
-            warn_at: now + FIRST_WARNING,
-            news: true,
-            yields: false,
-            told_disk: (Room::Ample, 0),
-        }
-    }
-
-    /// Whether this member is an ordinary voter on its newest directory.
-    pub fn is_whole(&self) -> bool {
-        self.standing == Standing::Voter && self.claims.are_settled()
-    }
-
-    /// The member's standing, which holds if the directory is the newest one.
-    pub fn standing(&self) -> Standing {
-        self.standing
-    }
-
-    /// Whether this member asks the others for reports.
-    pub fn asks(&self) -> bool {
-        !self.is_whole() && self.claims.are_settled()
-    }
-
-    /// Whether this member knows that it lost votes or entries.
-    pub fn is_lost(&self) -> bool {
-        matches!(self.standing, Standing::Lost | Standing::Doubtful | Standing::Recovering(_))
-    }
-
-    /// Whether a report has to be judged before further messages are read.
-    pub fn has_news(&self) -> bool {
-        self.news && !self.is_whole()
-    }
-
-    /// The reports to judge by. A member that lost votes or entries uses only answers to its own questions: a peer
-    /// forgets what it believed of this member before it answers.
-    fn heard(&self, group: &Membership) -> Reports {
-        let mut heard = match self.standing {
-            Standing::Lost | Standing::Doubtful => self.answers.clone(),
-            _ => self.reports.clone(),
-        };
-        // A peer with another membership may still follow a leader that this member does not ask.
-        heard.retain(|_, report| report.members_version == group.version);
-        // Majorities of two different lists need not overlap.
-        heard.retain(|_, report| !report.has_other_first_voters(group));
-        heard
-    }
-
-    /// Forgets what former members said.
-    pub fn keep_members(&mut self, group: &Membership) {
-        self.reports.retain(|id, _| group.is_member(*id));
-    }
-
-    /// The version of a peer's membership, by its last report.
-    pub fn members_version_of(&self, peer: u64) -> u64 {
-        self.reports.get(&peer).map_or(0, |report| report.members_version)
-    }
-
-    /// Whether a peer has reported this membership in this term.
-    pub fn has_adopted(&self, peer: u64, term: u64, version: u64) -> bool {
-        let report = self.reports.get(&peer).filter(|report| !report.forgot());
-        report.is_some_and(|report| (report.term, report.members_version) == (term, version))
-    }
-
-    /// Whether a peer has reported that it remembers all its promises.
-    pub fn is_full_member(&self, peer: u64) -> bool {
-        self.reports.get(&peer).is_some_and(StandingReport::is_whole)
-    }
-
-    /// Whether leadership may be handed to this peer, by its last report.
-    pub fn may_lead(&self, peer: u64) -> bool {
-        self.reports.get(&peer).is_none_or(StandingReport::may_lead)
-    }
-
-    /// How much room a peer's disk has, by its last report.
-    pub fn room_of(&self, peer: u64) -> Room {
-        self.reports.get(&peer).map_or(Room::Ample, StandingReport::room)
-    }
-
-    /// Used space of a peer's disk in percent, by its last report.
-    pub fn disk_used_percent_of(&self, peer: u64) -> u8 {
-        let reported = self.reports.get(&peer).map_or(0, |report| report.disk_used_percent);
-        u8::try_from(reported.min(100)).unwrap_or(100)
-    }
-
-    /// Whether raft may receive the message. While this member recovers, a vote request is accepted only from a
-    /// candidate whose log holds everything that this member can have acknowledged.
-    fn admits(&self, message: &Message) -> bool {
-        if !self.claims.are_settled() {
-            return false;
-        }
-        match self.standing {
-            Standing::Voter => true,
-            Standing::New | Standing::Founding | Standing::Lost | Standing::Doubtful => false,
-            Standing::Recovering(past) => match message.get_msg_type() {
-                MessageType::MsgTimeoutNow => false,
-                MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
-                    past.is_within(message.log_term, message.index)
-                }
-                _ => true,
-            },
-        }
-    }
-}
+use crate::standing::{self, NOBODY, Own, Patience, Seat};
+use crate::wire::{Parcel, StandingReport};
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Whether raft may receive the message. A heartbeat from before the loss may name a commit index that this log

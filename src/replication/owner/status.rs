@@ -3,86 +3,19 @@
 //! Invariant: a change of role, term, leader, `serving` or connection is published in the turn that detects it. Indices
 //! and positions are published at most one tick late.
 
-use raft::{ProgressState, RawNode, StateRole, Storage as _};
-use raft_log::{Disk, Log, LogIndex, Term};
-use tokio::sync::watch;
+use raft::{ProgressState, StateRole, Storage as _};
+use raft_log::{Disk, LogIndex, Term};
 
 use super::Owner;
-use super::lead::Leading;
+use super::status_publisher::role;
 use crate::handle::{PeerState, PeerStatus, ReplicaStatus, Role};
 use crate::machine::Sequencer;
-use crate::peers::Peers;
-
-/// The fields whose changes are published at once. `connected` has one bit for each peer, in order
-/// of the ids.
-#[derive(PartialEq, Eq, Default, Clone, Copy)]
-struct Urgent {
-    role: Role,
-    term: u64,
-    leader: u64,
-    serving: bool,
-    connected: u64,
-    lost: bool,
-}
-
-/// The sender of the status.
-pub(super) struct StatusPublisher {
-    sender: watch::Sender<ReplicaStatus>,
-    member: u64,
-    last: Urgent,
-    tick: bool,
-}
-
-fn role(state: StateRole) -> Role {
-    match state {
-        StateRole::Leader => Role::Leader,
-        StateRole::Follower => Role::Follower,
-        StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
-    }
-}
 
 fn peer_state(state: ProgressState) -> PeerState {
     match state {
         ProgressState::Probe => PeerState::Probe,
         ProgressState::Replicate => PeerState::Replicate,
         ProgressState::Snapshot => PeerState::Snapshot,
-    }
-}
-
-impl StatusPublisher {
-    pub fn new(sender: watch::Sender<ReplicaStatus>, member: u64) -> Self {
-        StatusPublisher { sender, member, last: Urgent::default(), tick: true }
-    }
-
-    /// Marks the numbers as due.
-    pub fn tick(&mut self) {
-        self.tick = true;
-    }
-
-    /// Whether to publish the status now.
-    pub fn is_due<D: Disk>(
-        &mut self,
-        node: &RawNode<Log<D>>,
-        leading: Option<Leading>,
-        peers: &Peers,
-        lost: bool,
-    ) -> bool {
-        let connected = peers
-            .table()
-            .values()
-            .fold(0, |bits: u64, peer| bits.rotate_left(1) | u64::from(peer.connected()));
-        let now = Urgent {
-            role: role(node.raft.state),
-            term: node.raft.term,
-            leader: node.raft.leader_id,
-            serving: leading.is_some_and(|leading| leading.serving),
-            connected,
-            lost,
-        };
-        let due = self.tick || now != self.last;
-        self.last = now;
-        self.tick = false;
-        due
     }
 }
 
@@ -107,7 +40,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let raft = &self.raft.raft;
         let log = self.raft.store();
         let leads = raft.state == StateRole::Leader;
-        let peer_status = |peer: &std::sync::Arc<crate::peers::Peer>| {
+        let peer_status = |peer: &std::sync::Arc<crate::peers::peer::Peer>| {
             let progress = raft.prs().get(peer.id).filter(|_| leads);
             PeerStatus {
                 id: peer.id,

@@ -1,4 +1,5 @@
-//! Hands leadership to another member, so that a planned stop costs no election timeout.
+//! Hands leadership to another member, so that a planned stop costs no election timeout, or because this member's disk
+//! is slow ([`super::pace`]).
 //!
 //! Invariant: a transfer ends, one way or the other, within [`handover_limit`].
 
@@ -8,25 +9,11 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Owner;
-use crate::MemberName;
-use crate::handover_limit;
+use super::duties::Transfer;
+use super::memory::Saying;
 use crate::machine::{Refusal, Sequencer};
-
-/// A handover that is in progress.
-pub(super) struct Transfer {
-    to: u64,
-    reply: Option<oneshot::Sender<Result<u64, Refusal>>>,
-    deadline: Instant,
-}
-
-impl Transfer {
-    /// Reports that the handover failed.
-    pub fn fail(self, refusal: Refusal) {
-        if let Some(reply) = self.reply {
-            let _ = reply.send(Err(refusal));
-        }
-    }
-}
+use crate::options::FlushMode;
+use crate::{MemberName, handover_limit};
 
 /// The connected member whose log is most complete.
 fn most_caught_up(progress: &ProgressTracker, connected: impl Iterator<Item = u64>) -> Option<u64> {
@@ -88,6 +75,53 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 if self.leading.is_some() { Refusal::Overloaded } else { self.not_leader() };
             self.raft.raft.abort_leader_transfer();
             transfer.fail(refusal);
+        }
+    }
+}
+
+impl<D: Disk, S: Sequencer> Owner<D, S> {
+    /// A sync that makes entries durable begins.
+    pub(super) fn pace_sync(&mut self, now: Instant) {
+        if self.leading.is_some() && self.options.flush_mode == FlushMode::Sync {
+            self.pace.began(now, self.raft.store().last_index().0);
+        }
+    }
+
+    /// Called at every tick. Hands leadership over when this member's disk has been slow for a while.
+    pub(super) fn judge_pace(&mut self, now: Instant) {
+        if self.leading.is_some() {
+            if self.pace.is_curious() {
+                let own = self.options.member;
+                let others = self.raft.raft.prs().iter().filter(|(id, _)| **id != own);
+                let matched = others.map(|(_, progress)| progress.matched).max().unwrap_or(0);
+                self.pace.followed(now, matched);
+            }
+            let under_way = self.transfer.is_some() || self.stopping.is_some();
+            if !under_way && self.pace.kept(now) {
+                self.set_yields(false);
+            }
+            if !under_way && self.pace.gives_up(now) {
+                self.give_away(now);
+            }
+        } else if self.memory.yields && self.pace.may_lead_again(now) {
+            self.set_yields(false);
+        }
+    }
+
+    fn give_away(&mut self, now: Instant) {
+        tracing::warn!(
+            group = %self.options.group, sync_ms = self.pace.own_us / 1000,
+            follower_ms = self.pace.follower_us / 1000,
+            "this leader's disk is slow and a follower's is not: letting another member lead"
+        );
+        self.pace.gave(now);
+        self.start_transfer(None, None);
+        self.set_yields(self.transfer.is_some());
+    }
+
+    fn set_yields(&mut self, yields: bool) {
+        if std::mem::replace(&mut self.memory.yields, yields) != yields {
+            self.report_to_all(Saying::News);
         }
     }
 }

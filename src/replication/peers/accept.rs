@@ -21,9 +21,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::dial::{HANDSHAKE_BYTES_MAX, WRITE_PATIENCE};
 use super::frame::{FrameReader, write_all};
+use super::identity::Identity;
+use super::peer::{Inbound, Peer, PeerBounds, PeerEvent};
 use super::strangers::{Stranger, Strangers};
 use super::tasks::Tasks;
-use super::{Identity, Inbound, Peer, PeerBounds, PeerEvent};
 use crate::MemberName;
 use crate::repair::{self, EntrySource};
 use crate::versions::SPOKEN;

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use tokio::time::{Duration, sleep};
 
 use super::dial::connect;
-use super::{Identity, Peer};
-use crate::group_clock::Reading;
+use super::identity::Identity;
+use super::peer::Peer;
+use crate::clock_reading::Reading;
 use crate::wire::Purpose;
 
 /// How long a peer's clock may be wrong before the others notice.

@@ -17,10 +17,11 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::frame::{FrameReader, write_all};
-use super::{Identity, Peer, PeerEvent};
+use super::identity::Identity;
+use super::peer::{Peer, PeerEvent};
 use crate::MemberName;
 use crate::alarm::Alarm;
-use crate::group_clock::Reading;
+use crate::clock_reading::Reading;
 use crate::versions::{SPOKEN, Versions};
 use crate::wire::{self, FrameBuffer, MAGIC, Parcel, Purpose, Welcome};
 

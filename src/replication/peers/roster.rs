@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use raft_log::{Disk, HistoryFile, LogError, MembersFile, Membership};
 use tokio::sync::{Notify, watch};
 
-use super::{Peer, PeerTable};
+use super::peer::{Peer, PeerTable};
 use crate::history::Lineage;
 use crate::options::ReplicaOptions;
 

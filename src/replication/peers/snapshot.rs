@@ -12,7 +12,8 @@ use tokio::sync::mpsc;
 
 use super::dial::{DialError, HANDSHAKE_BYTES_MAX, WRITE_PATIENCE, connect};
 use super::frame::{FrameReader, write_all};
-use super::{Identity, Peer, PeerEvent};
+use super::identity::Identity;
+use super::peer::{Peer, PeerEvent};
 use crate::MemberName;
 use crate::wire::{FrameBuffer, Purpose};
 

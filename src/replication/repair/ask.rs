@@ -17,7 +17,8 @@ use raftmq_net::tls::Stream;
 use super::wire::{FetchAnswer, FetchRequest};
 use crate::peers::dial::{DialError, connect};
 use crate::peers::frame::{FrameReader, write_all};
-use crate::peers::{Identity, Peer};
+use crate::peers::identity::Identity;
+use crate::peers::peer::Peer;
 use crate::wire::{FrameBuffer, Purpose, WireError};
 
 /// How long a peer may take to read entries from its disk.

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::ask::{AskError, fetch_snapshot, mend_one};
 use crate::MemberName;
 use crate::options::ScrubPace;
-use crate::peers::Identity;
 use crate::peers::dial::Backoff;
+use crate::peers::identity::Identity;
 
 /// Bytes that a scrub reads at a time, if an entry is not larger: about a millisecond of the disk's
 /// time.

@@ -20,12 +20,13 @@ use tokio::time::sleep;
 use super::ask::{AskError, fetch_snapshot, fill};
 use super::mend::{Hopeless, Mender, check_unapplied};
 use super::source::{EntrySource, LiveLog};
-use crate::MemberName;
 use crate::handle::ReplicaStatus;
 use crate::options::{Listen, ReplicaOptions, StartError};
 use crate::peers::dial::Backoff;
-use crate::peers::{Identity, PeerTable, RepairDoor, Roster};
-use crate::{identity_of, listen};
+use crate::peers::identity::Identity;
+use crate::peers::peer::PeerTable;
+use crate::peers::{RepairDoor, Roster};
+use crate::{MemberName, identity_of, listen};
 
 /// Opens the log in `dir`. Damaged parts are fetched from the peers in `options`, for as long as
 /// that takes. The socket that was bound meanwhile is left in `options`.

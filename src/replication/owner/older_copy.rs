@@ -1,0 +1,125 @@
+//! Exchanges claims with the peers, and acts when they show that this member runs on an older copy of its directory.
+//! [`super::claims`] has the rules.
+
+use raft::Ready;
+use raft::eraftpb::{Entry, Message};
+use raft_log::{Claim, Disk, LogError, Standing};
+use tokio::time::{Duration, Instant};
+
+use super::Owner;
+use super::claims::Verdict;
+use super::memory::Saying;
+use crate::MemberName;
+use crate::fatal::MemberError;
+use crate::machine::Sequencer;
+use crate::standing::Seat;
+
+impl<D: Disk, S: Sequencer> Owner<D, S> {
+    /// Takes over the claim that a newly connected peer remembers of this member's earlier
+    /// processes.
+    pub(super) fn hear_claim(&mut self, peer: u64) {
+        let Some(heard) = self.peers.table().get(&peer).map(|peer| peer.remembers()) else {
+            return;
+        };
+        mistake!(BelievesOlderCopies => let heard = Claim::default());
+        self.memory.claims.remembered.insert(peer, heard);
+    }
+
+    /// Whether the leader relies on entries that this member acknowledged and no longer holds. The heartbeat may arrive
+    /// before the leader's handshake is evaluated, and raft would panic on it.
+    pub(super) fn misses_entries(&mut self, heartbeat: &Message) -> bool {
+        let raft = &self.raft.raft;
+        if heartbeat.term < raft.term || heartbeat.commit <= raft.raft_log.last_index() {
+            return false;
+        }
+        mistake!(BelievesOlderCopies => return false);
+        let acknowledged = Claim { term: heartbeat.term, index: heartbeat.commit };
+        self.memory.claims.missed = Some((heartbeat.from, acknowledged));
+        true
+    }
+
+    /// Accepts the directory as the newest one, or declares the member lost, once enough peers have
+    /// reported.
+    pub(super) async fn judge_claims(&mut self) -> Result<(), MemberError> {
+        let standing = self.memory.standing();
+        if matches!(standing, Standing::New | Standing::Lost) {
+            return Ok(());
+        }
+        let seat = Seat { member: self.options.member, group: &self.members.current };
+        let patience = Duration::from_millis(self.options.election_timeout_ms);
+        let claims = &mut self.memory.claims;
+        match claims.judge(seat, patience, Instant::now()) {
+            Verdict::Older { peer, heard } => self.give_up_directory(peer, heard).await,
+            Verdict::Newest if !claims.settled => {
+                claims.settled = true;
+                tracing::debug!(
+                    group = %self.options.group, asked = ?claims.remembered.keys(), ?standing,
+                    "no other member knows that this member's directory held more"
+                );
+                self.say_that_it_asks();
+                Ok(())
+            }
+            Verdict::Newest | Verdict::Wait => Ok(()),
+        }
+    }
+
+    /// Gives the directory up as an older copy. From now on the member makes no promise that rests on the directory,
+    /// until it has made up for what the directory lacks.
+    async fn give_up_directory(&mut self, peer: u64, heard: Claim) -> Result<(), MemberError> {
+        let held = self.memory.claims.floor;
+        tracing::error!(
+            group = %self.options.group, member = %MemberName(self.options.member), peer = %MemberName(peer),
+            held_term = held.term, held_index = held.index,
+            heard_term = heard.term, heard_index = heard.index,
+            "this member was started on an older copy of its directory: another member knows that \
+             it had more. It takes no part until every other member has answered, and then fetches \
+             what is missing"
+        );
+        self.become_lost().await
+    }
+
+    /// From now on the member makes no promise that rests on its directory, until it has heard the other members.
+    pub(super) async fn become_lost(&mut self) -> Result<(), MemberError> {
+        self.memory.claims.settled = true;
+        self.step_down();
+        self.change_standing(Standing::Lost).await
+    }
+
+    /// Gives up leading and standing at once, with all messages that have not left yet.
+    pub(super) fn step_down(&mut self) {
+        let raft = &mut self.raft.raft;
+        let term = raft.term;
+        raft.become_follower(term, raft::INVALID_ID);
+        raft.msgs.clear();
+        self.persist.hush();
+        self.observe_role();
+    }
+
+    /// Sends the claim to the peers: a new term at once, new entries once in a heartbeat interval.
+    pub(super) fn tell_claim(&mut self, now: Instant) {
+        let interval = Duration::from_millis(self.options.heartbeat_interval_ms);
+        if self.memory.claims.is_due(now, interval) {
+            self.report_to_all(Saying::News);
+        }
+    }
+
+    /// Makes a newer leader's term durable before its entries replace entries of this log. Otherwise, after a crash in
+    /// between, the directory would hold less in the older term than the member has claimed.
+    pub(super) async fn keep_claim(&mut self, ready: &Ready) -> Result<(), LogError> {
+        // An earlier ready may have brought the hard state, and its sync may not have ended.
+        let hard_state = ready.hs().unwrap_or(self.promises.given());
+        if hard_state.term <= self.promises.durable_term() {
+            return Ok(());
+        }
+        let log = self.raft.mut_store();
+        let last = log.last_index().0;
+        let takes_back = |entry: &Entry| entry.index <= last;
+        if ready.entries().first().is_some_and(takes_back) || !ready.snapshot().is_empty() {
+            log.set_hard_state(hard_state.clone());
+            // On a full disk, the entries may go on waiting for room.
+            log.begin_hard_state_sync().await?;
+            self.promises.stored(hard_state.term);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,66 @@
+//! What this member says of itself in a handshake.
+
+use std::sync::Arc;
+
+use raft_log::Claim;
+use raftmq_base::clock;
+use raftmq_net::tls::Members;
+
+use super::roster::Roster;
+use crate::versions::{PROTOCOL_VERSION, SPOKEN};
+use crate::wire::{Hello, MAGIC, Purpose, Welcome};
+
+/// The identity of this process in the handshake.
+#[derive(Clone)]
+pub(crate) struct Identity {
+    pub cluster: String,
+    pub group: String,
+    pub member: u64,
+    pub client_addr: String,
+    /// Random, drawn at the start of the process.
+    pub instance: u64,
+    /// The highest feature level that this program knows. Zero while the log is being repaired: the
+    /// requests for entries are as old as the protocol.
+    pub level: u32,
+    /// How members connect to each other; none for plain text.
+    pub tls: Option<Members>,
+    pub roster: Arc<Roster>,
+}
+
+impl Identity {
+    pub(super) fn hello(&self, to: u64, purpose: Purpose) -> Hello {
+        Hello {
+            magic: MAGIC,
+            version: PROTOCOL_VERSION,
+            cluster: self.cluster.clone(),
+            group: self.group.clone(),
+            member: self.member,
+            to,
+            instance: self.instance,
+            client_addr: self.client_addr.clone(),
+            purpose: purpose as i32,
+            version_least: SPOKEN.least,
+            version_most: SPOKEN.most,
+            level: self.level,
+            members: self.roster.text(),
+            history: Some(self.roster.lineage.report_to(to)),
+        }
+    }
+
+    pub(super) fn welcome(&self, refusal: Option<String>, heard: Claim) -> Welcome {
+        Welcome {
+            magic: MAGIC,
+            version: PROTOCOL_VERSION,
+            member: self.member,
+            client_addr: self.client_addr.clone(),
+            refusal,
+            heard_term: heard.term,
+            heard_index: heard.index,
+            version_least: SPOKEN.least,
+            version_most: SPOKEN.most,
+            level: self.level,
+            clock_ms: u64::try_from(clock::now_ms()).unwrap_or(0),
+            ..Welcome::default()
+        }
+    }
+}

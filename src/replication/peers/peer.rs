@@ -1,0 +1,180 @@
+//! Another member: the state of its connections, and the messages that wait for it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+
+use parking_lot::Mutex;
+use raft_log::{Claim, Heard};
+use tokio::sync::mpsc;
+use tokio::time::{Duration, Instant};
+
+use super::tasks::Tasks;
+use crate::clock_reading::Reading;
+use crate::wire::Parcel;
+
+/// An event that a connection reports to the owner.
+#[derive(Debug)]
+pub(crate) enum PeerEvent {
+    /// A message or report arrived.
+    Parcel(Parcel),
+    /// The connection on which this peer sent messages has closed, and the peer has not opened
+    /// another.
+    Closed(u64),
+    /// This member's connection to the peer was opened or lost.
+    Reachable { peer: u64 },
+    /// Sending a snapshot has ended.
+    SnapshotSent { to: u64, delivered: bool },
+}
+
+/// The connection on which a peer currently sends its messages.
+pub(super) struct Inbound {
+    /// The connection's number among those of this peer.
+    pub(super) sequence: u64,
+    pub(super) instance: u64,
+    /// When a frame last arrived.
+    pub(super) heard: Instant,
+}
+
+/// One peer. Shared by the owner and the tasks of the peer's connections.
+pub(crate) struct Peer {
+    pub id: u64,
+    /// The address in this member's configuration and the one in the membership, if they differ. The first is in use.
+    pub(super) addresses: Mutex<VecDeque<String>>,
+    pub(super) queue: mpsc::Sender<Parcel>,
+    /// The other end of the queue, until the task that connects to the peer takes it.
+    pub(super) queued: Mutex<Option<mpsc::Receiver<Parcel>>>,
+    /// The tasks that open connections to the peer.
+    pub(super) tasks: Tasks,
+    /// When this member's connection to the peer ended, or when the peer became known.
+    pub(super) seen_at: Mutex<Instant>,
+    /// The peer said in the last handshake that it leads.
+    pub(super) leads: AtomicBool,
+    /// A member of a group answered at the peer's address, and refused the last connection.
+    pub(super) refuses: AtomicBool,
+    pub(super) queued_bytes: AtomicUsize,
+    pub(super) connected: AtomicBool,
+    /// The feature level that the peer announced last.
+    pub(super) level: AtomicU32,
+    pub(super) snapshot_under_way: AtomicBool,
+    client_addr: Mutex<Option<String>>,
+    pub(super) inbound: Mutex<Option<Inbound>>,
+    /// The number of connections that the peer has opened so far.
+    pub(super) inbound_count: AtomicU64,
+    /// The peer's claim about its own log.
+    pub(super) heard: Mutex<Heard>,
+    /// The claim of this member's earlier processes, as the peer reported it last.
+    pub(super) remembers: Mutex<Claim>,
+    /// What the peer's clock showed; `None` until the peer has said it.
+    pub(super) clock: Mutex<Option<Reading>>,
+}
+
+impl Peer {
+    pub(super) fn new(id: u64, queue_messages_max: usize) -> Peer {
+        let (queue, queued) = mpsc::channel(queue_messages_max);
+        Peer {
+            id,
+            addresses: Mutex::default(),
+            queue,
+            queued: Mutex::new(Some(queued)),
+            tasks: Tasks::default(),
+            seen_at: Mutex::new(Instant::now()),
+            leads: AtomicBool::new(false),
+            refuses: AtomicBool::new(false),
+            queued_bytes: AtomicUsize::new(0),
+            connected: AtomicBool::new(false),
+            level: AtomicU32::new(0),
+            snapshot_under_way: AtomicBool::new(false),
+            client_addr: Mutex::new(None),
+            inbound: Mutex::new(None),
+            inbound_count: AtomicU64::new(0),
+            heard: Mutex::default(),
+            remembers: Mutex::default(),
+            clock: Mutex::default(),
+        }
+    }
+
+    /// Where this member tries to reach the peer.
+    pub(super) fn address(&self) -> String {
+        self.addresses.lock().front().cloned().unwrap_or_default()
+    }
+
+    /// The peer did not answer at an address, so the next attempt goes to its other one.
+    pub(super) fn is_not_at(&self, address: &str) {
+        self.leads.store(false, Ordering::Relaxed);
+        let mut addresses = self.addresses.lock();
+        if addresses.front().is_some_and(|first| first == address) {
+            addresses.rotate_left(1);
+        }
+    }
+
+    /// Whether the peer said in the last handshake that it leads.
+    pub fn leads(&self) -> bool {
+        self.leads.load(Ordering::Relaxed)
+    }
+
+    /// Whether a member of a group answered at the peer's address, and refused the last connection.
+    pub fn refuses(&self) -> bool {
+        self.refuses.load(Ordering::Relaxed)
+    }
+
+    /// For how long this member has had no connection to the peer.
+    pub fn absence(&self) -> Duration {
+        if self.connected() { Duration::ZERO } else { self.seen_at.lock().elapsed() }
+    }
+
+    /// Bytes of the messages that wait for the peer's connection.
+    #[cfg(madsim)]
+    pub fn queued_bytes(&self) -> usize {
+        self.queued_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether messages can be sent to the peer now.
+    pub fn connected(&self) -> bool {
+        self.connected.load(Ordering::Relaxed)
+    }
+
+    /// The highest feature level that the peer knows, from the handshake of the last connection. It
+    /// is valid while the peer is connected, because an upgrade needs a new process.
+    pub fn level(&self) -> u32 {
+        self.level.load(Ordering::Relaxed)
+    }
+
+    /// Where clients reach the peer, once the peer has announced it.
+    pub fn client_addr(&self) -> Option<String> {
+        self.client_addr.lock().clone()
+    }
+
+    /// The peer's claim about its own log.
+    pub fn heard(&self) -> Heard {
+        *self.heard.lock()
+    }
+
+    /// The claim that the peer heard from this member's earlier processes. Valid once the peer was
+    /// connected.
+    pub fn remembers(&self) -> Claim {
+        *self.remembers.lock()
+    }
+
+    /// What the peer's clock showed, if the peer has ever said it.
+    pub fn clock(&self) -> Option<Reading> {
+        *self.clock.lock()
+    }
+
+    pub(super) fn learn_client_addr(&self, announced: &str) {
+        if !announced.is_empty() {
+            *self.client_addr.lock() = Some(announced.to_owned());
+        }
+    }
+}
+
+/// Limits for the connections.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PeerBounds {
+    pub queue_bytes_max: usize,
+    /// Largest frame accepted on a message connection.
+    pub frame_bytes_max: usize,
+}
+
+/// All peers, by raft id.
+pub(crate) type PeerTable = Arc<BTreeMap<u64, Arc<Peer>>>;
