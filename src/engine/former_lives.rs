@@ -15,8 +15,8 @@ use raftmq_protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use raftmq_protocol::properties;
 use raftmq_protocol::record::RecordView;
 
-use super::delivery::{DeliveryOutcome, DeliveryProposal};
-use super::proposal::NewMessage;
+use super::proposal::delivery::{DeliveryOutcome, DeliveryProposal};
+use super::proposal::messages::NewMessage;
 use super::sequencer::GroupSequencer;
 
 /// The life of its topic to which a message was sent.

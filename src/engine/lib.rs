@@ -27,7 +27,9 @@ mod fetch;
 mod former_lives;
 mod founding;
 pub mod host;
+mod in_flight;
 mod lease_clock;
+mod light_overlay;
 mod light_queues;
 mod lookup;
 mod machine;
@@ -40,6 +42,7 @@ mod old_timers;
 mod open;
 mod overlay;
 mod popped;
+mod postpone;
 mod proposal;
 pub mod released;
 mod retention;
@@ -62,26 +65,26 @@ pub use self::dedup::{
     DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, KeyedProposal, MessageKey, deduplicates,
     may_deduplicate,
 };
-pub use self::delivery::{Advance, DeliveryOutcome, DeliveryProposal, DeliveryReply, DueMessages};
 pub use self::effects::{Arrival, EffectsSink};
 pub use self::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted};
 pub use self::lookup::{Boundary, KeyQuery, KeyQueryResult};
 pub use self::machine::GroupMachine;
 pub use self::marks::{Mark, Verdict};
-pub use self::mirrored::Copies;
 pub use self::old_timers::OldTimers;
 pub use self::open::{Group, GroupOptions, StateSnapshot, newest_snapshot, open};
-pub use self::popped::Revival;
-pub use self::proposal::{
-    CommandOutcome, CommandReply, GroupPending, MessagesProposal, NewMessage, NotedProposal,
-    Proposal, SendOutcome, SendReply, Stored,
+pub use self::proposal::delivery::Copies;
+pub use self::proposal::delivery::Revival;
+pub use self::proposal::delivery::{
+    Advance, DeliveryOutcome, DeliveryProposal, DeliveryReply, DueMessages,
 };
+pub use self::proposal::delivery::{TimersAdvance, TimersRead};
+pub use self::proposal::messages::{MessagesProposal, NewMessage, SendOutcome, SendReply, Stored};
+pub use self::proposal::transaction::{
+    PlacedMessage, TransactionChange, TransactionOutcome, TransactionProposal, TransactionReply,
+};
+pub use self::proposal::{CommandOutcome, CommandReply, GroupPending, NotedProposal, Proposal};
 pub use self::retention::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 pub use self::sequencer::GroupSequencer;
 pub use self::shared::TopicRef;
 pub use self::timeline::{Timeline, WaitingTimer};
-pub use self::timers::{TimersAdvance, TimersRead};
-pub use self::transactions::{
-    PlacedMessage, TransactionChange, TransactionOutcome, TransactionProposal, TransactionReply,
-};
 pub use self::view::{GroupView, QueueBounds};

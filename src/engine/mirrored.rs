@@ -4,33 +4,17 @@
 //! progress stands exactly where the proposal says, and no entry in flight moves it. So a mirror may repeat a request
 //! whose outcome is unknown, at any leader.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use raft_log::LogIndex;
 use raftmq_protocol::mirror::progress_name;
 use raftmq_replication::machine::Slot;
 
-use super::delivery::{DeliveryOutcome, DeliveryReply, DueMessages};
-use super::light_queues::Ahead;
-use super::proposal::{CommandOutcome, Proposal, SendOutcome};
+use super::light_overlay::Ahead;
+use super::proposal::delivery::{Copies, DeliveryOutcome, DueMessages};
+use super::proposal::messages::SendOutcome;
+use super::proposal::{CommandOutcome, Proposal};
 use super::sequencer::{Fit, GroupSequencer, Plan, Taken, encoded_bytes};
 use crate::state::Command;
-
-/// Copies for one queue.
-pub struct Copies {
-    /// The name that the mirror gives to the cluster from which it copies.
-    pub origin: Arc<str>,
-    /// The offsets at the origin that are done with these copies.
-    pub span: Range<i64>,
-    /// The queue and the copies; none if the span has nothing to copy.
-    pub due: DueMessages,
-    /// Called with the outcome.
-    pub reply: DeliveryReply,
-}
-
-/// The entries in flight that hold copies, each with their topic and queue.
-pub(super) type CopiesInFlight = Vec<(LogIndex, Arc<str>, i32)>;
 
 impl From<Copies> for Proposal {
     fn from(copies: Copies) -> Proposal {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use raft_log::Position;
 
+use super::proposal::delivery::TimersRead;
 use super::timeline::WaitingTimer;
-use super::timers::TimersRead;
 use super::view::GroupView;
 use crate::store::StoreError;
 

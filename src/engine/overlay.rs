@@ -9,7 +9,7 @@ use std::sync::Arc;
 use raft_log::{LogIndex, Position};
 use raftmq_base::hash::FastMap;
 
-use super::light_queues::LightOverlay;
+use super::light_overlay::LightOverlay;
 use crate::state::{Command, Kind, QueueBegin, State, Timers, level};
 
 /// Applied transactions are removed from `ended` only when it has at least this many.

@@ -15,16 +15,13 @@ use raftmq_protocol::topic::TopicConfig;
 use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
 use super::dedup::KeysInFlight;
-use super::light_queues::{self, Ahead, NUMBER_BYTES_MAX};
-use super::mirrored::CopiesInFlight;
+use super::in_flight::{CopiesInFlight, PoppedInFlight};
+use super::light_overlay::{Ahead, NUMBER_BYTES_MAX, renumber};
 use super::overlay::Overlay;
-use super::popped::PoppedInFlight;
-use super::proposal::{
-    CommandOutcome, GroupPending, MessagesProposal, NewMessage, NotedProposal, Proposal,
-    SendOutcome, Stored, records_bytes,
-};
+use super::postpone::postpone;
+use super::proposal::messages::{MessagesProposal, NewMessage, SendOutcome, Stored, records_bytes};
+use super::proposal::{CommandOutcome, GroupPending, NotedProposal, Proposal};
 use super::shared::Shared;
-use super::timers;
 use crate::state::{Command, CommandBatch, Kind, payload};
 
 /// An upper bound for the encoded store timestamp of a batch and the mark of a first entry, and for the length prefix
@@ -230,7 +227,7 @@ impl GroupSequencer {
         slot: &Slot<'_>,
     ) -> Taken {
         let MessagesProposal { topic, queue_id, messages: new, .. } = &mut messages;
-        timers::postpone(topic, queue_id, new, self.store_timestamp_ms(slot));
+        postpone(topic, queue_id, new, self.store_timestamp_ms(slot));
         let light_bytes = self.address(topic, new, &mut Ahead::default());
         let MessagesProposal { topic, create_topics, messages: new, .. } = &messages;
         match self.fit(plan, (topic, create_topics, new), light_bytes, slot) {
@@ -457,7 +454,7 @@ impl Plan {
             // The sort is stable, so the messages of a queue stay in their order of arrival.
             self.sends.sort_by_key(|send| send.ordinal);
             let entering = self.sends.iter_mut().flat_map(PlannedSend::entering);
-            light_queues::renumber(&mut entering.collect::<Vec<_>>());
+            renumber(&mut entering.collect::<Vec<_>>());
         }
         debug_assert!(
             self.sends.iter().zip(self.sends.iter().skip(1)).all(|(before, send)| {

@@ -11,7 +11,7 @@ use std::ops::Bound;
 use raft_log::Position;
 use raftmq_protocol::timer;
 
-use super::timers::TimersRead;
+use super::proposal::delivery::TimersRead;
 use super::view::GroupView;
 use crate::state::{TimerPlace, TimerProgress};
 use crate::store::StoreError;

@@ -8,62 +8,19 @@
 //! last of these. A delivery goes farther only if the timers that were stored since are due later too ([`NewTimers`]).
 
 use raftmq_protocol::names::TIMER_TOPIC;
-use raftmq_protocol::properties::{self, TIMER_OUT_MS};
 use raftmq_protocol::timer;
 
 use super::new_timers::NewTimers;
-use super::proposal::{MessagesProposal, NewMessage};
+use super::proposal::delivery::{TimersAdvance, TimersRead};
+use super::proposal::messages::MessagesProposal;
 use super::sequencer::GroupSequencer;
 use super::view::GroupView;
-use crate::state::{Command, TimerPlace, TimerProgress};
+use crate::state::TimerPlace;
 use crate::store::StoreError;
 use crate::store::extent::Unit;
 
 /// Index units that are scanned at once. Entries are not applied meanwhile.
 const UNITS_AT_ONCE: i64 = 4_096;
-
-/// What a leader had applied when it read which timers wait.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct TimersRead {
-    /// How far timers had left.
-    pub progress: TimerProgress,
-    /// Number of messages that were ever stored in the timer topic.
-    pub stored: u64,
-    /// Store timestamp of the last entry.
-    pub store_timestamp_ms: i64,
-}
-
-/// Moves the progress of timers on from where it was read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TimersAdvance {
-    /// What was read.
-    pub read: TimersRead,
-    /// The progress from now on.
-    pub until: TimerProgress,
-    /// How many timers leave.
-    pub left: u64,
-    /// How many of those were recalled, and are left out for that.
-    pub recalled: usize,
-}
-
-impl TimersRead {
-    /// The place of a timer in the order of delivery, from its queue and what the index says.
-    pub(super) fn place(&self, queue_id: i32, unit: Unit) -> TimerPlace {
-        let due_ms = timer::due_ms(queue_id, unit.tag_hash, self.store_timestamp_ms);
-        TimerPlace { due_ms, position: unit.position }
-    }
-}
-
-impl TimersAdvance {
-    /// Whether the timers are stored again.
-    pub(super) fn rolls(&self) -> bool {
-        self.until.rolled_to != self.read.progress.rolled_to
-    }
-
-    pub(super) fn command(&self) -> Command {
-        Command::advance_timers(self.read.progress, self.until, self.left)
-    }
-}
 
 impl GroupView {
     /// What is applied now of timers, and where each queue of the timer topic ends.
@@ -159,26 +116,5 @@ impl GroupSequencer {
         let state = self.shared.state.read();
         let progress = self.overlay.timers(&state).progress();
         timers.iter().all(|timer| !progress.has_left(*timer))
-    }
-}
-
-/// Makes timers due later than `stored_at_ms`, the store timestamp of their entry. A timer may be due while its
-/// proposal still waits for its turn. It then leaves as soon as it is stored.
-pub(super) fn postpone(
-    topic: &str,
-    queue_id: &mut i32,
-    messages: &mut [NewMessage],
-    stored_at_ms: i64,
-) {
-    if topic != TIMER_TOPIC {
-        return;
-    }
-    for message in messages {
-        if timer::due_of(&message.properties) <= stored_at_ms {
-            let due_ms = stored_at_ms.saturating_add(1);
-            let due = due_ms.to_string();
-            message.properties = properties::with(&message.properties, TIMER_OUT_MS, &due).freeze();
-            *queue_id = timer::queue_of(due_ms);
-        }
     }
 }

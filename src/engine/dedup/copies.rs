@@ -2,40 +2,20 @@
 //!
 //! Invariant: of all messages with one key, one is written within the window, entries in flight included.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raft_log::{LogIndex, Position};
-use raftmq_base::hash::FastMap;
 use raftmq_replication::machine::{Refusal, Slot};
 
-use super::super::proposal::{Proposal, SendOutcome, SendReply};
+use super::super::proposal::Proposal;
 use super::super::sequencer::{GroupSequencer, Plan, Taken};
-use super::super::transactions::TransactionChange;
 use super::deduplicates;
 use super::key::MessageKey;
 use super::shared::WaitingCopy;
 use super::window::{Part, Place};
-
-/// Messages for a topic that deduplicates.
-pub struct KeyedProposal {
-    /// The topic to which the messages were sent, even if they wait elsewhere.
-    pub topic: Arc<str>,
-    /// The key of each message.
-    pub keys: Vec<MessageKey>,
-    /// The proposal that stores the messages.
-    pub proposal: Box<Proposal>,
-}
-
-/// The keys of messages whose entries are in flight.
-#[derive(Default)]
-pub(crate) struct KeysInFlight {
-    entries: FastMap<MessageKey, LogIndex>,
-    order: VecDeque<(LogIndex, MessageKey)>,
-    /// The entries that delete topics.
-    deleted: FastMap<Arc<str>, LogIndex>,
-}
+use crate::proposal::KeyedProposal;
+use crate::proposal::messages::SendOutcome;
 
 /// What is known of a message that is to be stored.
 enum Known {
@@ -45,61 +25,6 @@ enum Known {
     Stored(Place),
     /// The entry of the first message is in flight.
     InFlight(LogIndex),
-}
-
-impl KeysInFlight {
-    fn add(&mut self, keys: &[MessageKey], index: LogIndex) {
-        for key in keys {
-            self.entries.insert(*key, index);
-            self.order.push_back((index, *key));
-        }
-    }
-
-    fn forget_applied(&mut self, applied: LogIndex) {
-        while let Some((index, key)) = self.order.front()
-            && *index <= applied
-        {
-            if self.entries.get(key) == Some(index) {
-                self.entries.remove(key);
-            }
-            self.order.pop_front();
-        }
-        if !self.deleted.is_empty() {
-            self.deleted.retain(|_, index| *index > applied);
-        }
-    }
-}
-
-impl KeyedProposal {
-    /// A proposal that stores messages in `topic`. `keys` is empty if the topic does not deduplicate.
-    pub fn wrap(topic: &Arc<str>, keys: Vec<MessageKey>, proposal: Proposal) -> Proposal {
-        if keys.is_empty() {
-            return proposal;
-        }
-        let (topic, proposal) = (Arc::clone(topic), Box::new(proposal));
-        Proposal::Keyed(KeyedProposal { topic, keys, proposal })
-    }
-
-    /// Whether the messages come from a producer. Other messages were recognised when they began to wait.
-    fn is_sent(&self) -> bool {
-        match &*self.proposal {
-            Proposal::Messages(_) => true,
-            Proposal::Transaction(transaction) => {
-                matches!(transaction.change, TransactionChange::Open { resumes: None, .. })
-            }
-            _ => false,
-        }
-    }
-
-    fn into_reply(self) -> SendReply {
-        match *self.proposal {
-            Proposal::Messages(messages) => messages.reply,
-            Proposal::Transaction(transaction) => {
-                Box::new(move |outcome| (transaction.reply)(outcome.into()))
-            }
-            other => Box::new(move |_| other.refused(Refusal::Unknown)),
-        }
-    }
 }
 
 impl GroupSequencer {

@@ -13,7 +13,7 @@
 
 mod collect;
 mod copies;
-mod key;
+pub(crate) mod key;
 mod recall;
 mod shared;
 mod window;
@@ -21,13 +21,13 @@ mod window;
 use std::collections::BTreeMap;
 
 pub(super) use self::collect::KeyCollector;
-pub use self::copies::KeyedProposal;
-pub(super) use self::copies::KeysInFlight;
 pub use self::key::MessageKey;
 pub(super) use self::recall::recall;
 pub(super) use self::shared::Dedup;
 pub(super) use self::window::KeyWindow;
 pub use self::window::{DedupFigures, DedupLimits};
+pub(super) use super::in_flight::KeysInFlight;
+pub use super::proposal::KeyedProposal;
 
 use raftmq_protocol::names;
 use raftmq_protocol::topic::TopicConfig;

@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use raft_log::LogIndex;
 use raftmq_replication::machine::Refusal;
 
-use super::super::proposal::{SendOutcome, SendReply, Stored};
 use super::key::MessageKey;
 use super::window::{DedupFigures, DedupLimits, KeyWindow, Place};
+use crate::proposal::messages::{SendOutcome, SendReply, Stored};
 
 /// The most copies that wait for entries in flight, and the most bytes of their messages.
 const WAITING_MAX: usize = 65_536;

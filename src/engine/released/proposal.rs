@@ -9,7 +9,7 @@ use raft_log::Term;
 use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
 use super::Command;
-use crate::proposal::OVERHEAD_BYTES;
+use crate::proposal::messages::OVERHEAD_BYTES;
 use crate::state::audit::AuditRecord;
 use crate::store::StoreError;
 use crate::{
