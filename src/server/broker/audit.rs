@@ -3,47 +3,20 @@
 //! While an operator's request is carried out, its task knows who sent it. Each command that it proposes then gets a
 //! record with the state before and after. Changes that are not part of the replicated state, such as settings of one
 //! member, get a record of their own.
-//!
-//! Invariant: a record holds no secret, and has a limited size.
 
 use std::net::SocketAddr;
 
-use raftmq_engine::GroupView;
-use raftmq_engine::access::{Account, account};
 use raftmq_engine::state::audit::AuditRecord;
-use raftmq_engine::state::{Command, CommittedOffset, Kind, level};
+use raftmq_engine::state::{Kind, level};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
-use serde::Serialize;
 use tokio::time::Instant;
 
 use super::answer::{Failure, Outcome, success};
+use super::audit_record::{Change, Operator, shortened};
 use super::core::Core;
 use super::entrance;
 use super::forward::{born_host, lead_or_forward};
-
-/// The most bytes of a description of the state before or after a change.
-const TEXT_BYTES_MAX: usize = 4_096;
-
-tokio::task_local! {
-    /// The operator for whom a task works, if it works for one.
-    static OPERATOR: Option<Operator>;
-}
-
-/// Who asked for a change, and by which request.
-#[derive(Debug, Clone)]
-pub struct Operator {
-    user: String,
-    address: String,
-    request: &'static str,
-}
-
-/// What a command changes.
-struct Change {
-    resource: String,
-    before: Option<String>,
-    after: Option<String>,
-}
 
 impl Operator {
     /// The sender of a request, if that is an operator's change.
@@ -53,18 +26,6 @@ impl Operator {
             address: born_host(command, peer).to_string(),
             request: request::name(command.code).unwrap_or_default(),
         })
-    }
-
-    fn record(&self, change: Change) -> AuditRecord {
-        AuditRecord {
-            user: self.user.clone(),
-            address: self.address.clone(),
-            request: self.request.to_owned(),
-            resource: shortened(change.resource),
-            before: shortened(change.before.unwrap_or_default()),
-            after: shortened(change.after.unwrap_or_default()),
-            timestamp_ms: 0,
-        }
     }
 }
 
@@ -96,23 +57,9 @@ fn is_change(code: i32) -> bool {
     )
 }
 
-/// Does an operator's work. Its changes are recorded.
-pub async fn on_behalf<W: Future>(operator: Option<Operator>, work: W) -> W::Output {
-    OPERATOR.scope(operator, work).await
-}
-
-/// The record for a command, if the present task proposes it for an operator.
-pub fn record(view: &GroupView, command: &Command) -> Option<AuditRecord> {
-    let operator = OPERATOR.try_with(Clone::clone).ok().flatten()?;
-    if view.level() < level::AUDIT {
-        return None;
-    }
-    Some(operator.record(change(view, command)?))
-}
-
 /// Records a change that is not part of the replicated state. If it cannot be recorded, the log of this process has it.
 pub async fn note(core: &Core, resource: String, before: Option<String>, after: Option<String>) {
-    let Ok(Some(operator)) = OPERATOR.try_with(Clone::clone) else { return };
+    let Some(operator) = Operator::of_this_task() else { return };
     if core.view.level() < level::AUDIT {
         return;
     }
@@ -168,91 +115,10 @@ pub async fn take(core: &Core, command: &RemotingCommand) -> Outcome {
     Ok(success())
 }
 
-fn change(view: &GroupView, command: &Command) -> Option<Change> {
-    let text = |json: &[u8]| Some(String::from_utf8_lossy(json).into_owned());
-    Some(match command.kind.as_ref()? {
-        Kind::UpsertTopic(settings) | Kind::CreateTopicIfAbsent(settings) => Change {
-            resource: format!("Topic:{}", settings.topic),
-            before: view.topic(&settings.topic).map(|topic| json(&*topic.config)),
-            after: text(&settings.config_json),
-        },
-        Kind::DeleteTopic(delete) => Change {
-            resource: format!("Topic:{}", delete.topic),
-            before: view.topic(&delete.topic).map(|topic| json(&*topic.config)),
-            after: None,
-        },
-        Kind::UpsertGroup(settings) | Kind::CreateGroupIfAbsent(settings) => Change {
-            resource: format!("Group:{}", settings.group),
-            before: view.group(&settings.group).map(|group| json(&*group)),
-            after: text(&settings.config_json),
-        },
-        Kind::DeleteGroup(delete) => Change {
-            resource: format!("Group:{}", delete.group),
-            before: view.group(&delete.group).map(|group| json(&*group)),
-            after: None,
-        },
-        Kind::CommitOffsets(change) | Kind::ResetOffsets(change) => {
-            let now = |to: &CommittedOffset| view.offset(&to.group, &to.topic, to.queue_id);
-            Change {
-                resource: format!("Group:{}", change.offsets.first()?.group),
-                before: Some(offsets(&change.offsets, now)),
-                after: Some(offsets(&change.offsets, |to| Some(to.offset))),
-            }
-        }
-        Kind::SetRequestMode(mode) => {
-            let known = |state: &raftmq_engine::state::State| {
-                state.request_modes().popped(&mode.group, &mode.topic)
-            };
-            let name =
-                |sharing: Option<i32>| if sharing.is_some() { "POP" } else { "PULL" }.to_owned();
-            Change {
-                resource: format!("Group:{} Topic:{}", mode.group, mode.topic),
-                before: Some(name(view.with_state(known))),
-                after: Some(name(mode.pops_sharing)),
-            }
-        }
-        Kind::RaiseLevel(raise) => Change {
-            resource: "feature level".to_owned(),
-            before: Some(view.level().to_string()),
-            after: Some(raise.level.to_string()),
-        },
-        Kind::SetAccount(set) => {
-            let known = view.with_state(|state| state.accounts().get(&set.user).cloned());
-            let after = set.account_json.as_deref().and_then(|json| Account::decode(json).ok());
-            Change {
-                resource: account::subject(&set.user),
-                before: known.as_ref().map(|known| known.describe(&set.user)),
-                after: after.map(|after| after.describe(&set.user)),
-            }
-        }
-        _ => return None,
-    })
-}
-
-fn json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).unwrap_or_default()
-}
-
-/// `topic/queue=offset`, separated by blanks.
-fn offsets(all: &[CommittedOffset], at: impl Fn(&CommittedOffset) -> Option<i64>) -> String {
-    let one = |queue: &CommittedOffset| {
-        let offset = at(queue).map_or_else(|| "none".to_owned(), |offset| offset.to_string());
-        format!("{}/{}={offset}", queue.topic, queue.queue_id)
-    };
-    all.iter().map(one).collect::<Vec<_>>().join(" ")
-}
-
-fn shortened(mut text: String) -> String {
-    if text.len() > TEXT_BYTES_MAX {
-        text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX - 3));
-        text.push_str("...");
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::broker::audit_record::TEXT_BYTES_MAX;
 
     #[test]
     fn long_descriptions_are_cut_between_characters() {

@@ -23,18 +23,18 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use super::answer::Failure;
-use super::audit;
+use super::audit_record;
 use super::clients::front_ends::FrontEnds;
 use super::clients::known_lists::KnownLists;
 use super::clients::manager::ClientManager;
 use super::consume::Consuming;
 use super::disk::LogDisk;
-use super::entrance::{DeniedLog, SeenUsers};
 use super::figures::counters::BrokerStats;
 use super::lead::agreement::Agreement;
 use super::lead::registrar::Registrar;
 use super::live::LiveSettings;
 use super::produce::Producing;
+use super::seen_callers::{DeniedLog, SeenUsers};
 use crate::config::BrokerConfig;
 
 /// The addresses and the start time of a broker.
@@ -172,7 +172,7 @@ impl Core {
 
     /// Proposes a command and waits until it is applied.
     pub fn propose(&self, command: Command) -> impl Future<Output = Result<(), Refusal>> + use<> {
-        let note = audit::record(&self.view, &command);
+        let note = audit_record::record(&self.view, &command);
         let proposal = |reply| match note {
             Some(note) => Proposal::Noted(Box::new(NotedProposal { command, note, reply })),
             None => Proposal::Command { command, reply },

@@ -17,13 +17,14 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use tokio::time::Instant;
 
 use super::answer::{Failure, Outcome, refuse, respond, success, success_with};
-use super::audit::{self, Operator};
+use super::audit_record;
+use super::audit_record::Operator;
 use super::core::Core;
-use super::entrance;
 use super::fields::{body, header};
 use super::forward::lead_or_forward;
 use super::{
-    clients, consume, figures, follower_read, lead, long_names, operate, produce, repair_wait,
+    audit, clients, consume, entrance, figures, follower_read, lead, long_names, operate, produce,
+    repair_wait,
 };
 
 /// Handles the requests of clients, tools and other members to one broker.
@@ -220,7 +221,7 @@ async fn process(
 ) -> Outcome {
     let operator = Operator::of(command, connection.peer_addr());
     let carried_out = repair_wait::carry_out(|| carry_out(core, command, connection));
-    audit::on_behalf(operator, carried_out).await
+    audit_record::on_behalf(operator, carried_out).await
 }
 
 async fn carry_out(

@@ -5,21 +5,18 @@
 //! Invariant: what a request says about its sender is believed only if a super user signed it, or if nobody has to
 //! sign. A request that is not let in costs no more than its signature, and leaves nothing behind.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use parking_lot::{Mutex, RwLock};
 use raftmq_engine::access::account::Account;
 use raftmq_engine::access::guard::GuardOptions;
 use raftmq_engine::access::quota::{ASKED_BY, Allowance, Quotas};
-use raftmq_engine::access::{Accounts, Caller, Denied, Guard};
+use raftmq_engine::access::{Accounts, Caller, Guard};
 use raftmq_net::remoting::frame::{self, FrameLimits};
-use raftmq_net::remoting::signature;
-use raftmq_net::remoting::{RemotingCommand, Request};
+use raftmq_net::remoting::{RemotingCommand, Request, signature};
 use raftmq_protocol::code::{request, response};
-use tokio::time::{Duration, Instant};
+use tokio::time::Instant;
 
 use super::answer::{Failure, Outcome, success};
 use super::core::Core;
@@ -30,8 +27,6 @@ use crate::config::BrokerConfig;
 const USER: &str = "raftUser";
 /// The field that says whether this user may do everything.
 const IS_SUPER: &str = "raftSuperUser";
-/// Shortest time between two log lines about refused requests.
-const REPEAT_LOG: Duration = Duration::from_secs(10);
 
 /// The user who sent a request, as its operation sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,31 +35,6 @@ pub struct Sender<'a> {
     pub user: Option<&'a str>,
     /// Whether it has signed and may do everything.
     pub is_super: bool,
-}
-
-/// Remembers when the log last had a line about refused requests.
-#[derive(Debug, Default)]
-pub struct DeniedLog(Mutex<Option<Instant>>);
-
-/// The users who have signed a request since this broker started.
-#[derive(Debug, Default)]
-pub struct SeenUsers(RwLock<BTreeSet<Arc<str>>>);
-
-impl SeenUsers {
-    fn note(&self, caller: &Caller) {
-        if let Some(name) = &caller.name
-            && !self.0.read().contains(name)
-        {
-            self.0.write().insert(Arc::clone(name));
-        }
-    }
-
-    /// Those of the accounts whose user has not signed a request.
-    pub fn missing<'a>(&self, accounts: &'a Accounts) -> Vec<&'a str> {
-        let seen = self.0.read();
-        let names = accounts.iter().map(|(name, _)| name);
-        names.filter(|name| !seen.contains(*name)).map(|name| &**name).collect()
-    }
 }
 
 /// The guard that a configuration asks for.
@@ -207,18 +177,6 @@ pub fn check(core: &Core, command: &RemotingCommand) -> Outcome {
             core.denied_log.note(from, checked.code, &denied);
             let refusal = RemotingCommand::error(response::NO_PERMISSION, denied.remark);
             Ok(refusal.with_ext("isUnknown", denied.is_unknown))
-        }
-    }
-}
-
-impl DeniedLog {
-    fn note(&self, from: IpAddr, code: i32, denied: &Denied) {
-        let now = Instant::now();
-        let mut last = self.0.lock();
-        if last.is_none_or(|at| now - at >= REPEAT_LOG) {
-            *last = Some(now);
-            let request = request::name(code).unwrap_or("unknown");
-            tracing::warn!(%from, request, reason = denied.remark, "a request was refused");
         }
     }
 }

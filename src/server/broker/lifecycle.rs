@@ -22,12 +22,11 @@ use raftmq_net::remoting::{
     ServerOptions, ServerSecurity,
 };
 use raftmq_net::tls::Port;
-use raftmq_replication::MemberName;
 use raftmq_replication::history::Founding;
 use raftmq_replication::machine::Machine as _;
 use raftmq_replication::{
-    Listen, MendedLog, Replica, ReplicaOptions, ReplicaStatus, StartError, handover_limit,
-    mend_log, open_log,
+    Listen, MemberName, MendedLog, Replica, ReplicaOptions, ReplicaStatus, StartError,
+    handover_limit, mend_log, open_log,
 };
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -45,24 +44,25 @@ use super::consume::{Consuming, flush, pull};
 use super::core::{Core, Identity};
 use super::disk::LogDisk;
 use super::dispatch::Dispatcher;
-use super::entrance::{self, DeniedLog, SeenUsers};
 use super::error::BrokerError;
 use super::figures::counters::BrokerStats;
-#[cfg(not(madsim))]
-use super::figures::exporter::Exporter;
-#[cfg(not(madsim))]
-use super::grpc_port;
 use super::lead::agreement::{Agreement, Distrust};
 use super::lead::duties::{self, Effects};
 use super::lead::registrar::Registrar;
 use super::lead::{comparison, feature_level, history, name_servers, preferred_leader, retention};
 use super::live::LiveSettings;
 use super::produce::Producing;
-use super::room;
 use super::secured::Secured;
+use super::seen_callers::{DeniedLog, SeenUsers};
+use super::{entrance, room};
+use crate::config::BrokerConfig;
+
+#[cfg(not(madsim))]
+use super::figures::exporter::Exporter;
+#[cfg(not(madsim))]
+use super::grpc_port;
 #[cfg(not(madsim))]
 use super::vip_port;
-use crate::config::BrokerConfig;
 #[cfg(not(madsim))]
 use crate::front::grpc;
 

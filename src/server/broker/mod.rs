@@ -15,6 +15,7 @@
 
 mod answer;
 mod audit;
+mod audit_record;
 mod clients;
 // A simulation starts no processes.
 #[cfg(not(madsim))]
@@ -45,6 +46,7 @@ mod secured;
 // This module handles signals, which a simulation does not have.
 #[cfg(not(madsim))]
 mod run;
+mod seen_callers;
 // Simulated clients have no VIP channel.
 #[cfg(not(madsim))]
 mod vip_port;

@@ -9,3 +9,4 @@ pub mod manager;
 #[cfg(test)]
 mod manager_tests;
 pub mod news;
+mod turn;

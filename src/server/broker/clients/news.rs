@@ -23,6 +23,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::manager::{ClientChannel, ClientManager, ConsumerGroup, Tables};
+use super::turn::Turn;
 use crate::broker::core::Core;
 
 /// The interval between rounds of notices. Rounds are short, so that sends get in between.
@@ -34,10 +35,7 @@ const IDS_PER_ROUND: usize = 50_000;
 const GATHERING: Duration = Duration::from_millis(50);
 /// The list of a larger group is not made again for each change, and the group is told when it has rested.
 const LISTED_ANEW_MAX: usize = 64;
-/// A large group has rested when it has not changed for this long.
-const REST: Duration = Duration::from_millis(100);
-/// A large group that does not rest is told after this time.
-const REST_AWAITED_MAX: Duration = Duration::from_secs(1);
+
 /// A timer that is later than this shows that the broker's threads are busy.
 const LATENESS_USUAL: Duration = Duration::from_millis(2);
 /// While they are busy, the next round waits this many times longer than the timer was late.
@@ -62,29 +60,6 @@ fn yield_after(lateness: Duration) -> Duration {
     match lateness > LATENESS_USUAL {
         true => (lateness * YIELD_PER_LATENESS).min(YIELD_MAX),
         false => Duration::ZERO,
-    }
-}
-
-/// The present turn of telling a group's members, and what happened since it began.
-#[derive(Default)]
-pub(super) struct Turn {
-    /// The turn ends when all members know of this change.
-    pub(super) through: u64,
-    /// The times of the first and of the last change after that one.
-    changed: Option<(Instant, Instant)>,
-}
-
-impl Turn {
-    fn note_change(&mut self, now: Instant) {
-        let first = self.changed.map_or(now, |(first, _)| first);
-        self.changed = Some((first, now));
-    }
-
-    /// Whether the changes since the turn began are still likely to be followed by others.
-    fn awaits_rest(&self, now: Instant) -> bool {
-        self.changed.is_some_and(|(first, last)| {
-            now.duration_since(last) < REST && now.duration_since(first) < REST_AWAITED_MAX
-        })
     }
 }
 

@@ -6,16 +6,9 @@
 //!
 //! Invariant: no pull or pop waits longer than [`WAIT_MAX`], and none waits while no messages are sent.
 
-use std::cell::Cell;
-
 use parking_lot::Mutex;
 use raftmq_base::metrics::history::Totals;
-use raftmq_engine::store::StoreError;
-use raftmq_engine::{FetchLimits, FetchResult};
 use tokio::time::{Duration, Instant};
-
-use super::filter::Filter;
-use crate::broker::core::Core;
 
 /// The interval at which the rate of sends is measured.
 const WINDOW: Duration = Duration::from_millis(100);
@@ -33,33 +26,6 @@ pub enum Reader {
     HasWaited,
     /// It has other messages for its client. So it reads only if it need not wait.
     CannotWait,
-}
-
-/// Fetches messages of a queue, or returns the time of the reader's turn to read them from files. Then they are being
-/// read ahead meanwhile.
-///
-/// # Errors
-/// When an index or the log is damaged.
-pub fn fetch(
-    core: &Core,
-    (topic, queue_id, offset): (&str, i32, i64),
-    limits: FetchLimits,
-    filter: &Filter,
-    reader: Reader,
-) -> Result<Result<FetchResult, Instant>, StoreError> {
-    let turn = Cell::new(None);
-    let may_read = |bytes| {
-        if reader != Reader::HasWaited {
-            let (now, sent) = (Instant::now(), core.view.traffic().put.totals());
-            let waits = reader == Reader::Waits;
-            turn.set(core.consuming.catch_up.turn(now, sent, bytes, waits));
-        }
-        turn.get().is_none()
-    };
-    let fetched = filter.select(|wanted| {
-        core.view.fetch_in_turn(topic, queue_id, offset, limits, wanted, &may_read)
-    })?;
-    Ok(turn.get().map_or(Ok(fetched), Err))
 }
 
 /// Gives readers their turns to read from files; see the module.
@@ -91,7 +57,13 @@ impl CatchUp {
 
     /// The time at which a reader may read that many bytes; none if it may read at once. A reader that does not wait
     /// until then has no turn, and others go on without it.
-    fn turn(&self, now: Instant, sent: Totals, bytes: usize, waits: bool) -> Option<Instant> {
+    pub(super) fn turn(
+        &self,
+        now: Instant,
+        sent: Totals,
+        bytes: usize,
+        waits: bool,
+    ) -> Option<Instant> {
         let mut turns = self.turns.lock();
         let passed = now.saturating_duration_since(turns.window_began);
         if passed >= WINDOW {

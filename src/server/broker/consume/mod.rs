@@ -24,6 +24,7 @@ pub mod filter;
 pub mod flush;
 pub mod long_polling;
 pub mod offsets;
+pub(super) mod paced_fetch;
 pub mod parked_pull;
 pub mod pop;
 pub mod pull;

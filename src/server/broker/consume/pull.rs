@@ -21,11 +21,12 @@ use raftmq_protocol::light_queue;
 use raftmq_protocol::topic::permission;
 use tokio::time::{Duration, Instant, sleep_until};
 
-use super::catch_up::{self, Reader};
+use super::catch_up::Reader;
 use super::commits::OffsetKey;
 use super::filter::{Filter, check_allowed};
 use super::long_polling::{Parked, Reason, Woken};
 use super::offsets::{self, check_queue};
+use super::paced_fetch;
 use super::parked_pull::Pull;
 use crate::broker::answer::{Failure, refuse, respond};
 use crate::broker::clients::manager::SubscriptionLookup;
@@ -310,7 +311,7 @@ fn look(core: &Core, pull: &Pull, bytes_max: usize) -> Verdict {
     };
     let limits = FetchLimits { bytes: limits.bytes.min(bytes_max), scanned, ..*limits };
     let place = (&**topic, *queue_id, *offset);
-    let fetched = match catch_up::fetch(core, place, limits, &pull.filter, pull.reader) {
+    let fetched = match paced_fetch::fetch(core, place, limits, &pull.filter, pull.reader) {
         Ok(Ok(fetched)) => fetched,
         Ok(Err(turn)) => return Verdict::NotBefore(turn),
         Err(error) => return Verdict::Fail(Failure::from(error)),

@@ -11,12 +11,10 @@ use raftmq_base::metrics::histogram::Snapshot;
 use raftmq_base::metrics::history::SAMPLE_PERIOD_MS;
 use serde::Serialize;
 
-use crate::broker::core::Core;
-
 const SPAN_MS: i64 = 6 * 3_600_000;
 const POINTS_MAX: usize = (SPAN_MS / SAMPLE_PERIOD_MS) as usize;
 /// Lags take a look at every queue of every group, so they are sampled only with every so many points.
-const POINTS_PER_LAGS: usize = 3;
+pub(super) const POINTS_PER_LAGS: usize = 3;
 /// The groups with the largest lags that one sample keeps. All samples then take at most 3.5 MB.
 const LAGGING_GROUPS_MAX: usize = 200;
 
@@ -26,18 +24,18 @@ pub(super) struct Timeline {
     points: VecDeque<Point>,
     lags: VecDeque<Lags>,
     last: Option<Reading>,
-    readings: usize,
+    pub(super) readings: usize,
 }
 
 /// The counters at one moment.
-struct Reading {
-    at_ms: i64,
-    stored: u64,
-    pulled: u64,
-    commit_us: Snapshot,
-    term: u64,
-    leader: Option<u64>,
-    is_leader: bool,
+pub(super) struct Reading {
+    pub(super) at_ms: i64,
+    pub(super) stored: u64,
+    pub(super) pulled: u64,
+    pub(super) commit_us: Snapshot,
+    pub(super) term: u64,
+    pub(super) leader: Option<u64>,
+    pub(super) is_leader: bool,
 }
 
 /// What happened between two readings.
@@ -63,45 +61,6 @@ struct Lags {
     is_complete: bool,
 }
 
-impl Core {
-    /// Adds the present to the timeline; called every [`SAMPLE_PERIOD_MS`].
-    pub fn sample_timeline(&self, now_ms: i64) {
-        let timeline = &self.stats.timeline;
-        if timeline.lock().readings.is_multiple_of(POINTS_PER_LAGS) {
-            let groups = self.view.groups().0.into_iter();
-            let lags = groups.map(|(group, _)| (Arc::clone(&group), self.lag_of(&group))).collect();
-            timeline.lock().add_lags(now_ms, lags);
-        }
-        let (traffic, status) = (self.view.traffic(), self.status.borrow().clone());
-        timeline.lock().add(Reading {
-            at_ms: now_ms,
-            stored: traffic.put.totals().messages,
-            pulled: traffic.get.totals().messages,
-            commit_us: self.replica.figures().commit_us.snapshot(),
-            term: status.term.0,
-            leader: status.leader,
-            is_leader: self.serving(),
-        });
-    }
-
-    /// The messages that a group has not consumed. The state is locked for one group at a time, so that entries are
-    /// applied in between.
-    pub(super) fn lag_of(&self, group: &str) -> i64 {
-        self.view.with_state(|state| {
-            let in_topic = |name: &Arc<str>| {
-                let topic = state.topics().get(name)?;
-                let progress = state.offsets().progress(group, name)?;
-                let in_queue = |queue_id| {
-                    let consumed = progress.get(&queue_id).copied().unwrap_or(0).max(0);
-                    (topic.queues.next(queue_id) - consumed).max(0)
-                };
-                Some((0..topic.config.read_queue_nums).map(in_queue).fold(0, i64::saturating_add))
-            };
-            state.offsets().topics_of(group).filter_map(in_topic).fold(0, i64::saturating_add)
-        })
-    }
-}
-
 impl Timeline {
     /// The points from a time on.
     pub fn since(&self, begin_ms: i64) -> Vec<Point> {
@@ -117,7 +76,7 @@ impl Timeline {
         self.lags.iter().map(at).collect()
     }
 
-    fn add(&mut self, now: Reading) {
+    pub(super) fn add(&mut self, now: Reading) {
         self.readings += 1;
         // A clock that was set back gives no rate.
         if let Some(last) = self.last.as_ref().filter(|last| last.at_ms < now.at_ms) {
@@ -137,7 +96,7 @@ impl Timeline {
         self.last = Some(now);
     }
 
-    fn add_lags(&mut self, at_ms: i64, mut lags: Vec<(Arc<str>, i64)>) {
+    pub(super) fn add_lags(&mut self, at_ms: i64, mut lags: Vec<(Arc<str>, i64)>) {
         lags.retain(|(_, lag)| *lag > 0);
         let total = lags.iter().map(|(_, lag)| *lag).fold(0, i64::saturating_add);
         let is_complete = lags.len() <= LAGGING_GROUPS_MAX;

@@ -1,12 +1,5 @@
 //! Stores messages that producers send or that consumers send back.
 
-use std::net::SocketAddr;
-use std::sync::atomic::AtomicU32;
-
-use raftmq_protocol::message_id::UniqueIdGenerator;
-
-use self::reply::OtherGroups;
-
 pub mod delayed;
 pub mod light_queues;
 pub(crate) mod mirrored;
@@ -17,6 +10,13 @@ pub mod send;
 pub mod send_back;
 pub mod timers;
 pub mod transactions;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+
+use raftmq_protocol::message_id::UniqueIdGenerator;
+use tokio::time::Instant;
 
 /// The shared parts for storing messages only.
 pub struct Producing {
@@ -44,3 +44,7 @@ impl Producing {
         }
     }
 }
+
+/// The brokers of the cluster's other groups, from the last lookup at a name server.
+#[derive(Default)]
+pub struct OtherGroups(tokio::sync::Mutex<Option<(Instant, Arc<[String]>)>>);

@@ -18,6 +18,7 @@ use raftmq_protocol::properties::{self, PUSH_REPLY_TIME, REPLY_TO_CLIENT};
 use raftmq_protocol::route::ClusterInfo;
 use tokio::time::{Duration, Instant, timeout};
 
+use super::OtherGroups;
 use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::core::Core;
 use crate::broker::forward::{self, is_forwarded};
@@ -28,10 +29,6 @@ const REQUESTER_LIMIT: Duration = Duration::from_secs(2);
 const ELSEWHERE_LIMIT: Duration = Duration::from_millis(2_500);
 /// After this time the brokers of other groups are looked up again.
 const LOOK_UP_AGAIN_AFTER: Duration = Duration::from_secs(1);
-
-/// The brokers of the cluster's other groups, from the last lookup at a name server.
-#[derive(Default)]
-pub struct OtherGroups(tokio::sync::Mutex<Option<(Instant, Arc<[String]>)>>);
 
 /// Notes the connection of a client that sent a message and waits for a reply. The client's heartbeat may come
 /// later.

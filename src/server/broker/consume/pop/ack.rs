@@ -10,7 +10,7 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::names;
 use raftmq_protocol::pop::{PoppedTopic, ReceiptHandle};
 
-use super::check_level;
+use super::target::check_level;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 

@@ -10,7 +10,7 @@ use raftmq_net::remoting::header::ChangeInvisibleTimeHeader;
 use raftmq_protocol::code::response;
 
 use super::ack::NamedMessage;
-use super::check_level;
+use super::target::check_level;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 

@@ -6,18 +6,6 @@
 //!
 //! Invariant: a message leaves the broker only when every later leader knows that it is in flight.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
-
-use raftmq_engine::state::level;
-
-use self::claims::Claims;
-use self::lite::subscriptions::LiteSubscriptions;
-use self::waiting::WaitingPops;
-use crate::broker::answer::Failure;
-use crate::broker::core::Core;
-use crate::broker::lead::feature_level;
-
 pub mod ack;
 mod claims;
 pub mod invisible_time;
@@ -27,6 +15,13 @@ pub mod receive;
 pub mod remoting;
 mod target;
 pub mod waiting;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use self::claims::Claims;
+use self::lite::subscriptions::LiteSubscriptions;
+use self::waiting::WaitingPops;
 
 /// The shared parts for POP only.
 pub struct Popping {
@@ -56,9 +51,4 @@ impl Popping {
     fn wake(&self, group: &str, topic: &str) {
         self.claims.wake(group, topic);
     }
-}
-
-/// Refuses POP until all members know it.
-fn check_level(core: &Core) -> Result<(), Failure> {
-    feature_level::require(core.view.level(), level::POP, "consumption by POP")
 }

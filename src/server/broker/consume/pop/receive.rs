@@ -24,10 +24,11 @@ use super::claims::Claim;
 use super::target::{Target, message_count};
 use super::waiting::hold;
 use crate::broker::answer::Failure;
-use crate::broker::consume::catch_up::{self, Reader};
+use crate::broker::consume::catch_up::Reader;
 use crate::broker::consume::commits::OffsetKey;
 use crate::broker::consume::filter::{Filter, check_allowed};
 use crate::broker::consume::offsets::young_queue;
+use crate::broker::consume::paced_fetch;
 use crate::broker::core::Core;
 
 /// The `initMode` of a group that begins at the end.
@@ -275,7 +276,7 @@ async fn take<'a>(
         None => young_queue(core, &claim.key)?.unwrap_or(bounds.max),
     };
     let place = (&**topic, *queue_id, begin);
-    let fetched = match catch_up::fetch(core, place, limits, wish.filter, reader)? {
+    let fetched = match paced_fetch::fetch(core, place, limits, wish.filter, reader)? {
         Ok(fetched) => fetched,
         Err(turn) => return Ok(Err(turn)),
     };

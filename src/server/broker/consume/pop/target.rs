@@ -1,18 +1,18 @@
 //! The messages that a consumer asks for by POP: those of a topic or one of its queues, and those whose earlier attempt
 //! failed. The latter lie in a topic of their own for each group and topic.
 
-use raftmq_engine::state::{POP_MESSAGES_MAX, PoppedInOrder};
+use raftmq_engine::state::{POP_MESSAGES_MAX, PoppedInOrder, level};
 use raftmq_protocol::code::response;
 use raftmq_protocol::names;
 use raftmq_protocol::pop::PoppedTopic;
 use raftmq_protocol::topic::permission;
 use tokio::time::{Duration, Instant};
 
-use super::check_level;
 use super::waiting::Wish;
 use crate::broker::answer::Failure;
 use crate::broker::consume::offsets::check_queue;
 use crate::broker::core::Core;
+use crate::broker::lead::feature_level;
 
 /// One pop in so many looks for failed messages first.
 const RETRY_FIRST_EVERY: u32 = 5;
@@ -164,6 +164,11 @@ pub fn message_count(max_msg_nums: i32) -> Result<usize, Failure> {
         return Err(Failure::invalid(remark));
     }
     Ok(wanted)
+}
+
+/// Refuses POP until all members know it.
+pub(super) fn check_level(core: &Core) -> Result<(), Failure> {
+    feature_level::require(core.view.level(), level::POP, "consumption by POP")
 }
 
 #[cfg(test)]

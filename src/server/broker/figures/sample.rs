@@ -1,0 +1,45 @@
+//! Reads the counters of which a member's timeline is made.
+
+use std::sync::Arc;
+
+use super::timeline::{POINTS_PER_LAGS, Reading};
+use crate::broker::core::Core;
+
+impl Core {
+    /// Adds the present to the timeline; called every [`SAMPLE_PERIOD_MS`].
+    pub fn sample_timeline(&self, now_ms: i64) {
+        let timeline = &self.stats.timeline;
+        if timeline.lock().readings.is_multiple_of(POINTS_PER_LAGS) {
+            let groups = self.view.groups().0.into_iter();
+            let lags = groups.map(|(group, _)| (Arc::clone(&group), self.lag_of(&group))).collect();
+            timeline.lock().add_lags(now_ms, lags);
+        }
+        let (traffic, status) = (self.view.traffic(), self.status.borrow().clone());
+        timeline.lock().add(Reading {
+            at_ms: now_ms,
+            stored: traffic.put.totals().messages,
+            pulled: traffic.get.totals().messages,
+            commit_us: self.replica.figures().commit_us.snapshot(),
+            term: status.term.0,
+            leader: status.leader,
+            is_leader: self.serving(),
+        });
+    }
+
+    /// The messages that a group has not consumed. The state is locked for one group at a time, so that entries are
+    /// applied in between.
+    pub(super) fn lag_of(&self, group: &str) -> i64 {
+        self.view.with_state(|state| {
+            let in_topic = |name: &Arc<str>| {
+                let topic = state.topics().get(name)?;
+                let progress = state.offsets().progress(group, name)?;
+                let in_queue = |queue_id| {
+                    let consumed = progress.get(&queue_id).copied().unwrap_or(0).max(0);
+                    (topic.queues.next(queue_id) - consumed).max(0)
+                };
+                Some((0..topic.config.read_queue_nums).map(in_queue).fold(0, i64::saturating_add))
+            };
+            state.offsets().topics_of(group).filter_map(in_topic).fold(0, i64::saturating_add)
+        })
+    }
+}
