@@ -10,10 +10,10 @@
 )]
 
 pub mod clock;
-pub mod complaint;
 pub mod contained;
 pub mod hash;
 pub mod hooks;
+pub mod log_throttle;
 pub mod metrics;
 pub mod open_files;
 pub mod output;

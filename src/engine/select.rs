@@ -24,7 +24,7 @@ use crate::store::log::CommittedLog as _;
 /// as much as a fetch of all messages reads.
 const STRETCH_BYTES: usize = 256 << 10;
 /// Bytes of records in memory that one fetch examines.
-const LOOKED_AT_BYTES_MAX: usize = 4 << 20;
+const SCANNED_BYTES_MAX: usize = 4 << 20;
 /// If the next selected message is farther away in the queue, it is looked up in the index by itself.
 const NEAR: i64 = 64;
 
@@ -100,7 +100,7 @@ impl GroupView {
     ) -> Result<Option<FetchResult>, StoreError> {
         let offset = chosen.selected.until;
         let (mut messages, mut bytes) = (0, 0);
-        while !chosen.is_full && messages < limits.scanned && bytes < LOOKED_AT_BYTES_MAX {
+        while !chosen.is_full && messages < limits.scanned && bytes < SCANNED_BYTES_MAX {
             let from = chosen.selected.until;
             let stretch = FetchLimits {
                 messages: limits.scanned - messages,

@@ -28,9 +28,9 @@ use super::peers::Roster;
 /// Batches that may wait in the channel. The owner keeps further batches and sends them as room appears.
 const BATCHES_MAX: usize = 16;
 /// How often an applier that waits for the owner checks that the owner still runs.
-const OWNER_LOOK: Duration = Duration::from_millis(100);
+const OWNER_POLL: Duration = Duration::from_millis(100);
 /// How often an applier looks whether a damaged entry is repaired.
-const REPAIR_LOOK: Duration = Duration::from_millis(10);
+const REPAIR_POLL: Duration = Duration::from_millis(10);
 /// If no peer has given a damaged entry by then, the member ends. Its next start has more ways to repair its log.
 const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
 
@@ -258,7 +258,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
                     if damaged_since.get_or_insert_with(Instant::now).elapsed() > REPAIR_PATIENCE {
                         return Err(ApplyError::Read(error));
                     }
-                    sleep(REPAIR_LOOK).await;
+                    sleep(REPAIR_POLL).await;
                     // One entry, because the damage may lie behind it.
                     reading = self.read(next, next);
                     continue;
@@ -333,7 +333,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         self.machine.batch_applied();
         let (version, mut adopted) = (membership.version, self.roster.watch());
         self.roster.hear(membership);
-        while timeout(OWNER_LOOK, adopted.wait_for(|now| now.version >= version)).await.is_err() {
+        while timeout(OWNER_POLL, adopted.wait_for(|now| now.version >= version)).await.is_err() {
             if self.work.is_closed() {
                 return false;
             }

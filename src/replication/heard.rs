@@ -13,7 +13,7 @@ use super::peers::Roster;
 use super::peers::peer::PeerTable;
 
 /// How often the claims are compared with the file.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// How long a newer last entry of a peer may stay unwritten.
 const ENTRY_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -26,7 +26,7 @@ pub(super) fn all(table: &PeerTable) -> HeardOf {
 pub(super) async fn keep<D: Disk>(roster: Arc<Roster>, file: HeardFile<D>, mut kept: HeardOf) {
     let mut written_at = Instant::now();
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_PERIOD).await;
         let now = all(&roster.table());
         let much =
             now.iter().any(|(id, heard)| kept.get(id).is_none_or(|kept| heard.differs_much(kept)));

@@ -29,7 +29,6 @@ mod conf_change;
 mod disks;
 mod exit;
 mod fatal;
-mod figures;
 pub mod forced;
 mod group_clock;
 mod handle;
@@ -49,6 +48,7 @@ mod recovery;
 mod repair;
 mod slog_bridge;
 mod standing;
+mod stats;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -65,11 +65,11 @@ pub use self::exit::FatalHandler;
 pub use self::exit::exit;
 pub use change::{ChangeError, MemberChange};
 pub use disks::GroupDisks;
-pub use figures::ReplicaFigures;
 pub use handle::{PeerState, PeerStatus, ReplicaHandle, ReplicaStatus, Role};
 pub use member::MemberName;
 pub use options::{FlushMode, Listen, ReplicaOptions, ScrubPace, StartError, handover_limit};
 pub use repair::{MendedLog, mend_log, open_log};
+pub use stats::ReplicaFigures;
 
 use applier::{Applier, ApplierTask};
 use disks::Disks;
@@ -173,7 +173,7 @@ impl Replica {
         peers.spawn(heard::keep(Arc::clone(&roster), heard_file, heard));
         keep_whole(&options, &peers, &reader);
 
-        let wake = Arc::clone(&roster.news);
+        let wake = Arc::clone(&roster.wakeup);
         let bounds = QueueBounds {
             proposals_max: options.waiting_proposals_max,
             bytes_max: options.waiting_bytes_max,

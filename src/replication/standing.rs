@@ -121,12 +121,12 @@ pub(super) struct Own {
 
 /// A member in its group.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Seat<'a> {
+pub(super) struct Electorate<'a> {
     pub member: u64,
     pub group: &'a Membership,
 }
 
-impl Seat<'_> {
+impl Electorate<'_> {
     /// Whether this member and those that `counts` accepts are a quorum.
     pub fn has_quorum(self, counts: impl Fn(u64) -> bool) -> bool {
         self.group.is_quorum(|id| id == self.member || counts(id))
@@ -143,46 +143,49 @@ impl Seat<'_> {
 pub(super) fn next(
     standing: Standing,
     reports: &Reports,
-    seat: Seat<'_>,
+    electorate: Electorate<'_>,
     patience: Patience,
     own: Own,
 ) -> Option<Standing> {
     let waited = patience >= Patience::Waited;
-    let everybody = seat.has_everybody(|id| reports.contains_key(&id));
+    let everybody = electorate.has_everybody(|id| reports.contains_key(&id));
     let says = |is: fn(&StandingReport) -> bool| move |id: u64| reports.get(&id).is_some_and(is);
     let knows = says(StandingReport::knows);
     match standing {
-        Standing::New | Standing::Founding if seat.group.version > 0 => Some(Standing::Lost),
+        Standing::New | Standing::Founding if electorate.group.version > 0 => Some(Standing::Lost),
         Standing::New if own.founding == Founding::Forbidden => Some(Standing::Lost),
         Standing::New if !reports.values().all(StandingReport::is_new) => Some(Standing::Lost),
         Standing::New if own.founding == Founding::Waits => None,
         // Going on alone with an empty log would found the group a second time.
-        Standing::Lost if own.is_empty && seat.has_everybody(|_| false) => None,
+        Standing::Lost if own.is_empty && electorate.has_everybody(|_| false) => None,
         // A member without peers decides alone.
-        _ if seat.has_everybody(|_| false) && standing != Standing::Voter => Some(Standing::Voter),
+        _ if electorate.has_everybody(|_| false) && standing != Standing::Voter => {
+            Some(Standing::Voter)
+        }
         Standing::New => {
-            let founds = everybody || (seat.has_quorum(says(StandingReport::is_new)) && waited);
+            let founds =
+                everybody || (electorate.has_quorum(says(StandingReport::is_new)) && waited);
             founds.then_some(Standing::Founding)
         }
         Standing::Founding => {
             // A majority that takes part is enough. Connected members are still awaited for a while, because one that
             // is left behind would count as having lost its memory.
             let nobody_is_left = reports.values().all(StandingReport::founds);
-            let founds = seat.has_quorum(says(StandingReport::founds));
+            let founds = electorate.has_quorum(says(StandingReport::founds));
             (founds && (nobody_is_left || waited)).then_some(Standing::Voter)
         }
         Standing::Lost => {
             // The members that know their past must be part of every majority that can have elected
             // a leader or committed entries.
             let has_witness = |voters| !Membership::is_majority(voters, |id| !knows(id));
-            let enough = match seat.group.votes(seat.member) {
-                true => everybody && seat.group.electorates().all(has_witness),
-                false => seat.group.is_quorum(knows),
+            let enough = match electorate.group.votes(electorate.member) {
+                true => everybody && electorate.group.electorates().all(has_witness),
+                false => electorate.group.is_quorum(knows),
             };
             enough.then(|| Standing::Recovering(beyond(past(reports, own.term), own)))
         }
         Standing::Doubtful => {
-            let remember = seat.has_quorum(says(|report| report.knows() || report.doubts()));
+            let remember = electorate.has_quorum(says(|report| report.knows() || report.doubts()));
             let heard = everybody || patience == Patience::Spent;
             (heard && remember).then(|| Standing::Recovering(past(reports, own.term)))
         }
@@ -227,7 +230,13 @@ mod tests {
         patience: Patience,
         own: Own,
     ) -> Option<Standing> {
-        super::next(standing, reports, Seat { member: 1, group: &group_of(members) }, patience, own)
+        super::next(
+            standing,
+            reports,
+            Electorate { member: 1, group: &group_of(members) },
+            patience,
+            own,
+        )
     }
 
     fn report(kind: StandingKind, term: u64, last_term: u64, last_index: u64) -> StandingReport {
@@ -343,8 +352,8 @@ mod tests {
         let next = |standing, member, heard: &[u64]| {
             let heard =
                 heard.iter().map(|id| (*id, report(StandingKind::Voter, 3, 3, 3))).collect();
-            let seat = Seat { member, group: &group };
-            super::next(standing, &heard, seat, Patience::Spent, Own::default())
+            let electorate = Electorate { member, group: &group };
+            super::next(standing, &heard, electorate, Patience::Spent, Own::default())
         };
         assert_eq!(next(Standing::New, 4, &[]), Some(Standing::Lost));
         assert_eq!(next(Standing::Lost, 4, &[1]), None);

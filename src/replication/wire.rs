@@ -198,7 +198,7 @@ pub(super) enum StandingKind {
 /// How much room a member's disk has for entries. Members of the first release do not say it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
-pub(super) enum Room {
+pub(super) enum DiskSpace {
     /// There is room ahead of the log's end.
     Ample = 0,
     /// The disk is full, and the log's reserve is whole.
@@ -236,8 +236,8 @@ pub(super) struct StandingReport {
     pub claim_term: u64,
     #[prost(uint64, tag = "9")]
     pub claim_index: u64,
-    #[prost(enumeration = "Room", tag = "10")]
-    pub room: i32,
+    #[prost(enumeration = "DiskSpace", tag = "10")]
+    pub space: i32,
     /// Used space of the member's disk in percent. Zero from programs that do not say it.
     #[prost(uint32, tag = "11")]
     pub disk_used_percent: u32,
@@ -622,7 +622,7 @@ mod tests {
             answers: true,
             claim_term: 4,
             claim_index: 5,
-            room: Room::Reserve as i32,
+            space: DiskSpace::Reserve as i32,
             disk_used_percent: 85,
         };
         let parcel = Parcel::Standing { from: 1, to: 2, report };

@@ -1,7 +1,7 @@
 //! Counting what the system lends this process a limited number of: open files and maps.
 //!
-//! A borrower takes a seat for each thing that it is lent, and keeps the seat as long as the thing exists. So the
-//! number of seats is the number of things. When too many are lent, borrowers that were not used since the last
+//! A borrower takes a slot for each thing that it is lent, and keeps the slot as long as the thing exists. So the
+//! number of slots is the number of things. When too many are lent, borrowers that were not used since the last
 //! look give theirs back.
 //!
 //! Invariant: no lock is held while a borrower gives something back, because the borrower may have to wait for the
@@ -20,53 +20,53 @@ pub(super) trait Borrower {
     fn give_back(&self, pressed: bool);
 }
 
-/// The seats of all borrowers of one kind.
+/// The slots of all borrowers of one kind.
 pub(super) struct Budget<T: 'static> {
-    seats: Mutex<Seats<T>>,
+    slots: Mutex<Slots<T>>,
 }
 
-struct Seats<T> {
+struct Slots<T> {
     taken: BTreeMap<u64, Weak<T>>,
     next: u64,
-    /// Number of the seat whose borrower is asked next, or the first one behind it.
+    /// Number of the slot whose borrower is asked next, or the first one behind it.
     hand: u64,
 }
 
 /// Counts for something that was lent.
-pub(super) struct Seat<T: 'static> {
+pub(super) struct Slot<T: 'static> {
     budget: &'static Budget<T>,
     number: u64,
 }
 
 impl<T: Borrower> Budget<T> {
     pub(super) const fn new() -> Budget<T> {
-        Budget { seats: Mutex::new(Seats { taken: BTreeMap::new(), next: 0, hand: 0 }) }
+        Budget { slots: Mutex::new(Slots { taken: BTreeMap::new(), next: 0, hand: 0 }) }
     }
 
-    /// Takes a seat for something that is lent to the borrower now.
-    pub(super) fn take_seat(&'static self, borrower: Weak<T>) -> Seat<T> {
-        let mut seats = self.seats();
-        let number = seats.next;
-        seats.next += 1;
-        seats.taken.insert(number, borrower);
-        Seat { budget: self, number }
+    /// Takes a slot for something that is lent to the borrower now.
+    pub(super) fn take_slot(&'static self, borrower: Weak<T>) -> Slot<T> {
+        let mut slots = self.slots();
+        let number = slots.next;
+        slots.next += 1;
+        slots.taken.insert(number, borrower);
+        Slot { budget: self, number }
     }
 
     /// How many are lent.
     pub(super) fn taken(&self) -> usize {
-        self.seats().taken.len()
+        self.slots().taken.len()
     }
 
     /// Has borrowers give way until fewer than `max` are lent. False if too many of them cannot.
     pub(super) fn make_room(&self, max: usize) -> bool {
         for _ in 0..ASKED_MAX {
             let (borrower, pressed) = {
-                let mut seats = self.seats();
-                let taken = seats.taken.len();
+                let mut slots = self.slots();
+                let taken = slots.taken.len();
                 if taken < max {
                     return true;
                 }
-                (seats.next_asked(), taken >= max.saturating_mul(2))
+                (slots.next_asked(), taken >= max.saturating_mul(2))
             };
             if let Some(borrower) = borrower.and_then(|borrower| borrower.upgrade()) {
                 borrower.give_back(pressed);
@@ -77,12 +77,12 @@ impl<T: Borrower> Budget<T> {
 }
 
 impl<T> Budget<T> {
-    fn seats(&self) -> MutexGuard<'_, Seats<T>> {
-        self.seats.lock().unwrap_or_else(PoisonError::into_inner)
+    fn slots(&self) -> MutexGuard<'_, Slots<T>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<T> Seats<T> {
+impl<T> Slots<T> {
     fn next_asked(&mut self) -> Option<Weak<T>> {
         let behind = self.taken.range(self.hand..).next();
         let (number, borrower) = behind.or_else(|| self.taken.first_key_value())?;
@@ -91,9 +91,9 @@ impl<T> Seats<T> {
     }
 }
 
-impl<T> Drop for Seat<T> {
+impl<T> Drop for Slot<T> {
     fn drop(&mut self) {
-        self.budget.seats().taken.remove(&self.number);
+        self.budget.slots().taken.remove(&self.number);
     }
 }
 
@@ -106,7 +106,7 @@ mod tests {
 
     #[derive(Default)]
     struct Reader {
-        lent: Mutex<Option<Seat<Reader>>>,
+        lent: Mutex<Option<Slot<Reader>>>,
         is_used: AtomicBool,
     }
 
@@ -124,7 +124,7 @@ mod tests {
     fn who_was_not_used_lately_gives_way() {
         let readers: Vec<Arc<Reader>> = (0..10).map(|_| Arc::default()).collect();
         for reader in &readers {
-            *reader.lent.lock().unwrap() = Some(BUDGET.take_seat(Arc::downgrade(reader)));
+            *reader.lent.lock().unwrap() = Some(BUDGET.take_slot(Arc::downgrade(reader)));
         }
         let kept = || -> Vec<usize> {
             (0..10).filter(|&nth| readers[nth].lent.lock().unwrap().is_some()).collect()
@@ -150,7 +150,7 @@ mod tests {
             fn give_back(&self, _: bool) {}
         }
         let busy = Arc::new(Busy);
-        let _seats = [BUSY.take_seat(Arc::downgrade(&busy)), BUSY.take_seat(Weak::new())];
+        let _seats = [BUSY.take_slot(Arc::downgrade(&busy)), BUSY.take_slot(Weak::new())];
         assert!(!BUSY.make_room(1));
         assert!(BUSY.make_room(3));
     }

@@ -25,7 +25,7 @@ use rustix::fs::OFlags;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-use super::budget::{Borrower, Budget, Seat};
+use super::budget::{Borrower, Budget, Slot};
 use super::freeing::close_gradually;
 use super::scarce::patiently;
 
@@ -73,7 +73,7 @@ pub(super) struct Opened {
     /// The same file, opened past the page cache when first needed; none where the file system
     /// cannot.
     direct: OnceLock<Option<File>>,
-    _seat: Seat<Handle>,
+    _slot: Slot<Handle>,
 }
 
 impl Opened {
@@ -213,7 +213,7 @@ impl Handle {
 
 impl Opened {
     fn around(file: File, handle: Weak<Handle>) -> Opened {
-        Opened { file, direct: OnceLock::new(), _seat: OPEN.take_seat(handle) }
+        Opened { file, direct: OnceLock::new(), _slot: OPEN.take_slot(handle) }
     }
 }
 

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use bytes::Bytes;
 use memmap2::{Advice, MmapOptions, MmapRaw};
 
-use super::budget::{Borrower, Budget, Seat};
+use super::budget::{Borrower, Budget, Slot};
 use super::handle::Handle;
 use super::scarce::is_scarce;
 use super::watched::{WATCHED_MAPS_MAX, Watched};
@@ -51,7 +51,7 @@ struct Mapping {
     /// Dropped first.
     _watched: Option<Watched>,
     map: MmapRaw,
-    _seat: Seat<View>,
+    _slot: Slot<View>,
     /// A removed file is shortened after its last handle is gone.
     _handle: Arc<Handle>,
 }
@@ -118,8 +118,8 @@ impl View {
         // Only advice; see `read_ahead`.
         let _ = map.advise(Advice::Random);
         let watched = Watched::new(map.as_ptr() as usize, map.len(), &self.handle.path());
-        let seat = MAPPED.take_seat(Arc::downgrade(self));
-        Ok(Some(Mapping { _watched: watched, map, _seat: seat, _handle: self.handle.clone() }))
+        let slot = MAPPED.take_slot(Arc::downgrade(self));
+        Ok(Some(Mapping { _watched: watched, map, _slot: slot, _handle: self.handle.clone() }))
     }
 
     /// The bytes that the mapping would show, read by a call.

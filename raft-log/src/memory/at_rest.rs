@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 /// A log that grows by no more from one look to the next is at rest: offsets and the like are always written.
 pub(crate) const REST_BYTES: u64 = 128 << 10;
 /// Looks in a row that must find the log at rest.
-pub(crate) const LOOKS_AT_REST: u32 = 10;
+pub(crate) const POLLS_AT_REST: u32 = 10;
 
 /// What was seen of the log's tail.
 #[derive(Default)]
@@ -27,10 +27,10 @@ impl AtRest {
             return false;
         }
         let looks = self.looks.load(Ordering::Relaxed) + 1;
-        if looks < LOOKS_AT_REST {
+        if looks < POLLS_AT_REST {
             self.looks.store(looks, Ordering::Relaxed);
         }
-        looks >= LOOKS_AT_REST
+        looks >= POLLS_AT_REST
     }
 
     /// The looks until now do not count any more.

@@ -166,7 +166,7 @@ pub(crate) fn open_locked<D: Disk>(
         SnapshotStore::new(disk.clone(), dir.to_path_buf(), conf_state.clone()),
     ));
     if let Some(noted) = &noted::load(disk, dir)? {
-        shared.look_at(noted);
+        shared.check_pages(noted);
     }
     let log = Log::new(shared, standing, conf_state, options.boot.clone(), lock);
     log.shared.request_preparation();

@@ -15,10 +15,10 @@ use crate::types::LogIndex;
 impl<D: Disk> Shared<D> {
     /// Looks at what is noted, before anybody reads: the entries there that do not check are known as damaged
     /// afterwards.
-    pub(crate) fn look_at(&self, noted: &BTreeSet<NotedPage>) {
+    pub(crate) fn check_pages(&self, noted: &BTreeSet<NotedPage>) {
         let mut seen = true;
         for page in noted {
-            if let Err(error) = self.look_at_page(page) {
+            if let Err(error) = self.check_page(page) {
                 // The note stays for the next start.
                 seen = false;
                 tracing::warn!(
@@ -31,7 +31,7 @@ impl<D: Disk> Shared<D> {
         self.forget_note();
     }
 
-    fn look_at_page(&self, page: &NotedPage) -> Result<(), LogError> {
+    fn check_page(&self, page: &NotedPage) -> Result<(), LogError> {
         let FileKind::Segment(start) = FileKind::of(&page.file) else { return Ok(()) };
         let bounds = {
             let table = self.table();

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
     use crate::disk::PAGE_BYTES;
     use crate::disk::fault::SimDisk;
-    use crate::memory::at_rest::{LOOKS_AT_REST, REST_BYTES};
+    use crate::memory::at_rest::{POLLS_AT_REST, REST_BYTES};
     use crate::memory::group_size::SMALL_GROUP_BYTES;
     use crate::options::{LogOptions, SEGMENT_BYTES_MIN};
 
@@ -100,12 +100,12 @@ mod tests {
     #[test]
     fn a_log_at_rest_is_filled_further_and_a_busy_one_is_not() {
         let mut log = open(&SimDisk::new());
-        for _ in 0..2 * LOOKS_AT_REST {
+        for _ in 0..2 * POLLS_AT_REST {
             append(&mut log, REST_BYTES as usize);
             log.fill_at_rest();
             assert_eq!(ready_bytes(&log) / SEGMENT_BYTES_MIN, 1);
         }
-        for look in 0..LOOKS_AT_REST {
+        for look in 0..POLLS_AT_REST {
             assert_eq!(ready_bytes(&log) / SEGMENT_BYTES_MIN, 1, "after {look} looks");
             append(&mut log, 100);
             log.fill_at_rest();
@@ -135,7 +135,7 @@ mod tests {
         let disk = SimDisk::new();
         let mut log = open(&disk);
         disk.set_capacity_bytes(Some(SEGMENT_BYTES_MIN));
-        (0..3 * LOOKS_AT_REST).for_each(|_| log.fill_at_rest());
+        (0..3 * POLLS_AT_REST).for_each(|_| log.fill_at_rest());
         assert!(log.check_space().is_ok());
         append(&mut log, 100);
         assert!(ready_bytes(&log) >= SEGMENT_BYTES_MIN / 2, "{}", ready_bytes(&log));

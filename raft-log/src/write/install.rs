@@ -50,7 +50,7 @@ impl<D: Disk> Log<D> {
         let shared = self.shared.clone();
         loop {
             match self.install(&snapshot) {
-                Err(error) if shared.outlives(&error) && self.give_room_back()? => {}
+                Err(error) if shared.outlives(&error) && self.release_space()? => {}
                 installed => break shared.conclude(installed)?,
             }
         }
@@ -69,7 +69,7 @@ impl<D: Disk> Log<D> {
         let _background = shared.pause_background();
         let mut persist = shared.persist();
         let (position, segment_bytes) = (boundary.position.0, shared.segment_bytes);
-        let file = self.take_room(snapshot)?;
+        let file = self.allocate_for(snapshot)?;
 
         persist.epoch += 1;
         self.epoch = persist.epoch;
@@ -114,7 +114,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Writes the snapshot, a segment to go on in, and then the marker. Without room for all of them it leaves none.
-    fn take_room(&self, snapshot: &BoundarySnapshot) -> Result<D::File, LogError> {
+    fn allocate_for(&self, snapshot: &BoundarySnapshot) -> Result<D::File, LogError> {
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);
         let position = snapshot.boundary.position;
         let was_there = self.snapshots.contains(position)?;
@@ -138,7 +138,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Gives up something of a log that is about to be replaced. False when there is nothing more.
-    fn give_room_back(&mut self) -> Result<bool, LogError> {
+    fn release_space(&mut self) -> Result<bool, LogError> {
         let shared = self.shared.clone();
         let ahead = {
             let _background = shared.pause_background();

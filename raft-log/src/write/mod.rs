@@ -6,11 +6,11 @@
 mod append;
 mod at_rest;
 mod compact;
+mod full_disk;
 pub(crate) mod heard;
 mod install;
 pub(crate) mod persist;
 mod prepare;
-mod room;
 mod space;
 mod truncate;
 

@@ -149,7 +149,7 @@ impl<D: Disk> Shared<D> {
         }
         let was_full = self.no_space().is_some();
         let ahead = if was_full {
-            self.regain_room()
+            self.regain_space()
         } else {
             self.prepare_for_load().and_then(|()| self.keep_reserve())
         };
@@ -187,7 +187,7 @@ impl<D: Disk> Shared<D> {
 
     /// Makes the reserve again, and prepares the log ahead of its tail. If there is no room for both, a reserve that
     /// was made just now is given up: members on the same disk may need the room to drop old segments.
-    fn regain_room(&self) -> Result<(), LogError> {
+    fn regain_space(&self) -> Result<(), LogError> {
         let had_reserve = self.reserved.load(Ordering::Relaxed);
         {
             // Until it is whole, the reserve may take all the room that is left. No entries are written while this lock

@@ -44,7 +44,7 @@ pub(super) struct Line {
     /// The time at which the present lock was requested. None for a broadcast consumer, which needs no lock.
     locked_at: Option<Mutex<Instant>>,
     /// Notified when messages arrived, the lock was renewed, or the puller was stopped.
-    news: Notify,
+    wakeup: Notify,
     turn: Turn,
 }
 
@@ -53,7 +53,7 @@ impl Line {
         Line {
             waiting: Mutex::default(),
             locked_at: locked_at.map(Mutex::new),
-            news: Notify::new(),
+            wakeup: Notify::new(),
             turn,
         }
     }
@@ -91,7 +91,7 @@ impl Line {
 
     pub(super) fn wake(&self) {
         // `notify_one` stores a permit if no task waits now.
-        self.news.notify_one();
+        self.wakeup.notify_one();
     }
 
     /// Waits until the present listener call is over. No other call begins until the result is dropped.
@@ -112,7 +112,7 @@ pub(super) async fn consume(shared: Arc<Shared>, puller: Arc<Puller>) {
     while !puller.is_stopped() {
         let batch = line.next(shared.options.consume_batch_max);
         match batch.is_empty() {
-            true => line.news.notified().await,
+            true => line.wakeup.notified().await,
             false => offer(&shared, &puller, line, batch).await,
         }
     }
@@ -137,7 +137,7 @@ async fn offer(
         }
         if !line.holds() {
             drop(turn);
-            line.news.notified().await;
+            line.wakeup.notified().await;
             continue;
         }
         let result = {

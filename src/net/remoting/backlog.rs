@@ -21,12 +21,12 @@ const KEPT_FOR_TRUSTED: usize = 8;
 /// message is larger.
 const LITTLE_BYTES: usize = 16 << 10;
 /// Time between two checks for slow clients.
-pub(super) const LOOK: Duration = Duration::from_secs(1);
+pub(super) const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// A client that has read nothing for this many checks is disconnected.
-const STILL_LOOKS_MAX: u32 = 3;
+const STILL_POLLS_MAX: u32 = 3;
 /// A client is also disconnected when it needs more than this many checks to read the bytes that
 /// waited at the first one.
-const LATE_LOOKS_MAX: u32 = 10;
+const LATE_POLLS_MAX: u32 = 10;
 /// Shortest time between two log lines about disconnected clients.
 const REPEAT_LOG: Duration = Duration::from_secs(60);
 
@@ -102,11 +102,11 @@ impl Backlog {
 #[derive(Debug)]
 pub(super) struct Pace {
     since: Instant,
-    looks: Mutex<Looks>,
+    progress: Mutex<ReadProgress>,
 }
 
 #[derive(Debug, Default)]
-struct Looks {
+struct ReadProgress {
     /// Bytes that the client had read at the last check, since it connected.
     taken: u64,
     /// Bytes that the client has to read before it counts as on time again.
@@ -117,28 +117,29 @@ struct Looks {
 
 impl Default for Pace {
     fn default() -> Self {
-        Pace { since: Instant::now(), looks: Mutex::default() }
+        Pace { since: Instant::now(), progress: Mutex::default() }
     }
 }
 
 impl Pace {
     /// The bytes of messages that this client may get now; `None` if it has to wait.
     pub(super) fn room(&self, backlog: &Backlog, own: usize) -> Option<usize> {
-        backlog.room(own, || self.since.elapsed() >= TRUSTED_AFTER && self.looks.lock().late == 0)
+        backlog
+            .room(own, || self.since.elapsed() >= TRUSTED_AFTER && self.progress.lock().late == 0)
     }
 
     /// Checks whether the client is too slow, called at intervals while many bytes wait. The client has read `taken`
     /// bytes since it connected, and `unsent` bytes wait for it.
     pub(super) fn is_too_slow(&self, taken: u64, unsent: usize) -> bool {
-        let mut looks = self.looks.lock();
-        looks.still = if unsent > 0 && taken == looks.taken { looks.still + 1 } else { 0 };
-        looks.taken = taken;
-        if taken >= looks.due {
-            (looks.due, looks.late) = (taken + unsent as u64, 0);
+        let mut progress = self.progress.lock();
+        progress.still = if unsent > 0 && taken == progress.taken { progress.still + 1 } else { 0 };
+        progress.taken = taken;
+        if taken >= progress.due {
+            (progress.due, progress.late) = (taken + unsent as u64, 0);
         } else {
-            looks.late += 1;
+            progress.late += 1;
         }
-        looks.still >= STILL_LOOKS_MAX || looks.late >= LATE_LOOKS_MAX
+        progress.still >= STILL_POLLS_MAX || progress.late >= LATE_POLLS_MAX
     }
 }
 
@@ -178,8 +179,8 @@ mod tests {
             let pace = Pace::default();
             (1..100).find(|look| pace.is_too_slow(look * taken_at_a_time, unsent))
         };
-        assert_eq!(looks_until_too_slow(0, 100), Some(u64::from(STILL_LOOKS_MAX)));
-        assert_eq!(looks_until_too_slow(1, 100), Some(u64::from(LATE_LOOKS_MAX) + 1));
+        assert_eq!(looks_until_too_slow(0, 100), Some(u64::from(STILL_POLLS_MAX)));
+        assert_eq!(looks_until_too_slow(1, 100), Some(u64::from(LATE_POLLS_MAX) + 1));
         assert_eq!(looks_until_too_slow(50, 100), None, "much waits, and soon it is taken");
         assert_eq!(looks_until_too_slow(0, 0), None, "there is nothing to take");
     }

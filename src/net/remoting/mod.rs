@@ -3,6 +3,7 @@
 //! Invariant: no bytes from a peer cause a panic, or an allocation larger than the bytes received. Answers that peers
 //! do not read stay within a bound for each connection, and within one for all connections of a server.
 
+mod address_limit;
 mod admission;
 mod backlog;
 pub mod binary_header;
@@ -18,7 +19,6 @@ pub mod limits;
 mod outbound;
 mod pending;
 pub mod responder;
-mod seats;
 pub mod server;
 mod shortcut;
 pub mod signature;
@@ -38,7 +38,7 @@ pub use server::{RemotingServer, ServerOptions, ServerSecurity};
 pub use shortcut::Shortcut;
 // The front end and the load generator use these, which a simulation does not have.
 #[cfg(not(madsim))]
-pub use seats::Seats;
+pub use address_limit::AddressLimit;
 #[cfg(not(madsim))]
 pub use socket::connect;
 pub use socket::listen_if_free;

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 
+use super::address_limit::AddressLimit;
 use super::admission::Admission;
 use super::backlog::{self, Backlog};
 use super::connection::{Connection, RequestHandler};
@@ -22,7 +23,6 @@ use super::limits::{
     ACCEPT_PAUSE, BACKLOG_BYTES_MAX, CLIENT_OUTBOUND_BYTES_MAX, CONNECTIONS_MAX, FRAME_BYTES_MAX,
     IDLE_CLOSE, IDLE_SWEEPS,
 };
-use super::seats::Seats;
 use super::shortcut::Shortcut;
 use super::socket;
 use crate::tls::{Port, Stream};
@@ -74,7 +74,7 @@ pub(super) struct Shared {
     handler: Arc<dyn RequestHandler>,
     connections: Mutex<BTreeMap<u64, Arc<Connection>>>,
     admission: Arc<Admission>,
-    seats: Arc<Seats>,
+    limit_per_address: Arc<AddressLimit>,
     backlog: Arc<Backlog>,
     /// Held by an accepting task until the new connection is in `connections`, so that each connection is counted.
     last_id: Mutex<u64>,
@@ -131,7 +131,7 @@ impl RemotingServer {
             backlog: Arc::new(Backlog::new(backlog_bytes_max)),
             options,
             tls: security.tls,
-            seats: Seats::new(security.connections_per_address_max),
+            limit_per_address: AddressLimit::new(security.connections_per_address_max),
             handler,
             connections: Mutex::default(),
             admission: Arc::default(),
@@ -264,7 +264,7 @@ async fn end_idle_and_slow(shared: Arc<Shared>) {
     tokio::pin!(stop);
     let mut sweep = tokio::time::interval(shared.options.idle_close / IDLE_SWEEPS);
     sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut look = tokio::time::interval(backlog::LOOK);
+    let mut look = tokio::time::interval(backlog::POLL_PERIOD);
     look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tokio::select! {
@@ -308,11 +308,11 @@ fn serve(stream: TcpStream, shared: &Arc<Shared>) {
     let connections = shared.connections.lock().len();
     let connections_max = shared.options.connections_max;
     let Some(stream) = shared.admission.admit(stream, connections, connections_max) else { return };
-    let seat = match stream.peer_addr() {
-        Ok(peer) => shared.seats.take(peer.ip()),
+    let permit = match stream.peer_addr() {
+        Ok(peer) => shared.limit_per_address.take(peer.ip()),
         Err(_) => None,
     };
-    let Some(seat) = seat else { return socket::reset(stream.into()) };
+    let Some(permit) = permit else { return socket::reset(stream.into()) };
     *last_id += 1;
     let id = *last_id;
     let opened = socket::prepare(&stream).and_then(|()| {
@@ -338,7 +338,7 @@ fn serve(stream: TcpStream, shared: &Arc<Shared>) {
             connection.run(stream, Some(Arc::clone(&shared.handler)), limits).await;
         }
         shared.connections.lock().remove(&id);
-        drop(seat);
+        drop(permit);
         shared.ended.notify_one();
     });
 }

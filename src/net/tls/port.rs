@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use raftmq_base::complaint::Complaint;
+use raftmq_base::log_throttle::LogThrottle;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::{Duration, timeout};
@@ -44,8 +44,8 @@ struct Inner {
     /// The key that decides this, for the log.
     mode_key: &'static str,
     handshakes: Semaphore,
-    refused_plain: Mutex<Complaint>,
-    failed: Mutex<Complaint>,
+    refused_plain: Mutex<LogThrottle>,
+    failed: Mutex<LogThrottle>,
 }
 
 impl std::fmt::Debug for Port {
@@ -155,7 +155,7 @@ impl Port {
     ) -> io::Result<Stream> {
         let peer = peer_of(&stream);
         // The semaphore is never closed.
-        let _seat = self.0.handshakes.acquire().await;
+        let _permit = self.0.handshakes.acquire().await;
         let acceptor = TlsAcceptor::from(config.current().await);
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the handshake took too long");
         let accepted = timeout(HANDSHAKE_MAX, acceptor.accept(buffered(stream))).await;

@@ -15,7 +15,7 @@ use tokio::time::{Duration, Instant};
 use super::certificate::TlsError;
 
 /// How often new connections look for changed files.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 type Make<T> = Box<dyn Fn() -> Result<T, TlsError> + Send + Sync>;
 
@@ -57,18 +57,18 @@ impl<T: Send + Sync + 'static> Renewed<T> {
     pub async fn current(self: &Arc<Self>) -> Arc<T> {
         {
             let mut state = self.state.lock();
-            if self.files.is_empty() || state.looked.elapsed() < LOOK_INTERVAL {
+            if self.files.is_empty() || state.looked.elapsed() < POLL_PERIOD {
                 return Arc::clone(&state.current);
             }
             state.looked = Instant::now();
         }
         let renewed = Arc::clone(self);
         // The only errors are a panic, which ends the process, and the end of the runtime.
-        let _ = tokio::task::spawn_blocking(move || renewed.look()).await;
+        let _ = tokio::task::spawn_blocking(move || renewed.poll()).await;
         Arc::clone(&self.state.lock().current)
     }
 
-    fn look(&self) {
+    fn poll(&self) {
         let seen = seen(&self.files);
         if self.state.lock().seen == seen {
             return;
@@ -96,11 +96,11 @@ impl<T: Send + Sync + 'static> Renewed<T> {
 }
 
 fn seen(files: &[PathBuf]) -> Vec<Option<Seen>> {
-    let look = |file| {
+    let poll = |file| {
         let data = fs::metadata(file).ok()?;
         Some(Seen { modified: data.modified().ok(), bytes: data.len(), inode: data.ino() })
     };
-    files.iter().map(look).collect()
+    files.iter().map(poll).collect()
 }
 
 #[cfg(test)]
@@ -128,7 +128,7 @@ mod tests {
         for (text, expected) in [("twenty", 1), ("300", 300)] {
             fs::write(&file, text).unwrap();
             assert_ne!(*renewed.current().await, 0, "it is not time to look");
-            renewed.look();
+            renewed.poll();
             assert_eq!(*renewed.current().await, expected);
         }
     }

@@ -42,7 +42,7 @@ pub enum Expression {
     /// is FALSE, also when negated.
     Looks {
         operand: Box<Expression>,
-        how: Look,
+        how: TextMatch,
         searched: Box<str>,
         negated: bool,
     },
@@ -59,7 +59,7 @@ pub enum Comparison {
 
 /// Where one text has to be in another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Look {
+pub enum TextMatch {
     Contains,
     StartsWith,
     EndsWith,
@@ -159,9 +159,9 @@ impl Expression {
                 };
                 let searched = searched.as_bytes();
                 let found = match how {
-                    Look::Contains => memmem::find(text, searched).is_some(),
-                    Look::StartsWith => text.starts_with(searched),
-                    Look::EndsWith => text.ends_with(searched),
+                    TextMatch::Contains => memmem::find(text, searched).is_some(),
+                    TextMatch::StartsWith => text.starts_with(searched),
+                    TextMatch::EndsWith => text.ends_with(searched),
                 };
                 Value::Boolean(!searched.is_empty() && found != *negated)
             }

@@ -3,7 +3,7 @@
 //! From the lowest to the highest precedence: OR, AND, equality, order and the other tests, then signs and NOT. So `NOT
 //! a = 1` means `(NOT a) = 1`, which is never true. `NOT (a = 1)` negates the comparison.
 
-use super::expression::{Comparison, Expression, Look};
+use super::expression::{Comparison, Expression, TextMatch};
 use super::token::{Keyword, Placed, Token, error_at, tokens};
 use super::{DEPTH_MAX, FilterError, NAMES_MAX, OPERATORS_MAX};
 
@@ -219,9 +219,9 @@ impl Parser<'_> {
         let how = match keyword {
             Keyword::Between => return self.between(left, begin, negated).map(Ok),
             Keyword::In => return self.one_of(&left, begin, negated).map(Ok),
-            Keyword::Contains => Look::Contains,
-            Keyword::StartsWith => Look::StartsWith,
-            Keyword::EndsWith => Look::EndsWith,
+            Keyword::Contains => TextMatch::Contains,
+            Keyword::StartsWith => TextMatch::StartsWith,
+            Keyword::EndsWith => TextMatch::EndsWith,
             _ => return Ok(Err(left)),
         };
         self.at += 1;

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use raft_log::{Claim, Standing};
 use tokio::time::{Duration, Instant};
 
-use crate::standing::Seat;
+use crate::standing::Electorate;
 
 /// The claims of this member, and those that the peers remember of it.
 pub(super) struct Claims {
@@ -100,16 +100,21 @@ impl Claims {
         self.own = self.own.max(self.under_way);
     }
 
-    pub(super) fn judge(&mut self, seat: Seat<'_>, patience: Duration, now: Instant) -> Verdict {
+    pub(super) fn judge(
+        &mut self,
+        electorate: Electorate<'_>,
+        patience: Duration,
+        now: Instant,
+    ) -> Verdict {
         let mut heard = self.remembered.iter().map(|(&peer, &heard)| (peer, heard));
         let older = heard.find(|(_, heard)| *heard > self.floor).or(self.missed.take());
         if let Some((peer, heard)) = older {
             return Verdict::Older { peer, heard };
         }
         let has_told = |id| self.remembered.contains_key(&id);
-        if seat.has_quorum(has_told) {
+        if electorate.has_quorum(has_told) {
             let since = *self.since.get_or_insert(now);
-            if seat.has_everybody(has_told) || now - since >= patience {
+            if electorate.has_everybody(has_told) || now - since >= patience {
                 return Verdict::Newest;
             }
         }
@@ -138,7 +143,7 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(1);
 
     fn judge(claims: &mut Claims, members: u64, patience: Duration, now: Instant) -> Verdict {
-        claims.judge(Seat { member: 1, group: &group_of(members) }, patience, now)
+        claims.judge(Electorate { member: 1, group: &group_of(members) }, patience, now)
     }
 
     fn claim(term: u64, index: u64) -> Claim {

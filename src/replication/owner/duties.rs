@@ -70,7 +70,7 @@ pub(super) struct Members<D: Disk> {
     pub(super) asked: Option<(MemberChange, ChangeReply)>,
     /// The term and the version of this member's last proposal.
     pub(super) proposed: (u64, u64),
-    pub(super) look_at: Instant,
+    pub(super) poll_at: Instant,
     /// The commit index at the last look of this change.
     pub(super) committed_before: Option<u64>,
 }
@@ -83,7 +83,7 @@ impl<D: Disk> Members<D> {
             store_at: None,
             asked: None,
             proposed: (0, 0),
-            look_at: now,
+            poll_at: now,
             committed_before: None,
         }
     }

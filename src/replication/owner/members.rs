@@ -18,7 +18,7 @@ use crate::machine::{Refusal, Sequencer};
 use crate::{MemberName, conf_change};
 
 /// How often a leader tries the next step. A learner has caught up if it holds what was committed that long ago.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_PERIOD: Duration = Duration::from_millis(200);
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// False before this member is added to its group, and after it was removed or fenced. It then takes no part.
@@ -52,9 +52,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return Ok(());
         }
         let adopted = self.peers.roster().adopt(&self.members.file);
-        let lacks_room = matches!(adopted, Err(LogError::NoSpace { .. }));
-        self.members.store_at = lacks_room.then(|| Instant::now() + LOOK);
-        if lacks_room || !adopted? {
+        let lacks_space = matches!(adopted, Err(LogError::NoSpace { .. }));
+        self.members.store_at = lacks_space.then(|| Instant::now() + POLL_PERIOD);
+        if lacks_space || !adopted? {
             return Ok(());
         }
         let current = self.peers.roster().membership();
@@ -72,7 +72,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.members.committed_before = None;
         self.peers.follow_roster();
         self.observe_role();
-        self.report_to_all(Saying::News);
+        self.report_to_all(Saying::Update);
         self.status.tick();
         self.log_members();
         Ok(())
@@ -118,7 +118,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 let conf_state = conf_change::conf_state(&self.raft.raft);
                 message.mut_snapshot().mut_metadata().set_conf_state(conf_state);
                 // The snapshot may replace entries that changed the members. Its handshake has told the result.
-                !self.peers.roster().has_news()
+                !self.peers.roster().has_changed()
             }
             _ => true,
         }
@@ -134,10 +134,10 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return;
         }
         let now = Instant::now();
-        if now < self.members.look_at {
+        if now < self.members.poll_at {
             return;
         }
-        self.members.look_at = now + LOOK;
+        self.members.poll_at = now + POLL_PERIOD;
         let committed = self.members.committed_before.replace(self.raft.raft.raft_log.committed);
         if !self.may_change() {
             return;

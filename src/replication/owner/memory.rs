@@ -6,7 +6,7 @@ use tokio::time::{Duration, Instant};
 
 use super::claims::Claims;
 use crate::standing::Reports;
-use crate::wire::{Room, StandingReport};
+use crate::wire::{DiskSpace, StandingReport};
 
 /// How often a member that is not sure of its memory asks for reports.
 pub(super) const ASK_EVERY: Duration = Duration::from_millis(250);
@@ -23,7 +23,7 @@ pub(super) const NEXT_WARNING: Duration = Duration::from_secs(60);
 /// Why a report is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Saying {
-    News,
+    Update,
     Question,
     Answer,
 }
@@ -40,12 +40,12 @@ pub(super) struct Memory {
     pub(super) ask_at: Instant,
     pub(super) warn_at: Instant,
     /// A new report has not been judged yet.
-    pub(super) news: bool,
+    pub(super) has_new_report: bool,
     pub claims: Claims,
     /// This member has a reason not to lead.
     pub yields: bool,
     /// The room on this member's disk, and its used space in percent, as the peers were told.
-    pub told_disk: (Room, u8),
+    pub told_disk: (DiskSpace, u8),
 }
 
 impl Memory {
@@ -59,9 +59,9 @@ impl Memory {
             since: None,
             ask_at: now,
             warn_at: now + FIRST_WARNING,
-            news: true,
+            has_new_report: true,
             yields: false,
-            told_disk: (Room::Ample, 0),
+            told_disk: (DiskSpace::Ample, 0),
         }
     }
 
@@ -86,8 +86,8 @@ impl Memory {
     }
 
     /// Whether a report has to be judged before further messages are read.
-    pub fn has_news(&self) -> bool {
-        self.news && !self.is_whole()
+    pub fn has_changed(&self) -> bool {
+        self.has_new_report && !self.is_whole()
     }
 
     /// The reports to judge by. A member that lost votes or entries uses only answers to its own questions: a peer
@@ -131,8 +131,8 @@ impl Memory {
     }
 
     /// How much room a peer's disk has, by its last report.
-    pub fn room_of(&self, peer: u64) -> Room {
-        self.reports.get(&peer).map_or(Room::Ample, StandingReport::room)
+    pub fn space_of(&self, peer: u64) -> DiskSpace {
+        self.reports.get(&peer).map_or(DiskSpace::Ample, StandingReport::space)
     }
 
     /// Used space of a peer's disk in percent, by its last report.

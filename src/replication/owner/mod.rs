@@ -9,7 +9,9 @@
 //! with "unknown" when the owner abandons it.
 
 mod claims;
+mod commit_notices;
 mod committed;
+mod disk_space;
 mod duties;
 mod fetch;
 mod hint;
@@ -17,7 +19,6 @@ mod history;
 mod lead;
 mod members;
 mod memory;
-mod news;
 mod older_copy;
 mod pace;
 mod persist;
@@ -25,7 +26,6 @@ mod promises;
 mod proposals;
 mod reads;
 mod ready;
-mod room;
 mod standing;
 mod status;
 mod status_publisher;
@@ -44,7 +44,6 @@ use tokio::time::{Duration, Instant};
 use super::applier::Applier;
 use super::disks::Disks;
 use super::fatal::{MemberError, end_member};
-use super::figures::ReplicaFigures;
 use super::group_clock::GroupClock;
 use super::handle::Command;
 use super::heard;
@@ -54,13 +53,14 @@ use super::options::ReplicaOptions;
 use super::peers::Peers;
 use super::peers::peer::PeerEvent;
 use super::queue::ProposalQueue;
+use super::stats::ReplicaFigures;
 use super::wire::Parcel;
 use crate::MemberName;
 use crate::alarm::Alarm;
+use commit_notices::CommitNotices;
 use duties::{Fetches, Leading, Members, Naming, Transfer};
 use hint::Hint;
 use memory::{Memory, Saying};
-use news::CommitNews;
 use pace::Pace;
 use persist::Persist;
 use promises::Promises;
@@ -72,7 +72,7 @@ use status_publisher::StatusPublisher;
 const EVENTS_PER_TURN: usize = 128;
 /// How often a member with a full disk tries to write again, and an idle log fills its next segment
 /// further.
-const ROOM_LOOK: Duration = Duration::from_millis(200);
+const SPACE_POLL: Duration = Duration::from_millis(200);
 /// An orderly stop waits this long for uncommitted entries and for another leader. A handover that began in this time
 /// may finish.
 const STOP_PATIENCE: Duration = Duration::from_millis(1500);
@@ -109,7 +109,7 @@ struct Election {
 /// Times at which the owner acts without being asked.
 struct Timers {
     next_tick: Instant,
-    next_room_look: Instant,
+    next_space_poll: Instant,
     alarm: Alarm,
 }
 
@@ -137,7 +137,7 @@ pub(super) struct Owner<D: Disk, S: Sequencer> {
     timers: Timers,
     status: StatusPublisher,
     stopping: Option<Stopping>,
-    news: CommitNews,
+    commit_notices: CommitNotices,
     memory: Memory,
     /// The leader's log contradicts an entry that is committed here.
     contradicted: Option<MemberError>,
@@ -170,7 +170,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let now = Instant::now();
         let timers = Timers {
             next_tick: now + Duration::from_millis(parts.options.tick_ms),
-            next_room_look: now + ROOM_LOOK,
+            next_space_poll: now + SPACE_POLL,
             alarm: Alarm::new(),
         };
         let applied = parts.applier.applied();
@@ -199,7 +199,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             unreachable: BTreeSet::new(),
             timers,
             stopping: None,
-            news: CommitNews::default(),
+            commit_notices: CommitNotices::default(),
             contradicted: None,
             figures: parts.figures,
             clock: parts.clock,
@@ -293,7 +293,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if let Some(hint) = &self.election.hint {
             timer = timer.min(hint.at());
         }
-        if let Some(due) = self.news.due() {
+        if let Some(due) = self.commit_notices.due() {
             timer = timer.min(due);
         }
         tokio::select! {
@@ -322,7 +322,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     fn take_events(&mut self) -> bool {
         for _ in 0..EVENTS_PER_TURN {
-            if self.memory.has_news() {
+            if self.memory.has_changed() {
                 return true;
             }
             match self.inbox.events.try_recv() {
@@ -367,7 +367,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if kind == MessageType::MsgHeartbeat && self.misses_entries(&message) {
             return;
         }
-        if kind == MessageType::MsgAppend && !self.has_room_for(&message) {
+        if kind == MessageType::MsgAppend && !self.has_space_for(&message) {
             return;
         }
         if kind == MessageType::MsgAppend
@@ -431,13 +431,13 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         self.pursue_standing();
         self.tell_claim(now);
-        self.tell_room();
+        self.report_space();
         self.judge_pace(now);
         self.observe_role();
         self.expire_transfer();
         self.status.tick();
-        if now >= self.timers.next_room_look {
-            self.timers.next_room_look = now + ROOM_LOOK;
+        if now >= self.timers.next_space_poll {
+            self.timers.next_space_poll = now + SPACE_POLL;
             self.raft.store().look_for_space()?;
             self.raft.store().fill_at_rest();
             self.persist.try_again();
@@ -455,7 +455,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     fn tell_commit(&mut self) {
         let committed = self.raft.raft.raft_log.committed;
         let leads = self.leading.is_some();
-        if self.news.is_overdue(leads.then_some(committed), Instant::now()) {
+        if self.commit_notices.is_overdue(leads.then_some(committed), Instant::now()) {
             self.raft.ping();
         }
     }
@@ -496,7 +496,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             self.unreachable.insert(peer);
         } else {
             self.hear_claim(peer);
-            let saying = if self.memory.asks() { Saying::Question } else { Saying::News };
+            let saying = if self.memory.asks() { Saying::Question } else { Saying::Update };
             self.report_to(peer, saying);
         }
     }

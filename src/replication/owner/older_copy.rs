@@ -12,7 +12,7 @@ use super::memory::Saying;
 use crate::MemberName;
 use crate::fatal::MemberError;
 use crate::machine::Sequencer;
-use crate::standing::Seat;
+use crate::standing::Electorate;
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Takes over the claim that a newly connected peer remembers of this member's earlier
@@ -45,10 +45,10 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if matches!(standing, Standing::New | Standing::Lost) {
             return Ok(());
         }
-        let seat = Seat { member: self.options.member, group: &self.members.current };
+        let electorate = Electorate { member: self.options.member, group: &self.members.current };
         let patience = Duration::from_millis(self.options.election_timeout_ms);
         let claims = &mut self.memory.claims;
-        match claims.judge(seat, patience, Instant::now()) {
+        match claims.judge(electorate, patience, Instant::now()) {
             Verdict::Older { peer, heard } => self.give_up_directory(peer, heard).await,
             Verdict::Newest if !claims.settled => {
                 claims.settled = true;
@@ -99,7 +99,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     pub(super) fn tell_claim(&mut self, now: Instant) {
         let interval = Duration::from_millis(self.options.heartbeat_interval_ms);
         if self.memory.claims.is_due(now, interval) {
-            self.report_to_all(Saying::News);
+            self.report_to_all(Saying::Update);
         }
     }
 

@@ -42,7 +42,7 @@ pub(super) struct Pace {
     slow_since: Option<Instant>,
     slow_syncs: u32,
     /// A sync has ended since the last judgement.
-    news: bool,
+    has_new_sample: bool,
     /// Leadership was offered, and no member has taken over yet.
     gave: bool,
     not_before: Option<Instant>,
@@ -66,7 +66,7 @@ impl Pace {
             syncing: None,
             slow_since: None,
             slow_syncs: 0,
-            news: false,
+            has_new_sample: false,
             gave: false,
             not_before: None,
         }
@@ -106,7 +106,7 @@ impl Pace {
         if took_us >= self.floor_us {
             self.follower_us = average(self.follower_us, syncing.followed_us.unwrap_or(took_us));
         }
-        self.news = true;
+        self.has_new_sample = true;
         if self.is_slow(self.own_us, self.follower_us) {
             self.slow_since.get_or_insert(syncing.began);
             self.slow_syncs += 1;
@@ -125,18 +125,18 @@ impl Pace {
     /// Whether another member should lead. Judged only when a sync has just ended, or takes too
     /// long.
     pub fn gives_up(&mut self, now: Instant) -> bool {
-        let mut news = std::mem::take(&mut self.news);
+        let mut has_new_sample = std::mem::take(&mut self.has_new_sample);
         let mut lasting = self.slow_syncs >= SYNCS_MIN;
         if let Some(Syncing { began, followed_us: Some(followed_us), .. }) = self.syncing
             && self.is_slow(micros(now - began), followed_us)
         {
             self.slow_since.get_or_insert(began);
-            news = true;
+            has_new_sample = true;
             lasting |= now - began >= WINDOW;
         }
         let allowed = self.not_before.is_none_or(|at| now >= at);
         let sustained = self.slow_since.is_some_and(|since| now - since >= WINDOW);
-        news && lasting && sustained && allowed
+        has_new_sample && lasting && sustained && allowed
     }
 
     /// Leadership was offered to another member.

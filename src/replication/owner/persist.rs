@@ -55,7 +55,7 @@ pub(super) struct Persist {
     /// Something was appended that not even the running sync covers.
     dirty: bool,
     /// The last sync failed because the disk is full.
-    lacks_room: bool,
+    lacks_space: bool,
     /// Nothing is written before the next look for room.
     held: bool,
     /// When the running sync began, if it makes something durable.
@@ -70,7 +70,7 @@ impl Persist {
             waiting: VecDeque::new(),
             syncing: None,
             dirty: false,
-            lacks_room: false,
+            lacks_space: false,
             held: false,
             began: None,
             next_background_sync: now + BACKGROUND_SYNC,
@@ -104,8 +104,8 @@ impl Persist {
     }
 
     /// Whether the last sync failed because the disk is full.
-    pub fn lacks_room(&self) -> bool {
-        self.lacks_room
+    pub fn lacks_space(&self) -> bool {
+        self.lacks_space
     }
 
     /// Allows the next attempt after the disk was full.
@@ -157,9 +157,9 @@ impl Persist {
         let (covered, term) = (*covered, *term);
         let result = sync.as_mut().await;
         self.syncing = None;
-        self.lacks_room = matches!(result, Err(LogError::NoSpace { .. }));
-        self.held = self.lacks_room;
-        self.dirty |= self.lacks_room;
+        self.lacks_space = matches!(result, Err(LogError::NoSpace { .. }));
+        self.held = self.lacks_space;
+        self.dirty |= self.lacks_space;
         result?;
         let began = self.began.take();
         let mut released = Released { term, number: 0, messages: Vec::new(), began };

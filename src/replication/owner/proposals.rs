@@ -193,9 +193,13 @@ impl<S: Sequencer> Proposals<S> {
     }
 
     /// Refuses proposals below an urgency, or all of them if the disk has no room for their weight.
-    pub fn refuse_less_urgent(&mut self, least: Urgency, has_room_for: impl FnOnce(usize) -> bool) {
+    pub fn refuse_less_urgent(
+        &mut self,
+        least: Urgency,
+        has_space_for: impl FnOnce(usize) -> bool,
+    ) {
         self.take(1);
-        let takes_any = has_room_for(self.waiting_bytes);
+        let takes_any = has_space_for(self.waiting_bytes);
         self.refuse_unless(&Refusal::Overloaded, |proposal| {
             takes_any && S::urgency(proposal) >= least
         });

@@ -16,9 +16,9 @@ use super::Owner;
 use super::persist::Need;
 use crate::applier::Work;
 use crate::fatal::MemberError;
-use crate::figures::microseconds;
 use crate::machine::Sequencer;
 use crate::options::FlushMode;
+use crate::stats::microseconds;
 use crate::wire::Parcel;
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
@@ -128,7 +128,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 self.persist.begin(Box::pin(written), wanted, self.promises.durable_term());
             }
             Need::Durable => {
-                if !self.persist.lacks_room() {
+                if !self.persist.lacks_space() {
                     // A sync that is tried again still counts from its first attempt.
                     self.pace_sync(now);
                 }
@@ -151,7 +151,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             }
         }
         // Before the leader hears that entries are stored, it hears that there is no room for more.
-        self.tell_room();
+        self.report_space();
         self.send(released.messages);
         self.raft.on_persist_ready(released.number);
     }
@@ -160,7 +160,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         for mut message in messages {
             let to = message.to;
             self.lineage.stamp(&mut message);
-            self.news.sent(&message);
+            self.commit_notices.sent(&message);
             if message.get_msg_type() == MessageType::MsgSnapshot {
                 self.peers.send_snapshot(message);
             } else if !self.peers.send(Parcel::Raft(message)) {
@@ -186,7 +186,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 released => self.synced(released?),
             }
         }
-        if self.persist.lacks_room() {
+        if self.persist.lacks_space() {
             // The entries that wait to be written are removed with the log, which also frees their
             // room.
             self.persist.hush();
@@ -206,14 +206,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let state = BoundarySnapshot::from_raft(&snapshot)?.state;
         while let Err(error) = self.raft.mut_store().install_snapshot(&snapshot) {
-            self.wait_for_room(error).await?;
+            self.wait_for_space(error).await?;
         }
         let entries = ready.take_entries();
         if !entries.is_empty() {
             self.append(&entries).await?;
         }
         while let Err(error) = self.raft.mut_store().begin_sync().await {
-            self.wait_for_room(error).await?;
+            self.wait_for_space(error).await?;
         }
         self.promises.stored(self.promises.given().term);
         let log = self.raft.store();

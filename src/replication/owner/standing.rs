@@ -20,7 +20,7 @@ use crate::fatal::MemberError;
 use crate::history::Founding;
 use crate::machine::Sequencer;
 use crate::options::FlushMode;
-use crate::standing::{self, NOBODY, Own, Patience, Seat};
+use crate::standing::{self, Electorate, NOBODY, Own, Patience};
 use crate::wire::{Parcel, StandingReport};
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
@@ -40,7 +40,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let unsynced = self.options.flush_mode == FlushMode::Async;
         while let Err(error) = self.raft.mut_store().answer_unsynced(unsynced) {
-            self.wait_for_room(error).await?;
+            self.wait_for_space(error).await?;
         }
         // Entries found at the start are synced once more before they are claimed.
         self.persist.mark_dirty();
@@ -69,7 +69,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         {
             self.change_standing(next).await?;
         }
-        self.memory.news = false;
+        self.memory.has_new_report = false;
         Ok(())
     }
 
@@ -80,10 +80,10 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         mistake!(LostDiskVotesAtOnce => if standing == Standing::Lost { return Ok(Some(Standing::Voter)) });
         let now = Instant::now();
-        let seat = Seat { member: self.options.member, group: &self.members.current };
-        let reports = self.memory.heard(seat.group);
+        let electorate = Electorate { member: self.options.member, group: &self.members.current };
+        let reports = self.memory.heard(electorate.group);
         let has_reported = |id| reports.contains_key(&id);
-        let since = match seat.has_quorum(has_reported) {
+        let since = match electorate.has_quorum(has_reported) {
             true => self.memory.since.or(Some(now)),
             false => None,
         };
@@ -94,8 +94,11 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             founding: self.founding(),
             is_empty: self.raft.raft.raft_log.last_index() == 0,
         };
-        let next = standing::next(standing, &reports, seat, patience, own);
-        if standing == Standing::Doubtful && next.is_some() && !seat.has_everybody(has_reported) {
+        let next = standing::next(standing, &reports, electorate, patience, own);
+        if standing == Standing::Doubtful
+            && next.is_some()
+            && !electorate.has_everybody(has_reported)
+        {
             tracing::error!(
                 group = %self.options.group, heard = ?reports.keys().collect::<Vec<_>>(),
                 "going on without an answer of every member: messages that were acknowledged right \
@@ -148,7 +151,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             "only a new member founds a group"
         );
         while let Err(error) = self.raft.mut_store().set_standing(next) {
-            self.wait_for_room(error).await?;
+            self.wait_for_space(error).await?;
         }
         let former = std::mem::replace(&mut self.memory.standing, next);
         self.memory.since = None;
@@ -191,7 +194,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 tracing::info!(group = %self.options.group, "the group is new");
             }
         }
-        self.report_to_all(Saying::News);
+        self.report_to_all(Saying::Update);
         Ok(())
     }
 
@@ -217,12 +220,12 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if report.answers {
             self.memory.answers.insert(from, report.clone());
         }
-        self.observe_room_of(from, report.room());
+        self.observe_space_of(from, report.space());
         self.memory.reports.insert(from, report);
         if asks {
             self.report_to(from, Saying::Answer);
         }
-        self.memory.news = true;
+        self.memory.has_new_report = true;
     }
 
     /// Resets the progress of a peer that lost entries which it had acknowledged.
@@ -254,7 +257,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             self.raft.raft.election_elapsed += 1;
             return;
         }
-        self.memory.news = true;
+        self.memory.has_new_report = true;
         let now = Instant::now();
         if now >= self.memory.ask_at {
             self.memory.ask_at = now + ASK_EVERY;
@@ -321,7 +324,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             answers: saying == Saying::Answer,
             claim_term: claim.term,
             claim_index: claim.index,
-            room: self.memory.told_disk.0 as i32,
+            space: self.memory.told_disk.0 as i32,
             disk_used_percent: self.memory.told_disk.1.into(),
             members_version,
             first_voters: match members_version {

@@ -121,7 +121,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     fn set_yields(&mut self, yields: bool) {
         if std::mem::replace(&mut self.memory.yields, yields) != yields {
-            self.report_to_all(Saying::News);
+            self.report_to_all(Saying::Update);
         }
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use prost::Message as _;
 use raft_log::{Claim, Membership};
-use raftmq_base::complaint::Complaint;
+use raftmq_base::log_throttle::LogThrottle;
 use raftmq_base::open_files::{self, OpenFiles};
 use raftmq_net::tls::Stream;
 use tokio::net::{TcpListener, TcpStream};
@@ -48,7 +48,7 @@ pub(super) struct Acceptor {
     pub source: Arc<dyn EntrySource>,
     /// Where messages go; `None` while this member's log is being repaired.
     pub member: Option<(mpsc::Sender<PeerEvent>, PeerBounds)>,
-    pub last_refusal: Mutex<Complaint>,
+    pub last_refusal: Mutex<LogThrottle>,
 }
 
 /// Accepts connections until it is dropped.

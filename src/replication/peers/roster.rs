@@ -28,7 +28,7 @@ pub(crate) struct Roster {
     /// The newest membership of which this member has heard.
     newest: Mutex<Arc<Membership>>,
     /// Wakes the task that adopts memberships.
-    pub news: Arc<Notify>,
+    pub wakeup: Arc<Notify>,
     leads: AtomicBool,
     /// The history to which the membership belongs.
     pub lineage: Arc<Lineage>,
@@ -42,8 +42,8 @@ impl Roster {
         history: HistoryFile<D>,
         has_entries: bool,
     ) -> Result<Arc<Roster>, LogError> {
-        let news = Arc::default();
-        let lineage = Lineage::open(&options.group, history, has_entries, Arc::clone(&news))?;
+        let wakeup = Arc::default();
+        let lineage = Lineage::open(&options.group, history, has_entries, Arc::clone(&wakeup))?;
         let membership = Arc::new(membership);
         let roster = Roster {
             member: options.member,
@@ -52,7 +52,7 @@ impl Roster {
             adopted: watch::Sender::new(Arc::clone(&membership)),
             table: Mutex::default(),
             newest: Mutex::new(Arc::clone(&membership)),
-            news,
+            wakeup,
             lineage: Arc::new(lineage),
             leads: AtomicBool::new(false),
         };
@@ -86,7 +86,7 @@ impl Roster {
         let mut newest = self.newest.lock();
         if membership.version > newest.version {
             *newest = Arc::new(membership);
-            self.news.notify_one();
+            self.wakeup.notify_one();
         }
     }
 
@@ -98,13 +98,13 @@ impl Roster {
     }
 
     /// Whether this member has heard of a membership that it has not adopted.
-    pub fn has_news(&self) -> bool {
+    pub fn has_changed(&self) -> bool {
         self.newest.lock().version > self.adopted.borrow().version
     }
 
     /// Stores and adopts the newest membership, if it is new. Only one task calls this.
     pub fn adopt<D: Disk>(&self, file: &MembersFile<D>) -> Result<bool, LogError> {
-        if !self.has_news() {
+        if !self.has_changed() {
             return Ok(false);
         }
         let newest = Arc::clone(&self.newest.lock());

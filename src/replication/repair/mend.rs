@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use raft_log::{DamagedEntry, Disk, LogIndex, LogReader, MendError, Mended, Position};
-use raftmq_base::complaint::Complaint;
+use raftmq_base::log_throttle::LogThrottle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -90,7 +90,7 @@ impl<D: Disk> Mender<D> {
     /// and returns it.
     pub(super) async fn mend(&self, give_up: bool) -> Option<Hopeless> {
         let mut backoff = Backoff::new(self.identity.instance);
-        let mut complaint = Complaint::default();
+        let mut throttle = LogThrottle::default();
         let mut waiting = Waiting::default();
         loop {
             let round = self.round(&mut waiting).await;
@@ -101,7 +101,7 @@ impl<D: Disk> Mender<D> {
             if give_up && let Some(hopeless) = round.hopeless() {
                 return Some(hopeless);
             }
-            if complaint.is_due(text.clone()) {
+            if throttle.is_due(text.clone()) {
                 tracing::warn!(
                     group = %self.identity.group, reason = %text,
                     "no peer gives the damaged entries of the log; asking again"

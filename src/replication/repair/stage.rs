@@ -12,7 +12,7 @@ use raft_log::{
     BoundarySnapshot, Damage, DamagedEntry, DamagedLog, Disk, HeadlessLog, HistoryFile, Log,
     LogError, LogIndex, LogOptions, MembersFile, Opened, Patch, Position,
 };
-use raftmq_base::complaint::Complaint;
+use raftmq_base::log_throttle::LogThrottle;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -165,7 +165,7 @@ impl<D: Disk> Stage<D> {
         let door = RepairDoor::new(&self.identity, source);
         let follow_members = async {
             loop {
-                self.identity.roster.news.notified().await;
+                self.identity.roster.wakeup.notified().await;
                 if let Some(error) = self.identity.roster.lineage.take_failure() {
                     return error;
                 }
@@ -186,7 +186,7 @@ impl<D: Disk> Stage<D> {
     /// Whether these are still all peers: their answers may have named other members.
     fn are_all(&self, peers: &PeerTable) -> bool {
         let roster = &self.identity.roster;
-        !roster.has_news() && Arc::ptr_eq(peers, &roster.table())
+        !roster.has_changed() && Arc::ptr_eq(peers, &roster.table())
     }
 
     /// Repairs the first damage. When no member has the missing entries, the log begins behind the
@@ -348,19 +348,19 @@ impl<D: Disk> Stage<D> {
 /// Repeated rounds of asking all peers.
 struct Rounds {
     backoff: Backoff,
-    complaint: Complaint,
+    throttle: LogThrottle,
 }
 
 impl Rounds {
     fn new(identity: &Identity) -> Rounds {
-        Rounds { backoff: Backoff::new(identity.instance), complaint: Complaint::default() }
+        Rounds { backoff: Backoff::new(identity.instance), throttle: LogThrottle::default() }
     }
 
     /// Called when no peer could help. Logs the reason if it is new, and waits before the next
     /// round.
     async fn failed(&mut self, problems: &[String], tell: impl FnOnce(&str)) {
         let reason = problems.join("; ");
-        if self.complaint.is_due(reason.clone()) {
+        if self.throttle.is_due(reason.clone()) {
             tell(&reason);
         }
         sleep(self.backoff.next()).await;

@@ -14,15 +14,15 @@ use tokio::time::Instant;
 
 use super::answer::{Failure, Outcome, success};
 use super::audit_record::{Change, Operator, shortened};
+use super::auth;
 use super::core::Core;
-use super::entrance;
 use super::forward::{born_host, lead_or_forward};
 
 impl Operator {
     /// The sender of a request, if that is an operator's change.
     pub fn of(command: &RemotingCommand, peer: SocketAddr) -> Option<Operator> {
         is_change(command.code).then(|| Operator {
-            user: entrance::sender(command).user.unwrap_or_default().to_owned(),
+            user: auth::sender(command).user.unwrap_or_default().to_owned(),
             address: born_host(command, peer).to_string(),
             request: request::name(command.code).unwrap_or_default(),
         })

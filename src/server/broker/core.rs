@@ -29,12 +29,12 @@ use super::clients::known_lists::KnownLists;
 use super::clients::manager::ClientManager;
 use super::consume::Consuming;
 use super::disk::LogDisk;
-use super::figures::counters::BrokerStats;
 use super::lead::agreement::Agreement;
 use super::lead::registrar::Registrar;
 use super::live::LiveSettings;
 use super::produce::Producing;
 use super::seen_callers::{DeniedLog, SeenUsers};
+use super::stats::counters::BrokerStats;
 use crate::config::BrokerConfig;
 
 /// The addresses and the start time of a broker.
@@ -198,11 +198,11 @@ impl Core {
                 format!("the broker[{}] sending message is forbidden", self.identity.told_address);
             return Err(Failure::new(response::NO_PERMISSION, remark));
         }
-        self.check_room()
+        self.check_disk_space()
     }
 
     /// Refuses a message if the disks are full that the group needs to store it.
-    pub fn check_room(&self) -> Result<(), Failure> {
+    pub fn check_disk_space(&self) -> Result<(), Failure> {
         let disks = *self.disks.borrow();
         if disks.lacks_own_room || self.disk.is_full() {
             let remark = "the broker's disk is full; free space or add brokers";
@@ -218,7 +218,7 @@ impl Core {
 
     /// Why a proposal was refused. When disks are full, a leader refuses as if it were overloaded.
     pub fn why_refused(&self, refusal: Refusal) -> Failure {
-        match (&refusal, self.check_room()) {
+        match (&refusal, self.check_disk_space()) {
             (Refusal::Overloaded, Err(full)) => full,
             _ => refusal.into(),
         }

@@ -23,8 +23,8 @@ use super::core::Core;
 use super::fields::{body, header};
 use super::forward::lead_or_forward;
 use super::{
-    audit, clients, consume, entrance, figures, follower_read, lead, long_names, operate, produce,
-    repair_wait,
+    audit, auth, clients, consume, follower_read, lead, long_names, operate, produce, repair_wait,
+    stats,
 };
 
 /// Handles the requests of clients, tools and other members to one broker.
@@ -42,7 +42,7 @@ impl Dispatcher {
 impl RequestHandler for Dispatcher {
     fn handle(&self, mut request: Request) {
         let core = &self.core;
-        let caller = match entrance::admit(core, &mut request) {
+        let caller = match auth::admit(core, &mut request) {
             Ok(caller) => caller,
             Err(failure) => return refuse(request.responder, &failure),
         };
@@ -59,7 +59,7 @@ impl RequestHandler for Dispatcher {
             request::TELL_FRONT_END_CLIENTS => clients::heartbeat::front_end(core, request),
             code => match Duty::of(code) {
                 Some(duty) => {
-                    entrance::sent_by(&mut request.command, &caller);
+                    auth::sent_by(&mut request.command, &caller);
                     spawn(core, request, duty);
                 }
                 None => {
@@ -383,9 +383,9 @@ async fn carry_out(
         | request::AUTH_LIST_ACL => access::read(core, command).await,
         request::GET_AUDIT_LOG => access::audit_log(core, command).await,
         request::NOTE_CHANGE => audit::take(core, command).await,
-        request::CHECK_ACCESS => entrance::check(core, command),
+        request::CHECK_ACCESS => auth::check(core, command),
         request::GET_BROKER_RUNTIME_INFO => broker::runtime_info(core).await,
-        request::VIEW_BROKER_STATS_DATA => figures::named::view(core, &header(command)?),
+        request::VIEW_BROKER_STATS_DATA => stats::named::view(core, &header(command)?),
         request::GET_BROKER_HA_STATUS => replication::ha_status(core),
         request::GET_BROKER_EPOCH_CACHE => replication::epochs(core),
         request::CLEAN_EXPIRED_CONSUMEQUEUE => upkeep::clean_expired_queues(),

@@ -22,7 +22,7 @@ use super::consume::{catch_up, pop};
 use super::core::Core;
 
 /// The longest wait before the leader is looked up again.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
 /// The field that marks a forwarded request.
 pub const HOP: &str = "raftHop";
 /// Address of the client that a forwarded request came from.
@@ -167,10 +167,10 @@ async fn changed_before<T>(
     // The status does not show every change: the leader's address arrives with its connection, and a newly elected
     // leader may not know yet that it leads. So the caller checks again after a short time.
     let left = deadline.saturating_duration_since(Instant::now());
-    match timeout(left.min(LOOK_AGAIN), status.changed()).await {
+    match timeout(left.min(POLL_PERIOD), status.changed()).await {
         Ok(Ok(())) => true,
         Ok(Err(_)) => false,
-        Err(_) => left > LOOK_AGAIN,
+        Err(_) => left > POLL_PERIOD,
     }
 }
 

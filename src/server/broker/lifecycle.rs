@@ -36,7 +36,7 @@ use super::answer::{Failure, refuse};
 use super::clients::front_ends::FrontEnds;
 use super::clients::known_lists::KnownLists;
 use super::clients::manager::ClientManager;
-use super::clients::news;
+use super::clients::notify;
 use super::consume::long_polling::LongPolling;
 use super::consume::pop::lite::subscriptions::LiteSubscriptions;
 use super::consume::pop::waiting::WaitingPops;
@@ -45,7 +45,6 @@ use super::core::{Core, Identity};
 use super::disk::LogDisk;
 use super::dispatch::Dispatcher;
 use super::error::BrokerError;
-use super::figures::counters::BrokerStats;
 use super::lead::agreement::{Agreement, Distrust};
 use super::lead::duties::{self, Effects};
 use super::lead::registrar::Registrar;
@@ -54,13 +53,14 @@ use super::live::LiveSettings;
 use super::produce::Producing;
 use super::secured::Secured;
 use super::seen_callers::{DeniedLog, SeenUsers};
-use super::{entrance, room};
+use super::stats::counters::BrokerStats;
+use super::{auth, disk_reserve};
 use crate::config::BrokerConfig;
 
 #[cfg(not(madsim))]
-use super::figures::exporter::Exporter;
-#[cfg(not(madsim))]
 use super::grpc_port;
+#[cfg(not(madsim))]
+use super::stats::exporter::Exporter;
 #[cfg(not(madsim))]
 use super::vip_port;
 #[cfg(not(madsim))]
@@ -72,7 +72,7 @@ const FULL_PERCENT: u8 = 95;
 const SETTLE_LIMIT: Duration = Duration::from_secs(2);
 /// How long it then waits until the name servers know the new leader.
 const SUCCESSOR_LIMIT: Duration = Duration::from_secs(2);
-const SUCCESSOR_LOOK: Duration = Duration::from_millis(20);
+const SUCCESSOR_POLL: Duration = Duration::from_millis(20);
 
 /// A running member of a broker group.
 pub struct Broker {
@@ -150,7 +150,7 @@ impl Broker {
         distrust: Option<Distrust>,
     ) -> Result<Broker, BrokerError> {
         let listen = Listen::Address(one.own_peer().address());
-        let members_on_disk = room::members_on_disk(host, all, one);
+        let members_on_disk = disk_reserve::members_on_disk(host, all, one);
         Self::start_from(host, one.clone(), listen, distrust, members_on_disk).await
     }
 
@@ -218,7 +218,7 @@ impl Broker {
         // Removed entries are deleted before anything else is written, because the disk may be full.
         log.compact_to(group.view.min_position()).map_err(StartError::from)?;
         let disk_bytes = host.disk_space()(root).map(|space| space.total_bytes / members_on_disk);
-        log.set_reserve_bytes(room::reserve_bytes(
+        log.set_reserve_bytes(disk_reserve::reserve_bytes(
             disk_bytes,
             config.memory_shares().uncommitted_bytes,
         ));
@@ -249,8 +249,8 @@ impl Broker {
             started_at: Instant::now(),
         };
         let core = Arc::new(Core {
-            guard: entrance::guard(&config),
-            quotas: entrance::quotas(&config),
+            guard: auth::guard(&config),
+            quotas: auth::quotas(&config),
             seen_users: SeenUsers::default(),
             denied_log: DeniedLog::default(),
             live: LiveSettings::new(&config),
@@ -297,7 +297,7 @@ impl Broker {
         tasks.extend([
             tokio::spawn(pull::answer_woken(core.clone())),
             tokio::spawn(duties::sweep(core.clone())),
-            tokio::spawn(news::tell_consumers(core.clone())),
+            tokio::spawn(notify::tell_consumers(core.clone())),
             tokio::spawn(duties::doubt_indexes(core.clone())),
             tokio::spawn(flush::flush_commits(core.clone())),
             tokio::spawn(duties::follow_role(core.clone())),
@@ -316,7 +316,7 @@ impl Broker {
         // Opened last, after this broker has all its configured ports.
         #[cfg(not(madsim))]
         vip_port::open(&core.config, &host.disk(), &server).await;
-        entrance::tell_if_open(&core);
+        auth::tell_if_open(&core);
         tracing::info!(
             broker = core.config.broker_name,
             member = core.config.dleger_self_id,
@@ -439,7 +439,7 @@ async fn hand_over(core: &Core) {
         if core.registrar.leader_is_elsewhere() || Instant::now() >= deadline {
             return;
         }
-        sleep(SUCCESSOR_LOOK).await;
+        sleep(SUCCESSOR_POLL).await;
     }
 }
 
@@ -460,7 +460,7 @@ async fn open_whole<H: Host>(
                 may_make_room = false;
                 tracing::warn!("no room to open the log: the indexes beside it are removed");
                 let extents = config.store_path_root_dir.join("extents");
-                let removed = room::remove_indexes(&host.disk(), &extents);
+                let removed = disk_reserve::remove_indexes(&host.disk(), &extents);
                 removed.map_err(|source| BrokerError::Directory {
                     directory: extents.display().to_string(),
                     source,

@@ -1,6 +1,6 @@
 //! The broker: carries out the requests of clients, tools and other members of its group.
 //!
-//! [`entrance`] checks who sent a request. [`dispatch`] calls its operation. [`forward`] lets the leader carry out what
+//! [`auth`] checks who sent a request. [`dispatch`] calls its operation. [`forward`] lets the leader carry out what
 //! only the leader may do. [`lifecycle`] starts and stops a broker, and [`keep`](keep()) starts it again when its state
 //! is wrong. The group's replicated state is in [`raftmq_engine`].
 //!
@@ -11,26 +11,27 @@
 //! | [`clients`] | the connected clients, and notices to consumers that their group changed |
 //! | [`lead`] | duties that no request triggers, mostly those of a leader |
 //! | [`operate`] | requests of operators |
-//! | [`figures`] | counters, metrics and the port for them |
+//! | [`stats`] | counters, metrics and the port for them |
 
 mod answer;
 mod audit;
 mod audit_record;
 mod clients;
 // A simulation starts no processes.
+mod auth;
 #[cfg(not(madsim))]
 mod console;
 mod consume;
 mod core;
 mod disk;
 mod dispatch;
-mod entrance;
 mod error;
 mod fields;
-mod figures;
 mod follower_read;
 mod forward;
+mod stats;
 // Simulated clients speak remoting.
+mod disk_reserve;
 #[cfg(not(madsim))]
 mod grpc_port;
 mod keep;
@@ -41,7 +42,6 @@ mod long_names;
 mod operate;
 mod produce;
 mod repair_wait;
-mod room;
 mod secured;
 // This module handles signals, which a simulation does not have.
 #[cfg(not(madsim))]

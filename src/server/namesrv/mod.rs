@@ -3,13 +3,13 @@
 //! Brokers register with every name server, and a client asks any one of them. Name servers do not talk to each other,
 //! and store only the operators' key-value settings. `route_table` is the state, `service` handles the requests, and
 //! `server` has the socket. Only `server` uses a clock, files or connections. `controller` answers requests for a
-//! RocketMQ controller by asking the brokers. `entrance` checks who sends requests, and `record` has brokers record
+//! RocketMQ controller by asking the brokers. `auth` checks who sends requests, and `record` has brokers record
 //! what operators change. `histories` keeps a second group of the same name out.
 //!
 //! Invariant: for a broker name, the highest Raft term of the listed history owns id 0.
 
+mod auth;
 mod controller;
-mod entrance;
 mod histories;
 mod kv;
 #[cfg(madsim)]

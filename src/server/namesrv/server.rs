@@ -24,8 +24,8 @@ use tracing::{error, info};
 
 use crate::config::{NamesrvConfig, replace_line};
 
+use super::auth::{self, Authorizer, Brokers};
 use super::controller;
-use super::entrance::{self, Brokers, Entrance};
 use super::kv::{KvConfig, KvError, replace_file};
 use super::record;
 use super::service::{Answer, Keep, Service};
@@ -88,7 +88,7 @@ impl NameServer {
             connections_per_address_max: config.client_connections_max,
         };
         let period = Duration::from_millis(config.scan_not_active_broker_interval_ms);
-        let guard = entrance::guard(&config);
+        let guard = auth::guard(&config);
         let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
         let security = Security { credentials, tls: Dialer::of_settings(tls)? };
         let brokers = RemotingClient::secured(ClientOptions::default(), security, None);
@@ -101,7 +101,7 @@ impl NameServer {
         });
         let scan = tokio::spawn(scan(Arc::downgrade(&shared), period)).abort_handle();
         let handler: Arc<dyn RequestHandler> = match guard.authenticates() {
-            true => Arc::new(Entrance::new(guard, shared, brokers)),
+            true => Arc::new(Authorizer::new(guard, shared, brokers)),
             false => shared,
         };
         let server =

@@ -33,7 +33,7 @@ use crate::sign_in;
 const LAST_MESSAGES: Duration = Duration::from_secs(10);
 /// How long a pop may wait for messages.
 const POP_WAIT: Duration = Duration::from_secs(15);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(20);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
 const UNIQUE_KEY: &str = "UNIQ_KEY";
 
 /// Report of `bench push`.
@@ -107,7 +107,7 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, Picture), B
     let (send, _) = drive(&arguments.target, &arguments.load, &drive_by).await?;
     let arrived = async {
         while received.lock().all < send.acknowledged {
-            sleep(BETWEEN_LOOKS).await;
+            sleep(POLL_PERIOD).await;
         }
     };
     // A message that arrives after this wait counts as missing.

@@ -15,7 +15,7 @@ use super::refusal::Refusal;
 use crate::admin::{self, AdminArgs};
 
 /// Commands that change nothing, each with its flags.
-const LOOKS: &[(&str, &str)] = &[
+const READ_COMMANDS: &[(&str, &str)] = &[
     ("status", ""),
     ("raftStatus", ""),
     ("topicStatus", "topic"),
@@ -101,7 +101,9 @@ impl Asked {
                 "the console does not run {name}{how}: use raftmq admin"
             )))
         };
-        let Some((_, listed)) = LOOKS.iter().chain(CHANGES).find(|(known, _)| known == name) else {
+        let Some((_, listed)) =
+            READ_COMMANDS.iter().chain(CHANGES).find(|(known, _)| known == name)
+        else {
             return refused("");
         };
         let is_listed = |flag: &str| listed.split_whitespace().any(|known| known == flag);
@@ -128,7 +130,7 @@ mod tests {
     #[test]
     fn every_listed_flag_is_one_of_its_command_and_names_no_file() {
         let parser = parser();
-        for (name, flags) in LOOKS.iter().chain(CHANGES) {
+        for (name, flags) in READ_COMMANDS.iter().chain(CHANGES) {
             let command = parser.find_subcommand(name).expect(name);
             for flag in flags.split_whitespace() {
                 let known = command.get_arguments().find(|known| known.get_long() == Some(flag));

@@ -14,7 +14,7 @@ use super::copier::IN_STEP;
 use super::link::Link;
 use super::site::{Queue, Site};
 
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// The time between two lines while the stage stays the same.
 const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 const DELAY_LEVELS: i32 = 18;
@@ -57,7 +57,7 @@ pub(super) async fn report(link: &Link, arguments: &MirrorArgs) {
     let (mut copied, mut copied_at) = (0, Instant::now());
     let mut was_empty = false;
     loop {
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_PERIOD).await;
         let mut status = Status::of(link);
         if status.copied != copied || status.stage == Stage::Failing {
             (copied, copied_at) = (status.copied, Instant::now());

@@ -20,7 +20,7 @@ use super::layout::{BROKER_NAME, Layout, MEMBERS};
 use super::{OWNED_FLAG, QuickstartError};
 
 const LEADER_LIMIT: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
 
 /// A running NameServer and its brokers.
 pub(super) struct Group {
@@ -110,7 +110,7 @@ impl Group {
             if started.elapsed() > LEADER_LIMIT {
                 return Err(QuickstartError::NoLeader(LEADER_LIMIT, self.layout.dir.clone()));
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_PERIOD).await;
         }
     }
 

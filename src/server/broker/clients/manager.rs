@@ -2,7 +2,7 @@
 //!
 //! A connection makes a client a member of a group. Heartbeats renew the membership. It ends when the client
 //! unregisters, when the connection closes, or after two minutes without a heartbeat. When the members or topics of
-//! a consumer group change, all its members are told (see `news`), so that they rebalance now and not at their next
+//! a consumer group change, all its members are told (see `notify`), so that they rebalance now and not at their next
 //! timer.
 //!
 //! Invariant: a connection is in a group's table exactly if the connection index lists that group for it. The client

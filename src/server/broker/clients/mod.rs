@@ -8,5 +8,5 @@ pub mod known_lists;
 pub mod manager;
 #[cfg(test)]
 mod manager_tests;
-pub mod news;
+pub mod notify;
 mod turn;

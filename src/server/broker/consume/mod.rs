@@ -14,7 +14,7 @@ use self::parked_pull::Pull;
 use self::pop::Popping;
 use self::pop::lite::subscriptions::LiteSubscriptions;
 use self::pop::waiting::WaitingPops;
-use self::reset_news::ResetNews;
+use self::reset_notices::ResetNotices;
 use crate::config::BrokerConfig;
 
 pub mod assignment;
@@ -29,7 +29,7 @@ pub mod parked_pull;
 pub mod pop;
 pub mod pull;
 pub mod queue_locks;
-pub mod reset_news;
+pub mod reset_notices;
 
 /// The most offset commits that wait to be written to the log.
 const COMMITS_MAX: usize = 100_000;
@@ -49,7 +49,7 @@ pub struct Consuming {
     /// The parts for POP.
     pub popping: Popping,
     /// Which consumers know of an operator's resets.
-    pub reset_news: ResetNews,
+    pub reset_notices: ResetNotices,
     /// Limits the reads of consumers that are far behind.
     catch_up: CatchUp,
     /// Permits for backward commits, which wait for a moment.
@@ -76,7 +76,7 @@ impl Consuming {
             long_polling,
             commits: OffsetCommits::new(period, COMMITS_MAX),
             popping: Popping::new(waiting_pops, lite),
-            reset_news: ResetNews::default(),
+            reset_notices: ResetNotices::default(),
             catch_up: CatchUp::new(catch_up_bytes_per_second, Instant::now()),
             commits_back: Arc::new(Semaphore::new(COMMITS_BACK_MAX)),
             memory_reach_bytes: host.memory_bytes() / 100 * MEMORY_REACH_PERCENT,
@@ -87,7 +87,7 @@ impl Consuming {
     /// waiting pulls are answered.
     pub fn leads_no_more(&self, refusal: &Refusal) {
         self.commits.abandon(refusal);
-        self.reset_news.clear();
+        self.reset_notices.clear();
         self.release_waiting();
     }
 

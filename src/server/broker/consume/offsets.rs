@@ -170,13 +170,13 @@ pub fn standing_reset(core: &Core, key: &OffsetKey) -> Option<i64> {
 
 /// The present offset of a group that was reset, if a consumer at `offset` may not know of the reset.
 pub fn missed_reset(core: &Core, key: &OffsetKey, connection_id: u64, offset: i64) -> Option<i64> {
-    if core.consuming.reset_news.is_empty() {
+    if core.consuming.reset_notices.is_empty() {
         return None;
     }
     let committed = core.view.offset(&key.group, &key.topic, key.queue_id)?;
     let now = Instant::now();
     core.consuming
-        .reset_news
+        .reset_notices
         .has_missed(key, connection_id, offset, committed, now)
         .then_some(committed)
 }
@@ -225,7 +225,7 @@ pub async fn query(
     }
     core.read_barrier().await?;
     if let Some(offset) = core.view.offset(&key.group, &key.topic, queue_id) {
-        core.consuming.reset_news.heard(&key, connection_id, offset);
+        core.consuming.reset_notices.heard(&key, connection_id, offset);
         return Ok(offset);
     }
     if let Some(first) = young_queue(core, &key)?.filter(|_| zero_allowed) {

@@ -79,7 +79,7 @@ pub fn handle(core: &Arc<Core>, request: Request) {
             let reset = checked.reset.take();
             let put = match &reset {
                 Some((key, offset)) => {
-                    core.consuming.reset_news.heard(key, connection_id, *offset);
+                    core.consuming.reset_notices.heard(key, connection_id, *offset);
                     Some(*offset)
                 }
                 None => missed_reset(core, &checked, connection_id),
@@ -89,10 +89,10 @@ pub fn handle(core: &Arc<Core>, request: Request) {
             }
             let pull = checked.into_pull(core, request);
             match (put, reset) {
-                (None, _) => first_look(core, pull),
+                (None, _) => fetch_first(core, pull),
                 (Some(offset), Some((key, _))) if offset == pull.requested_offset => {
                     core.consuming.commits.take_reset(key, offset);
-                    first_look(core, pull);
+                    fetch_first(core, pull);
                 }
                 (Some(offset), _) => go_there(core, pull, offset),
             }
@@ -103,13 +103,13 @@ pub fn handle(core: &Arc<Core>, request: Request) {
 
 /// The present offset of a group that was reset, if this consumer may not know of the reset.
 fn missed_reset(core: &Core, checked: &Checked, connection_id: u64) -> Option<i64> {
-    if core.consuming.reset_news.is_empty() || !core.serving() {
+    if core.consuming.reset_notices.is_empty() || !core.serving() {
         return None;
     }
     let (group, topic) = (checked.traffic.group.to_string(), checked.topic.clone());
     let key = OffsetKey { group, topic, queue_id: checked.queue_id };
     let committed = offsets::missed_reset(core, &key, connection_id, checked.offset);
-    core.consuming.reset_news.heard(&key, connection_id, committed.unwrap_or(checked.offset));
+    core.consuming.reset_notices.heard(&key, connection_id, committed.unwrap_or(checked.offset));
     committed
 }
 
@@ -303,7 +303,7 @@ fn filter(core: &Core, header: &PullHeader<'_>, broadcast_enable: bool) -> Resul
 }
 
 /// Searches for messages of up to `bytes_max` bytes, but returns at least one message.
-fn look(core: &Core, pull: &Pull, bytes_max: usize) -> Verdict {
+fn try_fetch(core: &Core, pull: &Pull, bytes_max: usize) -> Verdict {
     let Pull { topic, queue_id, offset, limits, .. } = pull;
     let scanned = match &pull.filter {
         Filter::Properties(_) => EXAMINED_MAX,
@@ -337,19 +337,19 @@ fn look(core: &Core, pull: &Pull, bytes_max: usize) -> Verdict {
     }
 }
 
-fn first_look(core: &Arc<Core>, pull: Pull) {
+fn fetch_first(core: &Arc<Core>, pull: Pull) {
     if pull.responder.is_congested() {
         return ask_again(core, pull);
     }
     match pull.responder.room() {
         Some(bytes) => answer_or_wait(core, pull, bytes),
-        None => look_when_there_is_room(core, pull),
+        None => fetch_when_writable(core, pull),
     }
 }
 
 /// Memory for answers is short because other clients read too slowly. This pull waits until there is room for its
 /// messages.
-fn look_when_there_is_room(core: &Arc<Core>, pull: Pull) {
+fn fetch_when_writable(core: &Arc<Core>, pull: Pull) {
     let core = core.clone();
     tokio::spawn(async move {
         match pull.responder.until_room().await {
@@ -360,26 +360,26 @@ fn look_when_there_is_room(core: &Arc<Core>, pull: Pull) {
 }
 
 fn answer_or_wait(core: &Arc<Core>, pull: Pull, bytes_max: usize) {
-    match look(core, &pull, bytes_max) {
-        Verdict::Fail(failure) if failure.awaits_repair => look_after_repair(core, pull),
+    match try_fetch(core, &pull, bytes_max) {
+        Verdict::Fail(failure) if failure.awaits_repair => fetch_after_repair(core, pull),
         verdict => follow(core, pull, verdict),
     }
 }
 
 /// The pull's first message is in an entry that is being repaired.
-fn look_after_repair(core: &Arc<Core>, mut pull: Pull) {
+fn fetch_after_repair(core: &Arc<Core>, mut pull: Pull) {
     pull.reader = Reader::HasWaited;
     let core = core.clone();
     tokio::spawn(async move {
         // Only a probe: how much room there is for the answer is known after the wait.
-        let probe = || match look(&core, &pull, usize::MAX) {
+        let probe = || match try_fetch(&core, &pull, usize::MAX) {
             Verdict::Fail(failure) => ready(Err(failure)),
             _ => ready(Ok(())),
         };
         match repair_wait::carry_out(probe).await {
             Err(failure) => fail(pull, &failure),
             Ok(()) if was_reset(&core, &pull) => ask_again(&core, pull),
-            Ok(()) => first_look(&core, pull),
+            Ok(()) => fetch_first(&core, pull),
         }
     });
 }
@@ -388,7 +388,7 @@ fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
     match verdict {
         Verdict::Answer(code, fetched) => answer(core, pull, code, &fetched),
         Verdict::Fail(failure) => fail(pull, &failure),
-        Verdict::NotBefore(turn) => look_again(core, pull, turn),
+        Verdict::NotBefore(turn) => fetch_again(core, pull, turn),
         Verdict::Wait(fetched) => {
             // Messages that were examined and not wanted are not examined again.
             pull.offset = pull.offset.max(fetched.next_begin_offset);
@@ -435,7 +435,7 @@ fn confirm_beyond(core: &Arc<Core>, mut pull: Pull) {
     let core = core.clone();
     tokio::spawn(async move {
         let confirmed = core.read_barrier().await.is_ok();
-        match look(&core, &pull, usize::MAX) {
+        match try_fetch(&core, &pull, usize::MAX) {
             Verdict::Beyond(fetched) if confirmed => {
                 answer(&core, pull, response::PULL_OFFSET_MOVED, &fetched);
             }
@@ -446,14 +446,14 @@ fn confirm_beyond(core: &Arc<Core>, mut pull: Pull) {
             }
             Verdict::Answer(code, fetched) => answer(&core, pull, code, &fetched),
             Verdict::Fail(failure) => fail(pull, &failure),
-            Verdict::NotBefore(turn) => look_again(&core, pull, turn),
+            Verdict::NotBefore(turn) => fetch_again(&core, pull, turn),
         }
     });
 }
 
 /// Searches again when it is the pull's turn to read from files. Meanwhile the messages are read ahead, and the pull
 /// keeps none of them in memory.
-fn look_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
+fn fetch_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
     pull.reader = Reader::HasWaited;
     let core = core.clone();
     tokio::spawn(async move {
@@ -461,7 +461,7 @@ fn look_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
         match was_reset(&core, &pull) {
             // The client learns the new offset with its next pull.
             true => ask_again(&core, pull),
-            false => first_look(&core, pull),
+            false => fetch_first(&core, pull),
         }
     });
 }
@@ -484,7 +484,7 @@ fn park(core: &Arc<Core>, pull: Pull, deadline: Instant) {
                 core.consuming.long_polling.arrived(&topic, queue_id, max_offset);
             }
         }
-        Err(parked) => last_look(core, parked.pull),
+        Err(parked) => fetch_last(core, parked.pull),
     }
 }
 
@@ -493,21 +493,21 @@ pub async fn answer_woken(core: Arc<Core>) {
     loop {
         for Woken { parked, reason } in core.consuming.long_polling.woken().await {
             match reason {
-                Reason::Arrived => first_look(&core, parked.pull),
-                Reason::Deadline | Reason::Released => last_look(&core, parked.pull),
+                Reason::Arrived => fetch_first(&core, parked.pull),
+                Reason::Deadline | Reason::Released => fetch_last(&core, parked.pull),
             }
         }
     }
 }
 
 /// Answers a pull that may not wait any longer.
-pub fn last_look(core: &Arc<Core>, mut pull: Pull) {
+pub fn fetch_last(core: &Arc<Core>, mut pull: Pull) {
     pull.deadline = None;
     if core.view.topic(&pull.topic).is_none() && core.serving() {
         let failure = Failure::no_topic(&pull.topic);
         return fail(pull, &failure);
     }
-    first_look(core, pull);
+    fetch_first(core, pull);
 }
 
 fn nothing_there(core: &Core, pull: Pull, mut fetched: FetchResult) {

@@ -83,7 +83,7 @@ pub async fn keep(core: Arc<Core>) {
             Some(term) => confirm(&core, term).await,
             None => {
                 let index = (*marked.borrow_and_update()).max(*questioned.borrow_and_update());
-                index.0 <= agreement.agreed.load(Ordering::Acquire) || look(&core, index).await
+                index.0 <= agreement.agreed.load(Ordering::Acquire) || poll(&core, index).await
             }
         };
         if !trusted {
@@ -117,7 +117,7 @@ fn give_up(core: &Core) {
 async fn confirm(core: &Core, term: Term) -> bool {
     let agreement = &core.agreement;
     let since = Instant::now();
-    let mut complained = false;
+    let mut warned = false;
     while agreement.unconfirmed_term() == Some(term) {
         if !core.registrar.allows_leading() {
             sleep(REGISTRATION_POLL).await;
@@ -131,7 +131,7 @@ async fn confirm(core: &Core, term: Term) -> bool {
             // The other member has rebuilt its state and it still differs, so this member's state is wrong.
             Judgement::Disputed { rebuilt: true, .. } if !agreement.rebuilt => return false,
             Judgement::Disputed { .. } => {
-                if !std::mem::replace(&mut complained, true) {
+                if !std::mem::replace(&mut warned, true) {
                     tracing::error!(
                         broker = core.config.broker_name, %term,
                         "elected, but another member has a different state, and only a majority \
@@ -159,7 +159,7 @@ async fn confirm(core: &Core, term: Term) -> bool {
 }
 
 /// Compares the states behind an entry. False if this member's state is wrong.
-async fn look(core: &Core, index: LogIndex) -> bool {
+async fn poll(core: &Core, index: LogIndex) -> bool {
     match judge(core, index, Instant::now() + ASKED_FOR).await {
         Judgement::Agreed => core.agreement.agree(index),
         Judgement::Unheard => {}

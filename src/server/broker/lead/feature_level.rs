@@ -22,7 +22,7 @@ use tokio::time::{Duration, Instant, interval, sleep};
 use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::core::Core;
 
-const LOOK_PERIOD: Duration = Duration::from_secs(1);
+const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 /// The highest level that all members have reported. A member that was never reached counts as level zero.
 fn known_by_all(status: &ReplicaStatus) -> u32 {
@@ -52,7 +52,7 @@ pub async fn raise_in_time(core: Arc<Core>) {
     if wait.is_zero() {
         return;
     }
-    let mut looks = interval(LOOK_PERIOD);
+    let mut looks = interval(POLL_PERIOD);
     // Every member measures the time, so that a new leader need not start from zero.
     let mut known = (0, Instant::now());
     while core.view.level() < LEVEL {
@@ -84,7 +84,7 @@ pub async fn begin(core: Arc<Core>, term: Term) {
             Ok(false) => return,
             Err(error) => tracing::warn!(%error, "it is not known yet whether the group is new"),
         }
-        sleep(LOOK_PERIOD).await;
+        sleep(POLL_PERIOD).await;
     }
     loop {
         let level = match status.wait_for(|now| !leads(now) || can_rise(now)).await {
@@ -94,7 +94,7 @@ pub async fn begin(core: Arc<Core>, term: Term) {
         if core.view.level() > 0 || raise(&core, level).await.is_ok() {
             return;
         }
-        sleep(LOOK_PERIOD).await;
+        sleep(POLL_PERIOD).await;
     }
 }
 

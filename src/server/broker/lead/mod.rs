@@ -16,5 +16,5 @@ pub mod retention;
 pub mod revival;
 pub mod schedule;
 pub mod timers;
-mod topic_news;
+mod topic_changes;
 pub mod transactions;

@@ -12,9 +12,9 @@ use tokio::time::{Duration, interval};
 
 use crate::broker::core::Core;
 
-const LOOK_PERIOD: Duration = Duration::from_secs(1);
+const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// So many successive checks must find the same member fit. That takes longer than an orderly stop.
-const FIT_LOOKS: u32 = 5;
+const FIT_POLLS: u32 = 5;
 /// A member may lack this many entries and still count as up to date.
 const LAG_ENTRIES_MAX: u64 = 256;
 
@@ -24,7 +24,7 @@ pub async fn keep_preferred(core: Arc<Core>) {
     if preferred.is_empty() {
         return;
     }
-    let mut looks = interval(LOOK_PERIOD);
+    let mut looks = interval(POLL_PERIOD);
     let mut fit = (None, 0);
     loop {
         looks.tick().await;
@@ -33,7 +33,7 @@ pub async fn keep_preferred(core: Arc<Core>) {
             if core.is_stopping() { None } else { better_leader(&status, &preferred) }
         };
         fit = if candidate == fit.0 { (candidate, fit.1 + 1) } else { (candidate, 1) };
-        let (Some(member), FIT_LOOKS..) = fit else { continue };
+        let (Some(member), FIT_POLLS..) = fit else { continue };
         fit = (None, 0);
         match core.replica.transfer_leader(Some(member)).await {
             Ok(leader) => {

@@ -10,7 +10,7 @@ use raft_log::History;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, timeout};
 
-use super::topic_news::TopicNews;
+use super::topic_changes::TopicChanges;
 use crate::config::BrokerConfig;
 
 /// How long [`Registrar::register_now`] waits for slow name servers.
@@ -33,7 +33,7 @@ pub(super) struct Known {
 
 /// Collects the changes for the name servers.
 pub struct Registrar {
-    news: Mutex<TopicNews>,
+    changes: Mutex<TopicChanges>,
     started: Instant,
     /// The number of the last change that the name servers have to know.
     pub(super) wanted: watch::Sender<u64>,
@@ -44,10 +44,10 @@ impl Registrar {
     /// A registrar for the name servers of a configuration.
     pub fn new(config: &BrokerConfig) -> Registrar {
         let known = |address: &String| (address.clone(), watch::channel(Known::default()).0);
-        let mut news = TopicNews::default();
-        let first = news.everything_changed();
+        let mut changes = TopicChanges::default();
+        let first = changes.everything_changed();
         Registrar {
-            news: Mutex::new(news),
+            changes: Mutex::new(changes),
             started: Instant::now(),
             wanted: watch::channel(first).0,
             name_servers: config.namesrv_addr.iter().map(known).collect(),
@@ -56,34 +56,34 @@ impl Registrar {
 
     /// Reports a change of anything. Does not wait for the new registration.
     pub fn changed(&self) {
-        self.tell_of(|news| news.everything_changed());
+        self.tell_of(|changes| changes.everything_changed());
     }
 
     /// Reports that topics were created, changed or removed. Does not wait for the new registration.
     pub fn topics_changed(&self, topics: &[Arc<str>]) {
-        self.tell_of(|news| news.topics_changed(topics));
+        self.tell_of(|changes| changes.topics_changed(topics));
     }
 
-    fn tell_of(&self, change: impl FnOnce(&mut TopicNews) -> u64) -> u64 {
-        let mut news = self.news.lock();
-        let number = change(&mut news);
+    fn tell_of(&self, change: impl FnOnce(&mut TopicChanges) -> u64) -> u64 {
+        let mut changes = self.changes.lock();
+        let number = change(&mut changes);
         self.wanted.send_replace(number);
         number
     }
 
     /// The topics that changed after a given change; none if anything else may have changed too.
     pub fn topics_since(&self, change: u64) -> Option<BTreeSet<Arc<str>>> {
-        self.news.lock().since(change)
+        self.changes.lock().since(change)
     }
 
     /// Registers again, and waits briefly until the request was sent to every name server.
     pub async fn register_now(&self) {
-        self.asked(self.tell_of(|news| news.everything_changed())).await;
+        self.asked(self.tell_of(|changes| changes.everything_changed())).await;
     }
 
     /// Sends these topics, and waits briefly until the request was sent to every name server.
     pub async fn tell_topics_now(&self, topics: &[Arc<str>]) {
-        self.asked(self.tell_of(|news| news.topics_changed(topics))).await;
+        self.asked(self.tell_of(|changes| changes.topics_changed(topics))).await;
     }
 
     async fn asked(&self, number: u64) {

@@ -88,7 +88,7 @@ pub async fn tell(
     told: &mut Told,
     change: u64,
 ) -> Result<Option<String>, Untold> {
-    let outcome = tell_news(core, address, told, change).await;
+    let outcome = send_changes(core, address, told, change).await;
     match &outcome {
         Ok(leader) => {
             told.change = change;
@@ -99,7 +99,7 @@ pub async fn tell(
     outcome
 }
 
-async fn tell_news(
+async fn send_changes(
     core: &Arc<Core>,
     address: &str,
     told: &mut Told,

@@ -19,7 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use raft_log::{Disk, LogReader, Position};
-use raftmq_base::complaint::Complaint;
+use raftmq_base::log_throttle::LogThrottle;
 use raftmq_engine::state::{Command, payload};
 use raftmq_engine::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 use raftmq_replication::GroupDisks;
@@ -38,9 +38,9 @@ const TIME_SEARCH_BYTES: usize = if cfg!(madsim) { 4 << 10 } else { 64 << 10 };
 const HOUR_MS: i64 = 3_600_000;
 /// The disk is checked again when the log has grown by this part of the free space. Indexes grow along with the log,
 /// and other members may use the same disk.
-const LOOK_PER_FREE: u64 = 16;
+const POLL_PER_FREE: u64 = 16;
 /// The disk is not checked again before the log has grown by this much.
-const LOOK_BYTES_MIN: u64 = 1 << 20;
+const POLL_BYTES_MIN: u64 = 1 << 20;
 /// The part of the free space that is filled ahead while no entries are appended, with its upper limit. A start
 /// reads all of this space.
 const AHEAD_PER_FREE: u64 = 64;
@@ -48,9 +48,9 @@ const AHEAD_AT_REST_BYTES_MAX: u64 = 256 << 20;
 /// On a full disk, half messages are stored again only if they take at most this part of the removed log.
 const KEPT_PER_GIVEN_UP: u64 = 4;
 /// The interval between checks while the disk is full. It is long enough for removed segments to be deleted.
-const FULL_LOOK: Duration = Duration::from_secs(1);
+const FULL_POLL_PERIOD: Duration = Duration::from_secs(1);
 /// Followers also check their disks at that interval. So after so many intervals they have said what a removal gave.
-const LOOKS_UNTIL_HEARD: u32 = 3;
+const POLLS_UNTIL_HEARD: u32 = 3;
 
 /// The fullest disk that the group needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Fullest {
 
     /// How long after a removal the disk's use is known again.
     fn settles_after(self, period: Duration) -> Duration {
-        FULL_LOOK.min(period) * if self.elsewhere { LOOKS_UNTIL_HEARD } else { 1 }
+        FULL_POLL_PERIOD.min(period) * if self.elsewhere { POLLS_UNTIL_HEARD } else { 1 }
     }
 }
 
@@ -90,7 +90,7 @@ pub async fn run<D: Disk>(
     let period = Duration::from_millis(core.config.clean_resource_interval_ms);
     let forced_percent = core.config.disk_space_clean_forcibly_ratio;
     let mut disks = core.replica.disks();
-    let (mut asked, mut complaint) = (false, Complaint::default());
+    let (mut asked, mut throttle) = (false, LogThrottle::default());
     let mut given_up: Option<Instant> = None;
     loop {
         // If the log cannot write, the disk counts as full, whatever the file system reports.
@@ -107,12 +107,12 @@ pub async fn run<D: Disk>(
         let is_time =
             asked || core.config.delete_when.contains(hour_of_day(core.replica.wall_clock_ms()));
         core.disk.note_earliest(time_from(&log, log.first_position()));
-        if is_settled && look(&core, &log, fullest, is_time, &mut complaint).await {
+        if is_settled && poll(&core, &log, fullest, is_time, &mut throttle).await {
             given_up = Some(Instant::now());
         }
         let is_filling = used < core.config.disk_space_warning_level_ratio;
         let is_full = fullest.used_percent >= forced_percent;
-        let pause = if is_full { period.min(FULL_LOOK) } else { period };
+        let pause = if is_full { period.min(FULL_POLL_PERIOD) } else { period };
         asked = tokio::select! {
             biased;
             () = core.disk.retention_asked() => true,
@@ -150,7 +150,7 @@ fn ahead_at_rest_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
 
 /// Waits until the log has grown by a part of the free space.
 async fn filled(core: &Core, tail: Position, free_bytes: u64) {
-    let wanted = tail.0.saturating_add((free_bytes / LOOK_PER_FREE).max(LOOK_BYTES_MIN));
+    let wanted = tail.0.saturating_add((free_bytes / POLL_PER_FREE).max(POLL_BYTES_MIN));
     let mut status = core.replica.status();
     if status.wait_for(|status| status.last_position.0 >= wanted).await.is_err() {
         // The member is stopping.
@@ -175,12 +175,12 @@ struct Choice {
 }
 
 /// Checks age and disks. Returns whether messages were removed.
-async fn look<D: Disk>(
+async fn poll<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
     fullest: Fullest,
     is_time: bool,
-    complaint: &mut Complaint,
+    throttle: &mut LogThrottle,
 ) -> bool {
     let Some(choice) = choose(core, log, fullest, is_time) else {
         core.disk.note_retention_waits(false);
@@ -200,7 +200,7 @@ async fn look<D: Disk>(
             true => "popped messages are in flight there: acknowledge them sooner",
             false => "delayed messages wait there: shorten messageDelayLevel",
         };
-        if complaint.is_due(kind.to_owned()) {
+        if throttle.is_due(kind.to_owned()) {
             tracing::warn!(
                 %position, used_percent = fullest.used_percent,
                 "the oldest segment stays, because {kind}, or enlarge the disk"
@@ -221,7 +221,7 @@ async fn look<D: Disk>(
 /// Stores the timers and half messages below a position again. False if one of them stays there.
 async fn store_again(core: &Core, position: Position) -> bool {
     let given_up_bytes = position.0.saturating_sub(core.view.min_position().0);
-    let bytes_max = match core.check_room() {
+    let bytes_max = match core.check_disk_space() {
         Ok(()) => u64::MAX,
         Err(_) => given_up_bytes / KEPT_PER_GIVEN_UP,
     };
@@ -343,7 +343,7 @@ mod tests {
         // At least 450 bytes of it are used, which are 90 %.
         let other = Fullest { used_percent: 90, elsewhere: true, disk_bytes: Some(500) };
         assert_eq!(of(90), other);
-        assert!(other.settles_after(FULL_LOOK) > own.settles_after(FULL_LOOK));
+        assert!(other.settles_after(FULL_POLL_PERIOD) > own.settles_after(FULL_POLL_PERIOD));
     }
 
     #[test]

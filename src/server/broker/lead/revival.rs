@@ -29,7 +29,7 @@ use crate::broker::repair_wait::pause_after;
 /// The most batches in one entry.
 const BATCHES_AT_ONCE: usize = 256;
 /// The interval at which the leader looks for messages that are visible again.
-const LOOK_PERIOD: Duration = Duration::from_millis(100);
+const POLL_PERIOD: Duration = Duration::from_millis(100);
 /// Queues of the topics for further attempts and for dead letters.
 const QUEUES: i32 = 1;
 const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
@@ -37,7 +37,7 @@ const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1
 /// Delivers again while this member leads in that term.
 pub async fn revive(core: Arc<Core>, term: Term) {
     while core.leads_in(term) {
-        let pause = look(&core).await;
+        let pause = poll(&core).await;
         sleep(pause).await;
     }
 }
@@ -54,7 +54,7 @@ struct Revived {
     stuck: Option<StoreError>,
 }
 
-async fn look(core: &Core) -> Duration {
+async fn poll(core: &Core) -> Duration {
     let now_ms = core.replica.now_ms();
     let until_ms = now_ms;
     mistake!(RevivesEarly => let until_ms = now_ms + 2_000);
@@ -62,10 +62,10 @@ async fn look(core: &Core) -> Duration {
         core.view.with_state(|state| state.popped().visible_again(until_ms, BATCHES_AT_ONCE));
     if visible.is_empty() {
         let left_ms = next_ms.map_or(i64::MAX, |next_ms| next_ms.saturating_sub(now_ms).max(1));
-        return LOOK_PERIOD.min(Duration::from_millis(left_ms.cast_unsigned()));
+        return POLL_PERIOD.min(Duration::from_millis(left_ms.cast_unsigned()));
     }
     if core.disk.holds_up_deliveries() {
-        return LOOK_PERIOD;
+        return POLL_PERIOD;
     }
     let mut revived = Revived::default();
     for batch in visible {

@@ -27,7 +27,7 @@ use crate::broker::repair_wait::pause_after;
 const MESSAGES_MAX: i64 = 4_096;
 /// How often levels are checked if no message is known to be due earlier. The interval is shorter than the shortest
 /// delay, so that no message is found only after it was due.
-const LOOK_PERIOD: Duration = Duration::from_millis(500);
+const POLL_PERIOD: Duration = Duration::from_millis(500);
 
 /// The leader's data on one delay level.
 struct Level {
@@ -39,7 +39,7 @@ struct Level {
 }
 
 /// The result of checking a level.
-enum Look {
+enum Polled {
     /// More messages may be due.
     Again,
     /// No message is due before this time. None if no message is known to wait.
@@ -58,7 +58,7 @@ struct Batch {
 /// Delivers while this member leads in that term.
 pub async fn deliver(core: Arc<Core>, term: Term) {
     let shortest_ms = core.config.message_delay_level.shortest_ms().cast_unsigned();
-    let period = LOOK_PERIOD.min(Duration::from_millis(shortest_ms / 2));
+    let period = POLL_PERIOD.min(Duration::from_millis(shortest_ms / 2));
     let mut levels: Vec<Level> = Vec::new();
     while core.leads_in(term) {
         let queues = core.view.with_state(|state| {
@@ -76,14 +76,14 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
                 continue;
             }
             level.rests_until = None;
-            match look(&core, level).await {
-                Look::Again => wait = Duration::ZERO,
-                Look::Wait(None) => {}
-                Look::Wait(Some(due_ms)) => {
+            match poll(&core, level).await {
+                Polled::Again => wait = Duration::ZERO,
+                Polled::Wait(None) => {}
+                Polled::Wait(Some(due_ms)) => {
                     let left_ms = due_ms.saturating_sub(core.replica.now_ms()).max(0);
                     wait = wait.min(Duration::from_millis(left_ms.cast_unsigned()));
                 }
-                Look::Rest(pause) => {
+                Polled::Rest(pause) => {
                     level.rests_until = Some(Instant::now() + pause);
                     wait = wait.min(pause);
                 }
@@ -93,26 +93,26 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
     }
 }
 
-async fn look(core: &Core, level: &mut Level) -> Look {
+async fn poll(core: &Core, level: &mut Level) -> Polled {
     let next = core.view.schedule_next(level.queue_id);
     if next >= core.view.max_offset(SCHEDULE_TOPIC, level.queue_id) {
-        return Look::Wait(None);
+        return Polled::Wait(None);
     }
     if let Some((offset, due_ms)) = level.head
         && offset == next
         && due_ms > core.replica.now_ms()
     {
-        return Look::Wait(Some(due_ms));
+        return Polled::Wait(Some(due_ms));
     }
     if core.disk.holds_up_deliveries() {
-        return Look::Rest(LOOK_PERIOD);
+        return Polled::Rest(POLL_PERIOD);
     }
     match due(core, level, next) {
         Ok(Some(batch)) => deliver_batch(core, level.queue_id, next, batch).await,
-        Ok(None) => Look::Wait(level.head.map(|(_, due_ms)| due_ms)),
+        Ok(None) => Polled::Wait(level.head.map(|(_, due_ms)| due_ms)),
         Err(error) => {
             let delay_level = level_of_queue(level.queue_id);
-            Look::Rest(pause_after(&error, &format!("messages of delay level {delay_level}")))
+            Polled::Rest(pause_after(&error, &format!("messages of delay level {delay_level}")))
         }
     }
 }
@@ -203,7 +203,7 @@ fn batch(
     Ok((batch.until > next).then_some(batch))
 }
 
-async fn deliver_batch(core: &Core, queue_id: i32, from: i64, batch: Batch) -> Look {
+async fn deliver_batch(core: &Core, queue_id: i32, from: i64, batch: Batch) -> Polled {
     let Batch { due, until, due_ms } = batch;
     match due::deliver(core, due.messages, Advance::Level { queue_id, from, until }, due_ms).await {
         Ok(()) => {
@@ -216,8 +216,8 @@ async fn deliver_batch(core: &Core, queue_id: i32, from: i64, batch: Batch) -> L
             mistake!(DeliversBeforeAdvance => drop(
                 core.propose(raftmq_engine::state::Command::advance_schedule(queue_id, from, until)).await
             ));
-            Look::Again
+            Polled::Again
         }
-        Err(pause) => Look::Rest(pause),
+        Err(pause) => Polled::Rest(pause),
     }
 }

@@ -28,7 +28,7 @@ use crate::broker::repair_wait::pause_after;
 /// The most timers in one entry.
 const TIMERS_AT_ONCE: usize = 4_096;
 /// The interval at which the leader looks for new timers.
-const LOOK_PERIOD: Duration = Duration::from_millis(50);
+const POLL_PERIOD: Duration = Duration::from_millis(50);
 /// A timer that is due may have to wait until an earlier one is applied. That takes about so long.
 const APPLIED_SOON_MS: i64 = 5;
 /// The most such entries in flight.
@@ -64,7 +64,7 @@ async fn take_turn(core: &Core, timeline: &mut Timeline) -> Duration {
     loop {
         let mut pause = None;
         if in_flight.len() < IN_FLIGHT_MAX && deliveries < DELIVERIES_A_TURN {
-            match look(core, timeline, progress).await {
+            match poll(core, timeline, progress).await {
                 Ok(due) => {
                     progress = Some(due.advance.until);
                     in_flight.push_back(deliver_due(core, due));
@@ -91,13 +91,13 @@ async fn take_turn(core: &Core, timeline: &mut Timeline) -> Duration {
 
 /// The timers that are due for the next entry, or else the pause before the next look. `progress` is where the entries
 /// in flight bring the progress.
-async fn look(
+async fn poll(
     core: &Core,
     timeline: &mut Timeline,
     progress: Option<TimerProgress>,
 ) -> Result<Due, Duration> {
     if !may_wait(core) || core.disk.is_full() {
-        return Err(LOOK_PERIOD);
+        return Err(POLL_PERIOD);
     }
     let now_ms = core.replica.wall_clock_ms();
     let due = timeline.read(&core.view, now_ms).await.and_then(|read| {
@@ -108,7 +108,7 @@ async fn look(
         Ok(Next::Due(due)) => Ok(due),
         Ok(Next::NotBefore(next_ms)) => {
             let left_ms = next_ms.saturating_sub(now_ms).cast_unsigned();
-            Err(LOOK_PERIOD.min(Duration::from_millis(left_ms)))
+            Err(POLL_PERIOD.min(Duration::from_millis(left_ms)))
         }
         Err(error) => Err(pause_after(&error, "messages with a delivery time")),
     }

@@ -34,7 +34,7 @@ use crate::broker::repair_wait;
 /// The most transactions that one entry marks as checked.
 const AT_ONCE: usize = 256;
 /// The interval at which the leader looks for due transactions.
-const LOOK_PERIOD: Duration = Duration::from_millis(250);
+const POLL_PERIOD: Duration = Duration::from_millis(250);
 /// The pause after a transaction could neither be checked nor ended.
 const PAUSE_STUCK: Duration = Duration::from_secs(5);
 /// The time limit for another member to ask a producer.
@@ -53,15 +53,15 @@ pub async fn check(core: Arc<Core>, term: Term) {
         mistake!(ChecksByOwnClock => let now_ms = raftmq_base::clock::now_ms());
         let (due, _) = core.view.with_state(|state| state.transactions().due(now_ms, AT_ONCE));
         let pause = match due.is_empty() {
-            true => LOOK_PERIOD,
-            false => look(&core, due, &mut turn).await,
+            true => POLL_PERIOD,
+            false => poll(&core, due, &mut turn).await,
         };
         sleep(pause).await;
     }
 }
 
 /// Asks about due transactions, or gives them up. Returns the pause before the next round.
-async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
+async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     let checks_max = core.config.transaction_check_max;
     // A check for which the producer cannot be asked must not count.
     let (damaged, due): (Vec<i64>, Vec<i64>) = due.into_iter().partition(|transaction| {
@@ -76,7 +76,7 @@ async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     let ended = join_all(exhausted.into_iter().map(|transaction| give_up(core, transaction))).await;
     let mut pause = if ended.contains(&false) { PAUSE_STUCK } else { Duration::ZERO };
     if !damaged.is_empty() {
-        pause = pause.max(LOOK_PERIOD);
+        pause = pause.max(POLL_PERIOD);
     }
     if due.is_empty() {
         return pause;
@@ -93,7 +93,7 @@ async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
         TransactionOutcome::NotOpen => return pause,
         outcome => {
             tracing::debug!(?outcome, "transactions are checked later");
-            return pause.max(LOOK_PERIOD);
+            return pause.max(POLL_PERIOD);
         }
     }
     let mut elsewhere = Elsewhere::new();
@@ -105,7 +105,7 @@ async fn look(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
         };
         if let Err(failure) = asked {
             tracing::warn!(transaction, reason = failure.remark, "a transaction was not checked");
-            pause = pause.max(LOOK_PERIOD);
+            pause = pause.max(POLL_PERIOD);
         }
     }
     pause

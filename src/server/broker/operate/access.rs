@@ -15,8 +15,8 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 
 use crate::broker::answer::{Failure, Outcome, success, success_json, success_with};
+use crate::broker::auth::{Sender, sender};
 use crate::broker::core::Core;
-use crate::broker::entrance::{Sender, sender};
 use crate::broker::fields::{body, named};
 use crate::broker::lead::feature_level;
 

@@ -14,9 +14,9 @@ use raftmq_replication::{MemberName, ReplicaStatus};
 
 use crate::broker::answer::{Failure, Outcome, success, success_with};
 use crate::broker::core::Core;
-use crate::broker::figures::counters::{Mornings, shown_rates};
-use crate::broker::figures::store;
 use crate::broker::produce::delayed::queue_of_level;
+use crate::broker::stats::counters::{Mornings, shown_rates};
+use crate::broker::stats::store;
 use crate::config::BrokerConfig;
 
 /// The version of the broker that tools show: the RocketMQ release whose protocol it speaks.
@@ -164,12 +164,12 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     let mut put = |key: &str, value: String| {
         table.insert(key.to_owned(), value);
     };
-    identity_figures(core, &mut put);
-    traffic_figures(core, &mut put);
-    queue_figures(core, &mut put);
-    schedule_figures(core, &mut put);
-    timer_figures(core, &mut put);
-    log_figures(core, &mut put);
+    identity_stats(core, &mut put);
+    traffic_stats(core, &mut put);
+    queue_stats(core, &mut put);
+    schedule_stats(core, &mut put);
+    timer_stats(core, &mut put);
+    log_stats(core, &mut put);
     put("certificatesEndMs", certificates);
     let unseen = match core.guard.authenticates() {
         true => core.seen_users.missing(&core.accounts()).join(","),
@@ -199,7 +199,7 @@ async fn ends_of_certificates(config: &BrokerConfig) -> String {
 
 type Put<'a> = &'a mut dyn FnMut(&str, String);
 
-fn identity_figures(core: &Core, put: Put<'_>) {
+fn identity_stats(core: &Core, put: Put<'_>) {
     put("brokerVersionDesc", VERSION_DESCRIPTION.to_owned());
     put("brokerVersion", raftmq_net::remoting::command::VERSION.to_string());
     put("bootTimestamp", core.identity.started_at_ms.to_string());
@@ -211,7 +211,7 @@ fn identity_figures(core: &Core, put: Put<'_>) {
     put("runtime", text);
 }
 
-fn traffic_figures(core: &Core, put: Put<'_>) {
+fn traffic_stats(core: &Core, put: Put<'_>) {
     let (stats, traffic) = (&core.stats, core.view.traffic());
     let now_ms = raftmq_base::clock::now_ms();
     let (stored, handed_out) = (traffic.put.totals(), traffic.get.totals());
@@ -264,7 +264,7 @@ fn traffic_figures(core: &Core, put: Put<'_>) {
     put("dedupWindowNowMs", dedup.window_ms.to_string());
 }
 
-fn timer_figures(core: &Core, put: Put<'_>) {
+fn timer_stats(core: &Core, put: Put<'_>) {
     let now_ms = raftmq_base::clock::now_ms();
     let rate = |flow: &Flow| {
         let window = flow.recent(SAMPLE_PERIOD_MS, now_ms);
@@ -277,7 +277,7 @@ fn timer_figures(core: &Core, put: Put<'_>) {
 }
 
 /// The delivered offset of each delay level, and the end of its queue.
-fn schedule_figures(core: &Core, put: Put<'_>) {
+fn schedule_stats(core: &Core, put: Put<'_>) {
     for level in 1..=core.config.message_delay_level.max() {
         let queue_id = queue_of_level(level);
         let next = core.view.schedule_next(queue_id);
@@ -286,7 +286,7 @@ fn schedule_figures(core: &Core, put: Put<'_>) {
     }
 }
 
-fn queue_figures(core: &Core, put: Put<'_>) {
+fn queue_stats(core: &Core, put: Put<'_>) {
     let queues = [
         ("send", core.replica.waiting(), core.config.send_queue_capacity),
         ("pull", 0, core.config.long_polling_requests_max),
@@ -316,7 +316,7 @@ fn queue_figures(core: &Core, put: Put<'_>) {
     }
 }
 
-fn log_figures(core: &Core, put: Put<'_>) {
+fn log_stats(core: &Core, put: Put<'_>) {
     let status = core.status.borrow().clone();
     put("commitLogMinOffset", core.view.min_position().to_string());
     put("commitLogMaxOffset", core.view.max_position().to_string());

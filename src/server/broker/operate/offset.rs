@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::broker::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::broker::consume::commits::OffsetKey;
 use crate::broker::consume::offsets::check_queue;
-use crate::broker::consume::reset_news::Reset;
+use crate::broker::consume::reset_notices::Reset;
 use crate::broker::core::Core;
 use crate::broker::fields::named;
 
@@ -70,13 +70,13 @@ pub async fn reset(core: &Core, asked: &ResetOffsetHeader) -> Outcome {
     }
     if !offsets.is_empty() {
         let count = offsets.len();
-        core.consuming.reset_news.announce(&backwards);
+        core.consuming.reset_notices.announce(&backwards);
         let outcome = core.propose(Command::reset_offsets(offsets)).await;
         if outcome.is_err() {
-            core.consuming.reset_news.withdraw(&backwards);
+            core.consuming.reset_notices.withdraw(&backwards);
         }
         outcome?;
-        core.consuming.reset_news.begin(backwards, Instant::now());
+        core.consuming.reset_notices.begin(backwards, Instant::now());
         core.consuming.release_waiting();
         tracing::info!(group, topic, timestamp_ms, queues = count, "a group's offsets were reset");
     }

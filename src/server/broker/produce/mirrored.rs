@@ -42,7 +42,7 @@ pub(crate) async fn progress(core: &Core, command: &RemotingCommand) -> Outcome 
 /// Stores copies, if the mirror's progress stands where they begin.
 pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
     let Destination { topic, queue_id, origin } = destination(core, command)?;
-    core.check_room()?;
+    core.check_disk_space()?;
     let messages = messages(core, &topic, &command.body)?;
     let count = messages.len() as i64;
     let span = span(command, count)?;

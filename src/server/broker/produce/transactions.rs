@@ -241,7 +241,7 @@ pub fn first_position(record: &RecordView<'_>) -> i64 {
 /// The message in the form for consumers. As in RocketMQ, it keeps all properties: clients read the transaction's id
 /// only if the message still has the mark of a half message.
 fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<PlacedMessage, Failure> {
-    core.check_room()?;
+    core.check_disk_space()?;
     let (topic, queue_id) =
         properties::destination(record.properties).ok_or_else(|| unreadable(half.transaction))?;
     let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;

@@ -46,7 +46,7 @@ use tokio::time::{Duration, sleep};
 pub use self::server::Server;
 pub use crate::config::CertificateFiles;
 use raftmq_client::{ClientError, Gateway};
-use raftmq_net::remoting::Seats;
+use raftmq_net::remoting::AddressLimit;
 use raftmq_protocol::credentials::Credentials;
 
 use crate::config::{TlsRules, TlsSettings};
@@ -146,8 +146,8 @@ pub async fn serve_with<T: Send + 'static>(
     unwanted: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<Server> {
     let Security { port, servers, signatures, connections_per_address_max } = security;
-    let seats = Seats::new(connections_per_address_max);
-    let front = Front::start_with(options, servers, signatures, seats).await;
+    let limit_per_address = AddressLimit::new(connections_per_address_max);
+    let front = Front::start_with(options, servers, signatures, limit_per_address).await;
     let front = front.map_err(io::Error::other)?;
     Server::start(listener, front, port, unwanted)
 }
@@ -162,7 +162,7 @@ pub struct Front {
     renewals: consume::Renewals,
     intake: Arc<intake::Intake>,
     consents: access::Consents,
-    seats: Arc<Seats>,
+    limit_per_address: Arc<AddressLimit>,
     /// Becomes true when this front end stops.
     stopping: watch::Sender<bool>,
 }
@@ -173,14 +173,14 @@ impl Front {
     /// # Errors
     /// When no name server is given.
     pub async fn start(options: Options) -> Result<Arc<Front>, ClientError> {
-        Self::start_with(options, None, Signatures::default(), Seats::new(0)).await
+        Self::start_with(options, None, Signatures::default(), AddressLimit::new(0)).await
     }
 
     async fn start_with(
         options: Options,
         tls: Option<Dialer>,
         signatures: Signatures,
-        seats: Arc<Seats>,
+        limit_per_address: Arc<AddressLimit>,
     ) -> Result<Arc<Front>, ClientError> {
         let credentials = signatures.own.clone();
         let gateway =
@@ -195,7 +195,7 @@ impl Front {
             renewals: consume::Renewals::default(),
             intake: Arc::default(),
             consents: access::Consents::default(),
-            seats,
+            limit_per_address,
             stopping: watch::Sender::new(false),
         });
         tokio::spawn(forget_silent_clients(Arc::downgrade(&front)));

@@ -88,13 +88,13 @@ async fn serve<T>(
     tls: Port,
     unwanted: impl Future<Output = T>,
 ) {
-    let seats = Arc::new(Semaphore::new(front.options.connections_max));
+    let permits = Arc::new(Semaphore::new(front.options.connections_max));
     let mut connections = JoinSet::new();
     tokio::pin!(unwanted);
     let caller = loop {
         let accepted = async {
-            let seat = Arc::clone(&seats).acquire_owned().await;
-            (seat, listener.accept().await)
+            let permit = Arc::clone(&permits).acquire_owned().await;
+            (permit, listener.accept().await)
         };
         tokio::select! {
             biased;
@@ -102,15 +102,15 @@ async fn serve<T>(
             caller = &mut unwanted => break Some(caller),
             // An ended connection leaves the set.
             Some(_) = connections.join_next() => {}
-            (seat, accepted) = accepted => match accepted {
+            (permit, accepted) = accepted => match accepted {
                 Ok((stream, peer)) => {
-                    let Some(place) = front.seats.take(peer.ip()) else { continue };
+                    let Some(place) = front.limit_per_address.take(peer.ip()) else { continue };
                     let (front, tls) = (Arc::clone(&front), tls.clone());
                     connections.spawn(async move {
                         if let Err(reason) = converse(stream, peer, front, tls).await {
                             tracing::debug!(%peer, reason, "a gRPC connection has ended");
                         }
-                        drop((seat, place));
+                        drop((permit, place));
                     });
                 }
                 Err(error) => {

@@ -14,7 +14,7 @@ use crate::admin::common::time::to_the_second;
 use crate::admin::common::{AdminError, brokers, print};
 
 /// How often new changes are asked for.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 /// A change, and the group that has it.
 struct Shown {
@@ -44,7 +44,7 @@ pub async fn show(admin: &Admin, arguments: &AuditLogArgs) -> Result<(), AdminEr
         return Ok(());
     }
     loop {
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_PERIOD).await;
         admin.renew_patience();
         changes.clear();
         for (broker, from) in &mut next {

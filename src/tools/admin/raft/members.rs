@@ -14,7 +14,7 @@ use crate::admin::arguments::ChangeArgs;
 use crate::admin::common::{AdminError, print};
 use crate::progress;
 
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long a group may be without a leader that answers. It is enough for several elections.
 const LEADER_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -61,7 +61,7 @@ async fn await_end(
 ) -> Result<Membership, AdminError> {
     let goal = members.goal.clone();
     while members.is_changing() {
-        sleep(LOOK).await;
+        sleep(POLL_PERIOD).await;
         let look = |leader: String| async move { admin.members(&leader).await };
         let (status, told) = at_leader(admin, group, look).await?;
         // During an election a follower answers, which may be behind.
@@ -89,7 +89,7 @@ async fn at_leader<T, F: Future<Output = Result<T, ClientError>>>(
     loop {
         admin.renew_patience();
         match call(leader_of(admin.brokers(None).await?, group)?).await {
-            Err(error) if may_pass(&error) && Instant::now() < deadline => sleep(LOOK).await,
+            Err(error) if may_pass(&error) && Instant::now() < deadline => sleep(POLL_PERIOD).await,
             answer => return Ok(answer?),
         }
     }

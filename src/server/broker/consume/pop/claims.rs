@@ -154,7 +154,7 @@ mod tests {
         let waiting = Arc::new(WaitingPops::new(9, 9));
         let claims = Claims::new(Arc::clone(&waiting), Arc::default());
         let target = Target { group: "g", topic: "t", queue_id: -1, in_order: false };
-        let enter = || waiting.enter(target.wish()).unwrap();
+        let enter = || waiting.enter(target.interest()).unwrap();
         let refused = enter();
         let (first, _) = claims.claim(key(0)).unwrap();
         assert!(claims.claim(key(1)).is_some());
@@ -171,7 +171,7 @@ mod tests {
         let waiting = Arc::new(WaitingPops::new(9, 9));
         let claims = Claims::new(Arc::clone(&waiting), Arc::default());
         let target = Target { group: "g", topic: "t", queue_id: -1, in_order: false };
-        let refused = waiting.enter(target.wish()).unwrap();
+        let refused = waiting.enter(target.interest()).unwrap();
         let claim = || claims.claim(key()).unwrap();
         let forecast = |offset, messages| Some(Forecast { offset, messages });
 

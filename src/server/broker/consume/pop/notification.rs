@@ -9,7 +9,7 @@ use raftmq_net::remoting::header::{NotificationHeader, PeekHeader, PollingInfoHe
 use tokio::time::{Instant, timeout};
 
 use super::target::{Target, message_count};
-use super::waiting::{Wish, hold};
+use super::waiting::{Interest, hold};
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
@@ -33,8 +33,8 @@ pub async fn wait(
     let deadline = Instant::now() + hold(asked.poll_ms);
     let mut gone = pin!(gone);
     loop {
-        let wish = Wish { takes: false, ..target.wish() };
-        let waiting = core.consuming.popping.waiting.enter(wish);
+        let interest = Interest { takes: false, ..target.interest() };
+        let waiting = core.consuming.popping.waiting.enter(interest);
         let has_message = target.rest(core) > 0;
         let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
         let Some(waiting) = waiting.filter(|_| !has_message && !is_over) else {

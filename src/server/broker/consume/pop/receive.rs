@@ -53,7 +53,7 @@ pub struct Popped {
 }
 
 /// A pop that has passed all checks.
-pub(super) struct Wish<'a> {
+pub(super) struct CheckedPop<'a> {
     pub(super) asked: &'a PopHeader,
     pub(super) filter: &'a Filter,
     pub(super) pop_time_ms: i64,
@@ -101,9 +101,10 @@ pub async fn pop(
         (&core.consuming.popping.waiting, Instant::now() + hold(asked.poll_ms));
     let (mut gone, mut reader) = (pin!(gone), Reader::Waits);
     loop {
-        let waiting = waiting_pops.enter(target.wish());
-        let wish = Wish { asked, filter: &filter, pop_time_ms: core.replica.now_ms(), reader };
-        let (mut popped, next) = look(core, target, &wish, count).await?;
+        let waiting = waiting_pops.enter(target.interest());
+        let checked =
+            CheckedPop { asked, filter: &filter, pop_time_ms: core.replica.now_ms(), reader };
+        let (mut popped, next) = try_pop(core, target, &checked, count).await?;
         let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
         match next {
             Next::NotBefore(turn) if !core.is_stopping() => {
@@ -144,10 +145,10 @@ pub async fn pop(
 }
 
 /// Hands out messages that are there now. There may be none.
-async fn look(
+async fn try_pop(
     core: &Core,
     target: Target<'_>,
-    wish: &Wish<'_>,
+    checked: &CheckedPop<'_>,
     left: usize,
 ) -> Result<(Popped, Next), Failure> {
     let queues = target.queues_in_turn(core);
@@ -155,11 +156,11 @@ async fn look(
         let (group, topic) = (target.group.to_owned(), topic.to_owned());
         (kind, OffsetKey { group, topic, queue_id })
     });
-    let (handed_out, mut next) = take_from(core, wish, queues, left).await?;
+    let (handed_out, mut next) = take_from(core, checked, queues, left).await?;
     let (queues, records) = handed_out.into_iter().unzip();
     let popped = Popped {
-        pop_time_ms: wish.pop_time_ms,
-        invisible_ms: wish.asked.invisible_ms,
+        pop_time_ms: checked.pop_time_ms,
+        invisible_ms: checked.asked.invisible_ms,
         rest: target.rest(core),
         queues,
         records,
@@ -175,7 +176,7 @@ async fn look(
 /// Hands out messages of these queues, in this order, that are there now.
 pub(super) async fn take_from(
     core: &Core,
-    wish: &Wish<'_>,
+    checked: &CheckedPop<'_>,
     queues: impl Iterator<Item = (PoppedTopic, OffsetKey)>,
     mut left: usize,
 ) -> Result<(Vec<(PoppedOffsets, Bytes)>, Next), Failure> {
@@ -186,8 +187,8 @@ pub(super) async fn take_from(
             break;
         }
         let limits = FetchLimits::of_pull(left, bytes_left);
-        let reader = if taken.is_empty() { wish.reader } else { Reader::CannotWait };
-        let found = match take(core, wish, kind, key, limits, reader).await {
+        let reader = if taken.is_empty() { checked.reader } else { Reader::CannotWait };
+        let found = match take(core, checked, kind, key, limits, reader).await {
             // The other queues do not wait for the repair.
             Err(failure) if failure.awaits_repair => {
                 damage = Some(failure);
@@ -239,7 +240,7 @@ fn check(core: &Core, asked: &PopHeader) -> Result<Filter, Failure> {
 /// messages are in files, and others read first, returns the time of this pop's turn.
 async fn take<'a>(
     core: &'a Core,
-    wish: &Wish<'_>,
+    checked: &CheckedPop<'_>,
     kind: PoppedTopic,
     key: OffsetKey,
     limits: FetchLimits,
@@ -252,13 +253,14 @@ async fn take<'a>(
         // The group has just pulled.
         core.consuming.commits.settled(Some(&claim.key)).await;
     }
-    let attempt_id = wish.asked.order.then(|| wish.asked.attempt_id.clone().unwrap_or_default());
+    let attempt_id =
+        checked.asked.order.then(|| checked.asked.attempt_id.clone().unwrap_or_default());
     let standing = |state: &State| {
         let offset = state.offsets().get(group, topic, *queue_id);
         let in_order = state.popped().in_order(group, topic, *queue_id);
         let is_blocked = in_order.is_some_and(|popped| {
             let is_repeated = attempt_id.as_ref().is_some_and(|id| popped.is_repeated_by(id));
-            popped.visible_at_ms() > wish.pop_time_ms && !is_repeated
+            popped.visible_at_ms() > checked.pop_time_ms && !is_repeated
         });
         let proposed = forecast.map_or(0, |forecast| forecast.messages);
         let in_flight = state.popped().message_count(group, topic, *queue_id) + proposed;
@@ -272,11 +274,11 @@ async fn take<'a>(
     let bounds = core.view.bounds(topic, *queue_id)?;
     let begin = match committed {
         Some(offset) => offset.clamp(bounds.min, bounds.max),
-        None if kind == PoppedTopic::Retry || wish.asked.init_mode != INIT_AT_END => bounds.min,
+        None if kind == PoppedTopic::Retry || checked.asked.init_mode != INIT_AT_END => bounds.min,
         None => young_queue(core, &claim.key)?.unwrap_or(bounds.max),
     };
     let place = (&**topic, *queue_id, begin);
-    let fetched = match paced_fetch::fetch(core, place, limits, wish.filter, reader)? {
+    let fetched = match paced_fetch::fetch(core, place, limits, checked.filter, reader)? {
         Ok(fetched) => fetched,
         Err(turn) => return Ok(Err(turn)),
     };
@@ -300,9 +302,9 @@ async fn take<'a>(
         queue_id: *queue_id,
         from: committed,
         // In order, the group moves on with the acknowledgements.
-        until: if wish.asked.order { start_offset } else { until },
-        pop_time_ms: wish.pop_time_ms,
-        invisible_ms: wish.asked.invisible_ms,
+        until: if checked.asked.order { start_offset } else { until },
+        pop_time_ms: checked.pop_time_ms,
+        invisible_ms: checked.asked.invisible_ms,
         start_offset,
         distances: offsets.iter().map(distance).collect(),
         attempt_id,
@@ -311,7 +313,7 @@ async fn take<'a>(
     let offsets = PoppedOffsets { topic: kind, queue_id, start_offset, offsets, attempts };
     let records = match kind {
         PoppedTopic::Normal => records,
-        PoppedTopic::Retry => renamed(core, &records, &wish.asked.topic, &pop),
+        PoppedTopic::Retry => renamed(core, &records, &checked.asked.topic, &pop),
     };
     Ok(Ok(Some(Taken { claim, pop, offsets, records, has_more: until < bounds.max })))
 }

@@ -8,7 +8,7 @@ use raftmq_protocol::pop::PoppedTopic;
 use raftmq_protocol::topic::permission;
 use tokio::time::{Duration, Instant};
 
-use super::waiting::Wish;
+use super::waiting::Interest;
 use crate::broker::answer::Failure;
 use crate::broker::consume::offsets::check_queue;
 use crate::broker::core::Core;
@@ -36,9 +36,9 @@ pub struct Target<'a> {
 
 impl<'a> Target<'a> {
     /// The same for the table of waiting requests, of one that takes messages.
-    pub fn wish(self) -> Wish {
+    pub fn interest(self) -> Interest {
         let (group, topic) = (self.group.to_owned(), self.topic.to_owned());
-        Wish { group, topic, queue_id: self.queue_id, takes: true }
+        Interest { group, topic, queue_id: self.queue_id, takes: true }
     }
 
     /// Checks that the group may consume this.

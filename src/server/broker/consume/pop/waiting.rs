@@ -30,7 +30,7 @@ pub fn hold(poll_ms: i64) -> Duration {
 
 /// What a request waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wish {
+pub struct Interest {
     /// The consumer group.
     pub group: String,
     /// The topic that the consumer named.
@@ -73,7 +73,7 @@ pub struct WaitingPops {
 /// A request's place in the table. It is given up when this is dropped.
 pub struct Waiting<'a> {
     pops: &'a WaitingPops,
-    wish: Wish,
+    interest: Interest,
     number: u64,
     woken: oneshot::Receiver<()>,
     /// The request knows that it was woken.
@@ -99,25 +99,26 @@ impl WaitingPops {
     }
 
     /// Enters a request. None if there is no room.
-    pub fn enter(&self, wish: Wish) -> Option<Waiting<'_>> {
+    pub fn enter(&self, interest: Interest) -> Option<Waiting<'_>> {
         let mut table = self.table.lock();
-        let known = table.topics.get(&wish.topic).and_then(|groups| groups.get(&wish.group));
-        let same = known.map_or(0, |waiters| same(waiters, wish.queue_id, wish.takes));
+        let known =
+            table.topics.get(&interest.topic).and_then(|groups| groups.get(&interest.group));
+        let same = known.map_or(0, |waiters| same(waiters, interest.queue_id, interest.takes));
         if self.count() >= self.all_max || same >= self.each_max {
             return None;
         }
         if known.is_none() {
-            let place = (wish.group.clone(), wish.topic.clone());
-            table.retry_topics.insert(retry_topic(&wish.group, &wish.topic), place);
+            let place = (interest.group.clone(), interest.topic.clone());
+            table.retry_topics.insert(retry_topic(&interest.group, &interest.topic), place);
         }
         let number = table.next;
         table.next += 1;
         let (wake, woken) = oneshot::channel();
-        let waiter = Waiter { queue_id: wish.queue_id, takes: wish.takes, wake };
-        let groups = table.topics.entry(wish.topic.clone()).or_default();
-        groups.entry(wish.group.clone()).or_default().insert(number, waiter);
+        let waiter = Waiter { queue_id: interest.queue_id, takes: interest.takes, wake };
+        let groups = table.topics.entry(interest.topic.clone()).or_default();
+        groups.entry(interest.group.clone()).or_default().insert(number, waiter);
         self.count.fetch_add(1, Ordering::AcqRel);
-        Some(Waiting { pops: self, wish, number, woken, heard: false })
+        Some(Waiting { pops: self, interest, number, woken, heard: false })
     }
 
     /// Wakes requests because a queue has new messages.
@@ -220,7 +221,7 @@ impl Drop for Waiting<'_> {
         if self.heard {
             return;
         }
-        let Wish { group, topic, takes, .. } = &self.wish;
+        let Interest { group, topic, takes, .. } = &self.interest;
         let was_woken = {
             let mut table = self.pops.table.lock();
             let groups = table.topics.get_mut(topic);
@@ -245,8 +246,8 @@ mod tests {
 
     use super::*;
 
-    fn wish(group: &str, queue_id: i32, takes: bool) -> Wish {
-        Wish { group: group.into(), topic: "t".into(), queue_id, takes }
+    fn interest(group: &str, queue_id: i32, takes: bool) -> Interest {
+        Interest { group: group.into(), topic: "t".into(), queue_id, takes }
     }
 
     fn is_woken(waiting: &mut Option<Waiting<'_>>) -> bool {
@@ -257,14 +258,14 @@ mod tests {
     fn an_arrival_wakes_one_pop_of_each_group_and_who_wants_to_know() {
         let pops = WaitingPops::new(9, 9);
         let mut entered = [
-            wish("a", 1, true),
-            wish("a", -1, true),
-            wish("a", -1, true),
-            wish("b", 0, true),
-            wish("a", 0, false),
-            wish("b", -1, false),
+            interest("a", 1, true),
+            interest("a", -1, true),
+            interest("a", -1, true),
+            interest("b", 0, true),
+            interest("a", 0, false),
+            interest("b", -1, false),
         ]
-        .map(|wish| pops.enter(wish));
+        .map(|interest| pops.enter(interest));
         pops.arrived("other", 0);
         assert_eq!(pops.count(), 6);
         pops.arrived("t", 0);
@@ -280,12 +281,14 @@ mod tests {
     #[test]
     fn who_was_woken_and_does_not_look_wakes_the_next() {
         let pops = WaitingPops::new(9, 9);
-        let (first, mut second) = (pops.enter(wish("a", -1, true)), pops.enter(wish("a", 3, true)));
+        let (first, mut second) =
+            (pops.enter(interest("a", -1, true)), pops.enter(interest("a", 3, true)));
         pops.arrived("t", 3);
         assert!(!is_woken(&mut second));
         drop(first);
         assert!(is_woken(&mut second));
-        let (heard, mut next) = (pops.enter(wish("a", -1, true)), pops.enter(wish("a", -1, true)));
+        let (heard, mut next) =
+            (pops.enter(interest("a", -1, true)), pops.enter(interest("a", -1, true)));
         pops.arrived("t", 3);
         heard.unwrap().woken().now_or_never().unwrap();
         assert!(!is_woken(&mut next));
@@ -294,7 +297,7 @@ mod tests {
     #[test]
     fn the_bounds_hold_and_nothing_is_left() {
         let pops = WaitingPops::new(3, 2);
-        let entered = [0, 0, 0, 1, 2].map(|queue_id| pops.enter(wish("a", queue_id, true)));
+        let entered = [0, 0, 0, 1, 2].map(|queue_id| pops.enter(interest("a", queue_id, true)));
         let has_room = entered.each_ref().map(Option::is_some);
         assert_eq!(has_room, [true, true, false, true, false]);
         drop(entered);
@@ -303,7 +306,7 @@ mod tests {
             table.topics.is_empty() && table.retry_topics.is_empty() && pops.count() == 0
         };
         assert!(is_empty());
-        let mut released = pops.enter(wish("a", 0, true));
+        let mut released = pops.enter(interest("a", 0, true));
         pops.release_all();
         assert!(is_woken(&mut released) && is_empty());
     }

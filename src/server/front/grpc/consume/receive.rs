@@ -49,7 +49,7 @@ const INIT_AT_END: i32 = 1;
 
 /// A checked request.
 #[derive(Debug, Clone)]
-struct Wish {
+struct CheckedReceive {
     client: String,
     topic: String,
     group: String,
@@ -78,7 +78,7 @@ struct Parcel {
 pub struct Messages {
     front: Arc<Front>,
     client_id: String,
-    wish: Option<Arc<Wish>>,
+    checked: Option<Arc<CheckedReceive>>,
     status: Option<Status>,
     parcels: VecDeque<Parcel>,
     has_ended: bool,
@@ -104,16 +104,18 @@ impl Stream for Messages {
 
 impl Drop for Messages {
     fn drop(&mut self) {
-        let Some(wish) = self.wish.take().filter(|_| !self.parcels.is_empty()) else { return };
+        let Some(checked) = self.checked.take().filter(|_| !self.parcels.is_empty()) else {
+            return;
+        };
         let handles = self.parcels.drain(..).map(|parcel| parcel.handle).collect();
-        tokio::spawn(release(Arc::clone(&self.front), wish, handles));
+        tokio::spawn(release(Arc::clone(&self.front), checked, handles));
     }
 }
 
 impl Messages {
     fn hand_over(&self, parcel: Parcel) -> wire::Message {
-        if let Some(wish) = self.wish.as_ref().filter(|wish| wish.is_renewed) {
-            self.front.renewals.add(&self.client_id, &wish.group, &wish.topic, parcel.handle);
+        if let Some(checked) = self.checked.as_ref().filter(|checked| checked.is_renewed) {
+            self.front.renewals.add(&self.client_id, &checked.group, &checked.topic, parcel.handle);
         }
         parcel.message
     }
@@ -128,26 +130,35 @@ impl Front {
     ) -> Messages {
         self.clients.heard(&call.client_id);
         let received = self.try_receive(&call, request).await;
-        let (status, wish, parcels) = match received {
-            Ok((wish, parcels)) if parcels.is_empty() => {
-                (Status::new(Code::MessageNotFound, "there is no new message"), Some(wish), parcels)
-            }
-            Ok((wish, parcels)) => (Status::ok(), Some(wish), parcels),
+        let (status, checked, parcels) = match received {
+            Ok((checked, parcels)) if parcels.is_empty() => (
+                Status::new(Code::MessageNotFound, "there is no new message"),
+                Some(checked),
+                parcels,
+            ),
+            Ok((checked, parcels)) => (Status::ok(), Some(checked), parcels),
             Err(status) => (status, None, VecDeque::new()),
         };
         let client_id = call.client_id;
-        Messages { front: self, client_id, wish, status: Some(status), parcels, has_ended: false }
+        Messages {
+            front: self,
+            client_id,
+            checked,
+            status: Some(status),
+            parcels,
+            has_ended: false,
+        }
     }
 
     async fn try_receive(
         self: &Arc<Front>,
         call: &Call,
         request: ReceiveMessageRequest,
-    ) -> Result<(Arc<Wish>, VecDeque<Parcel>), Status> {
-        let wish = Arc::new(self.wish(call, request).await?);
+    ) -> Result<(Arc<CheckedReceive>, VecDeque<Parcel>), Status> {
+        let checked = Arc::new(self.check_receive(call, request).await?);
         // The pop goes on if the client gives up, so that its messages can be released.
         let (tell, mut popped) = oneshot::channel();
-        let (front, asked) = (Arc::clone(self), Arc::clone(&wish));
+        let (front, asked) = (Arc::clone(self), Arc::clone(&checked));
         tokio::spawn(async move {
             let outcome = front.pop(&asked).await;
             if let Err(Ok(parcels)) = tell.send(outcome) {
@@ -160,15 +171,19 @@ impl Front {
             outcome = &mut popped => outcome.ok(),
             // The client goes on with another front end.
             () = self.stopped() => None,
-            () = sleep_until(call.deadline.min(wish.until + ANSWER_MARGIN)) => None,
+            () = sleep_until(call.deadline.min(checked.until + ANSWER_MARGIN)) => None,
         };
         // From now on the task releases the messages. It may have sent them just before.
         popped.close();
         let parcels = outcome.or_else(|| popped.try_recv().ok()).transpose()?;
-        Ok((wish, parcels.unwrap_or_default()))
+        Ok((checked, parcels.unwrap_or_default()))
     }
 
-    async fn wish(&self, call: &Call, request: ReceiveMessageRequest) -> Result<Wish, Status> {
+    async fn check_receive(
+        &self,
+        call: &Call,
+        request: ReceiveMessageRequest,
+    ) -> Result<CheckedReceive, Status> {
         let group = call.group(request.group.as_ref())?;
         let queue = request.message_queue.unwrap_or_default();
         let topic = call.topic(queue.topic.as_ref())?;
@@ -204,7 +219,7 @@ impl Front {
             true => Some(call.client_id()?.to_owned()),
             false => None,
         };
-        Ok(Wish {
+        Ok(CheckedReceive {
             client: self.client_of(call),
             subscription,
             messages_max: request.batch_size.clamp(1, BATCH_MAX),
@@ -221,14 +236,17 @@ impl Front {
         })
     }
 
-    async fn pop(&self, wish: &Wish) -> Result<VecDeque<Parcel>, Status> {
-        let ask = |left: Duration| ask(wish, left);
+    async fn pop(&self, checked: &CheckedReceive) -> Result<VecDeque<Parcel>, Status> {
+        let ask = |left: Duration| ask(checked, left);
         loop {
-            let answer = self.gateway.poll(&wish.topic, &wish.broker_name, wish.until, ask).await;
+            let answer =
+                self.gateway.poll(&checked.topic, &checked.broker_name, checked.until, ask).await;
             match answer {
-                Ok(answer) if answer.code() == response::SUCCESS => return parcels(wish, &answer),
+                Ok(answer) if answer.code() == response::SUCCESS => {
+                    return parcels(checked, &answer);
+                }
                 // A broker that has too many waiting requests, or stops, answers early.
-                Ok(_) if Instant::now() + EARLY_PAUSE < wish.until => sleep(EARLY_PAUSE).await,
+                Ok(_) if Instant::now() + EARLY_PAUSE < checked.until => sleep(EARLY_PAUSE).await,
                 Ok(_) => return Ok(VecDeque::new()),
                 // The time to wait is over while there is no leader or no connection. The client asks again.
                 Err(ClientError::Budget { last, .. }) if last.code().is_none() => {
@@ -262,66 +280,69 @@ fn polls_until(
     Err(Status::new(Code::IllegalPollingTime, text))
 }
 
-fn ask(wish: &Wish, left: Duration) -> Ask {
-    if let Some(client_id) = &wish.lite_client {
+fn ask(checked: &CheckedReceive, left: Duration) -> Ask {
+    if let Some(client_id) = &checked.lite_client {
         return Ask::new(request::POP_LITE_MESSAGE)
             .with("clientId", client_id)
-            .with("consumerGroup", &wish.group)
-            .with("topic", &wish.topic)
-            .with("maxMsgNum", wish.messages_max)
-            .with("invisibleTime", wish.invisible_ms)
+            .with("consumerGroup", &checked.group)
+            .with("topic", &checked.topic)
+            .with("maxMsgNum", checked.messages_max)
+            .with("invisibleTime", checked.invisible_ms)
             .with("pollTime", left.as_millis())
             .with("bornTime", clock::now_ms())
-            .with_some("attemptId", Some(&wish.attempt_id).filter(|id| !id.is_empty()))
-            .with("bname", &wish.broker_name)
-            .with(ASKED_BY, &wish.client);
+            .with_some("attemptId", Some(&checked.attempt_id).filter(|id| !id.is_empty()))
+            .with("bname", &checked.broker_name)
+            .with(ASKED_BY, &checked.client);
     }
     Ask::new(request::POP_MESSAGE)
-        .with("consumerGroup", &wish.group)
-        .with("topic", &wish.topic)
+        .with("consumerGroup", &checked.group)
+        .with("topic", &checked.topic)
         .with("queueId", ANY_QUEUE)
-        .with("maxMsgNums", wish.messages_max)
-        .with("invisibleTime", wish.invisible_ms)
+        .with("maxMsgNums", checked.messages_max)
+        .with("invisibleTime", checked.invisible_ms)
         .with("pollTime", left.as_millis())
         .with("bornTime", clock::now_ms())
         .with("initMode", INIT_AT_END)
-        .with("expType", &wish.subscription.expression_type)
-        .with("exp", &wish.subscription.sub_string)
-        .with("order", wish.is_in_order)
-        .with_some("attemptId", Some(&wish.attempt_id).filter(|id| !id.is_empty()))
-        .with("bname", &wish.broker_name)
-        .with(ASKED_BY, &wish.client)
+        .with("expType", &checked.subscription.expression_type)
+        .with("exp", &checked.subscription.sub_string)
+        .with("order", checked.is_in_order)
+        .with_some("attemptId", Some(&checked.attempt_id).filter(|id| !id.is_empty()))
+        .with("bname", &checked.broker_name)
+        .with(ASKED_BY, &checked.client)
 }
 
-fn parcels(wish: &Wish, answer: &Answer) -> Result<VecDeque<Parcel>, Status> {
+fn parcels(checked: &CheckedReceive, answer: &Answer) -> Result<VecDeque<Parcel>, Status> {
     let popped = Popped::of(answer)?;
     let parcel = |(number, record): (usize, Result<_, raftmq_protocol::record::RecordError>)| {
         let broken = |text: String| Status::new(Code::InternalServerError, text);
         let record = record.map_err(|error| broken(error.to_string()))?;
-        let (handle, earlier_attempts) = match wish.lite_client {
+        let (handle, earlier_attempts) = match checked.lite_client {
             Some(_) => {
-                let handle = popped.lite_handle(&record, &wish.topic, &wish.broker_name);
+                let handle = popped.lite_handle(&record, &checked.topic, &checked.broker_name);
                 let handle = handle.ok_or_else(|| broken("a message has no lite topic".into()))?;
                 (handle, popped.earlier_lite_attempts(number))
             }
-            None => (popped.handle(&record, &wish.broker_name), popped.earlier_attempts(&record)),
+            None => {
+                (popped.handle(&record, &checked.broker_name), popped.earlier_attempts(&record))
+            }
         };
         let delivery = Delivery {
             receipt_handle: Some(handle.to_string()),
-            invisible_ms: Some(wish.invisible_ms),
+            invisible_ms: Some(checked.invisible_ms),
             earlier_attempts,
         };
-        let message = message::of_record(&record, wish.resource.clone(), delivery);
+        let message = message::of_record(&record, checked.resource.clone(), delivery);
         Ok(Parcel { message, handle })
     };
     records(answer.body()).enumerate().map(parcel).collect()
 }
 
 /// Makes messages visible again that no client has.
-async fn release(front: Arc<Front>, wish: Arc<Wish>, handles: Vec<Handle>) {
+async fn release(front: Arc<Front>, checked: Arc<CheckedReceive>, handles: Vec<Handle>) {
     for handle in handles {
         let deadline = Instant::now() + POLL_MIN;
-        let changed = front.set_invisible(&wish.group, &wish.topic, &handle, 0, deadline).await;
+        let changed =
+            front.set_invisible(&checked.group, &checked.topic, &handle, 0, deadline).await;
         if let Err(status) = changed {
             tracing::debug!(reason = status.message, "a message stays invisible for its time");
         }

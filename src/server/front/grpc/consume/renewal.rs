@@ -17,7 +17,7 @@ use crate::front::grpc::Front;
 use crate::front::grpc::wire::Status;
 
 /// How often the messages are looked at.
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_PERIOD: Duration = Duration::from_secs(5);
 /// A message is renewed when it would become visible within this time.
 const AHEAD_MS: i64 = 10_000;
 /// The further times of invisibility. The last one repeats.
@@ -93,7 +93,7 @@ impl Renewals {
 /// Renews what is due, until the front end ends.
 pub async fn keep_invisible(front: Weak<Front>) {
     loop {
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_PERIOD).await;
         let Some(front) = front.upgrade() else { return };
         for (text, renewal, is_wanted) in
             front.renewals.due(|client| front.clients.is_alive(client))
@@ -102,7 +102,7 @@ pub async fn keep_invisible(front: Weak<Front>) {
                 renew(&front, &text, &renewal).await;
             } else if let Ok(handle) = front.renewals.take(&text).await {
                 let Renewal { group, topic, .. } = &*renewal;
-                let deadline = Instant::now() + LOOK_INTERVAL;
+                let deadline = Instant::now() + POLL_PERIOD;
                 let released = front.set_invisible(group, topic, &handle, 0, deadline).await;
                 if let Err(status) = released {
                     tracing::debug!(
@@ -121,7 +121,7 @@ async fn renew(front: &Front, text: &str, renewal: &Renewal) {
     let step = current.renewals.min(STEPS_MINUTES.len() - 1);
     let invisible_ms = STEPS_MINUTES[step] * 60_000;
     let Renewal { group, topic, .. } = renewal;
-    let deadline = Instant::now() + LOOK_INTERVAL;
+    let deadline = Instant::now() + POLL_PERIOD;
     match front.set_invisible(group, topic, &current.handle, invisible_ms, deadline).await {
         Ok(handle) => *current = Newest { handle, renewals: current.renewals + 1 },
         Err(status) => {

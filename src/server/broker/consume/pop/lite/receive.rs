@@ -17,14 +17,14 @@ use crate::broker::answer::Failure;
 use crate::broker::consume::catch_up::Reader;
 use crate::broker::consume::commits::OffsetKey;
 use crate::broker::consume::filter::Filter;
-use crate::broker::consume::pop::receive::{INIT_AT_END, Next, Popped, Wish, take_from};
+use crate::broker::consume::pop::receive::{CheckedPop, INIT_AT_END, Next, Popped, take_from};
 use crate::broker::consume::pop::target::{Target, message_count};
 use crate::broker::consume::pop::waiting::hold;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 
 /// So many queues are looked at without a pause for the entries that are to be applied.
-const LOOKED_AT_ONCE: usize = 256;
+const SCANNED_AT_ONCE: usize = 256;
 
 /// What there is for a client at a moment.
 struct Offer {
@@ -66,17 +66,17 @@ pub async fn pop(
     let deadline = Instant::now() + hold(asked.poll_ms);
     let (mut gone, mut reader) = (pin!(gone), Reader::Waits);
     loop {
-        let news = core.consuming.popping.lite.asks(&asked.client_id, group).map_err(|_| {
+        let wakeup = core.consuming.popping.lite.asks(&asked.client_id, group).map_err(|_| {
             Failure::new(response::POLLING_FULL, "too many clients consume lite topics")
         })?;
         // What arrives from now on is noticed.
-        let mut news = pin!(news.notified());
-        news.as_mut().enable();
+        let mut wakeup = pin!(wakeup.notified());
+        wakeup.as_mut().enable();
         let pop_time_ms = core.replica.now_ms();
         let offer = offer(core, asked, pop_time_ms, count);
-        let wish = Wish { asked: &header, filter: &filter, pop_time_ms, reader };
+        let checked = CheckedPop { asked: &header, filter: &filter, pop_time_ms, reader };
         let queues = offer.queues.into_iter().map(|key| (PoppedTopic::Normal, key));
-        let (handed_out, next) = take_from(core, &wish, queues, count).await?;
+        let (handed_out, next) = take_from(core, &checked, queues, count).await?;
         let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
         match next {
             Next::NotBefore(turn) if !core.is_stopping() => {
@@ -114,7 +114,7 @@ pub async fn pop(
             biased;
             () = &mut gone => return Ok(popped),
             // Whether there is news or not, the loop looks once more.
-            _ = timeout(patience, news) => {}
+            _ = timeout(patience, wakeup) => {}
         }
     }
 }
@@ -128,7 +128,7 @@ fn offer(core: &Core, asked: &PopLiteHeader, now_ms: i64, most: usize) -> Offer 
     queues.rotate_left(first);
     let (group, attempt_id) = (&*asked.consumer_group, asked.attempt_id.as_deref());
     let (mut again, mut new, mut free_at_ms) = (Vec::new(), Vec::new(), None::<i64>);
-    for some in queues.chunks(LOOKED_AT_ONCE) {
+    for some in queues.chunks(SCANNED_AT_ONCE) {
         core.view.with_state(|state| {
             for queue in some {
                 let Some(known) = state.light_queues().get(queue) else { continue };

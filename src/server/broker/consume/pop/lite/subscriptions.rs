@@ -42,7 +42,7 @@ struct Subscriber {
     queues: BTreeSet<Arc<str>>,
     heard_at: Instant,
     /// Notified when one of the queues may have messages for the client.
-    news: Arc<Notify>,
+    wakeup: Arc<Notify>,
     /// The connection over which the client subscribes.
     channel: Option<Arc<dyn ClientChannel>>,
 }
@@ -80,7 +80,7 @@ impl LiteSubscriptions {
     /// When there are too many. Then nothing has changed.
     pub fn add(&self, who: &Who<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
         let mut table = self.table.lock();
-        table.check_room(who.client_id, queues.len())?;
+        table.check_capacity(who.client_id, queues.len())?;
         table.heard(who);
         let mut evicted = Vec::new();
         for queue in queues {
@@ -105,7 +105,7 @@ impl LiteSubscriptions {
     /// When there are too many. Then nothing has changed.
     pub fn set(&self, who: &Who<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
         let mut table = self.table.lock();
-        table.check_room(who.client_id, queues.len())?;
+        table.check_capacity(who.client_id, queues.len())?;
         table.heard(who);
         let queues: BTreeSet<Arc<str>> =
             queues.into_iter().map(|queue| table.name_of(queue)).collect();
@@ -162,10 +162,10 @@ impl LiteSubscriptions {
     /// When there are too many clients.
     pub fn asks(&self, client_id: &str, group: &str) -> Result<Arc<Notify>, Full> {
         let mut table = self.table.lock();
-        table.check_room(client_id, 0)?;
+        table.check_capacity(client_id, 0)?;
         let client = table.client(client_id, group);
         client.heard_at = Instant::now();
-        Ok(Arc::clone(&client.news))
+        Ok(Arc::clone(&client.wakeup))
     }
 
     /// The light queues to which a client has subscribed.
@@ -185,7 +185,7 @@ impl LiteSubscriptions {
 
     /// Has all waiting requests answered.
     pub fn release_all(&self) {
-        self.table.lock().clients.values().for_each(|client| client.news.notify_waiters());
+        self.table.lock().clients.values().for_each(|client| client.wakeup.notify_waiters());
     }
 
     fn count(&self, table: &Table) {
@@ -194,7 +194,7 @@ impl LiteSubscriptions {
 }
 
 impl Table {
-    fn check_room(&self, client_id: &str, more: usize) -> Result<(), Full> {
+    fn check_capacity(&self, client_id: &str, more: usize) -> Result<(), Full> {
         let has_room = self.clients.len() < CLIENTS_MAX || self.clients.contains_key(client_id);
         let fits = more == 0 || self.subscriptions + more <= SUBSCRIPTIONS_MAX;
         if has_room && fits { Ok(()) } else { Err(Full) }
@@ -209,7 +209,7 @@ impl Table {
             group: Arc::from(group),
             queues: BTreeSet::new(),
             heard_at: Instant::now(),
-            news: Arc::default(),
+            wakeup: Arc::default(),
             channel: None,
         })
     }
@@ -279,13 +279,13 @@ impl Table {
             self.remove(client_id, &queue);
         }
         if let Some(client) = self.clients.remove(client_id) {
-            client.news.notify_waiters();
+            client.wakeup.notify_waiters();
         }
     }
 
     fn notify(&self, client_id: &str) {
         if let Some(client) = self.clients.get(client_id) {
-            client.news.notify_waiters();
+            client.wakeup.notify_waiters();
         }
     }
 }
@@ -324,13 +324,13 @@ mod tests {
     async fn subscribers_hear_of_their_queues_until_they_are_silent() {
         let (subscriptions, channel) = (LiteSubscriptions::default(), Arc::new(Silent) as _);
         let who = |client_id| Who { client_id, group: "g", channel: &channel, is_exclusive: false };
-        let news = subscriptions.asks("a", "g").unwrap();
-        let mut woken = Box::pin(news.notified());
+        let wakeup = subscriptions.asks("a", "g").unwrap();
+        let mut woken = Box::pin(wakeup.notified());
         woken.as_mut().enable();
         assert!(subscriptions.add(&who("a"), names(&["x", "y"])).unwrap().is_empty());
         assert!(woken.as_mut().now_or_never().is_some(), "there may be messages already");
         assert!(subscriptions.add(&who("b"), names(&["x"])).unwrap().is_empty(), "they share it");
-        let mut woken = Box::pin(news.notified());
+        let mut woken = Box::pin(wakeup.notified());
         woken.as_mut().enable();
         subscriptions.arrived("z");
         assert!(woken.as_mut().now_or_never().is_none());

@@ -7,43 +7,43 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use raftmq_base::complaint::Complaint;
+use raftmq_base::log_throttle::LogThrottle;
 
 /// The connections of each address.
-pub struct Seats {
+pub struct AddressLimit {
     max: usize,
     taken: Mutex<BTreeMap<IpAddr, usize>>,
-    complaint: Mutex<Complaint>,
+    throttle: Mutex<LogThrottle>,
 }
 
 /// One connection of an address. It no longer counts when this is dropped.
-pub struct Seat {
-    seats: Arc<Seats>,
+pub struct AddressPermit {
+    limit_per_address: Arc<AddressLimit>,
     address: IpAddr,
 }
 
-impl Seats {
+impl AddressLimit {
     /// At most `max` connections for each address; zero stands for no limit.
-    pub fn new(max: usize) -> Arc<Seats> {
-        Arc::new(Seats { max, taken: Mutex::default(), complaint: Mutex::default() })
+    pub fn new(max: usize) -> Arc<AddressLimit> {
+        Arc::new(AddressLimit { max, taken: Mutex::default(), throttle: Mutex::default() })
     }
 
-    /// A seat for a new connection; none if its address has the most already. The log says so.
-    pub fn take(self: &Arc<Self>, address: IpAddr) -> Option<Seat> {
+    /// A permit for a new connection; none if its address has the most already. The log says so.
+    pub fn take(self: &Arc<Self>, address: IpAddr) -> Option<AddressPermit> {
         let address = address.to_canonical();
         let mut taken = self.taken.lock();
         let connections = taken.entry(address).or_default();
         if self.max > 0 && *connections >= self.max {
             drop(taken);
-            self.complain(address);
+            self.warn_of(address);
             return None;
         }
         *connections += 1;
-        Some(Seat { seats: Arc::clone(self), address })
+        Some(AddressPermit { limit_per_address: Arc::clone(self), address })
     }
 
-    fn complain(&self, address: IpAddr) {
-        if self.complaint.lock().is_due(address.to_string()) {
+    fn warn_of(&self, address: IpAddr) {
+        if self.throttle.lock().is_due(address.to_string()) {
             tracing::warn!(
                 %address,
                 client_connections_max = self.max,
@@ -53,9 +53,9 @@ impl Seats {
     }
 }
 
-impl Drop for Seat {
+impl Drop for AddressPermit {
     fn drop(&mut self) {
-        let mut taken = self.seats.taken.lock();
+        let mut taken = self.limit_per_address.taken.lock();
         if let Some(connections) = taken.get_mut(&self.address) {
             *connections -= 1;
             if *connections == 0 {
@@ -70,19 +70,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_address_has_its_own_seats_and_an_ended_connection_frees_one() {
-        let seats = Seats::new(2);
+    fn each_address_has_its_own_permits_and_an_ended_connection_frees_one() {
+        let limit_per_address = AddressLimit::new(2);
         let (one, other) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
-        let first = seats.take(one);
-        let mapped = seats.take("::ffff:10.0.0.1".parse().expect("an address"));
+        let first = limit_per_address.take(one);
+        let mapped = limit_per_address.take("::ffff:10.0.0.1".parse().expect("an address"));
         assert!(first.is_some() && mapped.is_some());
-        assert!(seats.take(one).is_none());
-        assert!(seats.take(other).is_some());
+        assert!(limit_per_address.take(one).is_none());
+        assert!(limit_per_address.take(other).is_some());
         drop(first);
-        assert!(seats.take(one).is_some());
+        assert!(limit_per_address.take(one).is_some());
         drop(mapped);
-        assert!(seats.taken.lock().is_empty());
-        let any = Seats::new(0);
+        assert!(limit_per_address.taken.lock().is_empty());
+        let any = AddressLimit::new(0);
         let open: Vec<_> = (0..100).map(|_| any.take(one)).collect();
         assert!(open.iter().all(Option::is_some));
     }

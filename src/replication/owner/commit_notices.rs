@@ -14,12 +14,12 @@ const TOLD_WITHIN: Duration = Duration::from_millis(5);
 
 /// The commit index that the followers were told.
 #[derive(Debug, Default)]
-pub(super) struct CommitNews {
+pub(super) struct CommitNotices {
     told: u64,
     due: Option<Instant>,
 }
 
-impl CommitNews {
+impl CommitNotices {
     /// Records a message that is about to be sent.
     pub fn sent(&mut self, message: &Message) {
         if message.get_msg_type() == MessageType::MsgAppend {
@@ -27,7 +27,7 @@ impl CommitNews {
         }
     }
 
-    /// When to call [`CommitNews::is_overdue`] again.
+    /// When to call [`CommitNotices::is_overdue`] again.
     pub fn due(&self) -> Option<Instant> {
         self.due
     }
@@ -60,23 +60,23 @@ mod tests {
 
     #[test]
     fn a_commit_that_no_entry_carries_is_told_in_time_and_once() {
-        let (mut news, start) = (CommitNews::default(), Instant::now());
-        assert!(!news.is_overdue(Some(7), start));
-        assert_eq!(news.due(), Some(start + TOLD_WITHIN));
-        assert!(!news.is_overdue(Some(8), start + TOLD_WITHIN / 2));
-        assert!(news.is_overdue(Some(9), start + TOLD_WITHIN));
-        assert!(!news.is_overdue(Some(9), start + 2 * TOLD_WITHIN));
-        assert_eq!(news.due(), None);
+        let (mut notices, start) = (CommitNotices::default(), Instant::now());
+        assert!(!notices.is_overdue(Some(7), start));
+        assert_eq!(notices.due(), Some(start + TOLD_WITHIN));
+        assert!(!notices.is_overdue(Some(8), start + TOLD_WITHIN / 2));
+        assert!(notices.is_overdue(Some(9), start + TOLD_WITHIN));
+        assert!(!notices.is_overdue(Some(9), start + 2 * TOLD_WITHIN));
+        assert_eq!(notices.due(), None);
     }
 
     #[test]
-    fn an_entry_carries_the_news_and_a_follower_has_none() {
-        let (mut news, start) = (CommitNews::default(), Instant::now());
-        assert!(!news.is_overdue(Some(7), start));
-        news.sent(&append(7));
-        assert!(!news.is_overdue(Some(7), start + TOLD_WITHIN));
-        assert!(!news.is_overdue(Some(8), start));
-        assert!(!news.is_overdue(None, start + TOLD_WITHIN));
-        assert_eq!(news.due(), None);
+    fn an_entry_carries_the_commit_and_a_follower_has_no_notice() {
+        let (mut notices, start) = (CommitNotices::default(), Instant::now());
+        assert!(!notices.is_overdue(Some(7), start));
+        notices.sent(&append(7));
+        assert!(!notices.is_overdue(Some(7), start + TOLD_WITHIN));
+        assert!(!notices.is_overdue(Some(8), start));
+        assert!(!notices.is_overdue(None, start + TOLD_WITHIN));
+        assert_eq!(notices.due(), None);
     }
 }

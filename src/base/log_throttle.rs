@@ -9,9 +9,9 @@ const REPEAT_LOG: Duration = Duration::from_secs(60);
 
 /// The problem that was logged last, and when.
 #[derive(Default)]
-pub struct Complaint(Option<(String, Instant)>);
+pub struct LogThrottle(Option<(String, Instant)>);
 
-impl Complaint {
+impl LogThrottle {
     /// Whether to log the text now. If so, it counts as logged.
     pub fn is_due(&mut self, text: String) -> bool {
         if self.0.as_ref().is_some_and(|(said, at)| *said == text && at.elapsed() < REPEAT_LOG) {
@@ -28,11 +28,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_same_is_said_again_only_after_a_while() {
-        let mut complaint = Complaint::default();
-        assert!(complaint.is_due("a".to_owned()));
-        assert!(!complaint.is_due("a".to_owned()));
-        assert!(complaint.is_due("b".to_owned()));
+        let mut throttle = LogThrottle::default();
+        assert!(throttle.is_due("a".to_owned()));
+        assert!(!throttle.is_due("a".to_owned()));
+        assert!(throttle.is_due("b".to_owned()));
         tokio::time::advance(REPEAT_LOG).await;
-        assert!(complaint.is_due("b".to_owned()));
+        assert!(throttle.is_due("b".to_owned()));
     }
 }

@@ -34,7 +34,7 @@ pub(super) trait Brokers: Send + Sync + 'static {
 }
 
 /// Passes requests on that may be carried out.
-pub(super) struct Entrance<H> {
+pub(super) struct Authorizer<H> {
     guard: Guard,
     inner: Arc<H>,
     client: RemotingClient,
@@ -51,11 +51,11 @@ pub(super) fn guard(config: &NamesrvConfig) -> Guard {
     })
 }
 
-impl<H: RequestHandler + Brokers> Entrance<H> {
-    /// An entrance to `inner`. `client` asks the brokers.
-    pub(super) fn new(guard: Guard, inner: Arc<H>, client: RemotingClient) -> Entrance<H> {
+impl<H: RequestHandler + Brokers> Authorizer<H> {
+    /// Guards `inner`. `client` asks the brokers.
+    pub(super) fn new(guard: Guard, inner: Arc<H>, client: RemotingClient) -> Authorizer<H> {
         let questions = Arc::new(Semaphore::new(QUESTIONS_MAX));
-        Entrance { guard, inner, client, questions }
+        Authorizer { guard, inner, client, questions }
     }
 
     fn ask_brokers(&self, request: Request) {
@@ -77,7 +77,7 @@ impl<H: RequestHandler + Brokers> Entrance<H> {
     }
 }
 
-impl<H: RequestHandler + Brokers> RequestHandler for Entrance<H> {
+impl<H: RequestHandler + Brokers> RequestHandler for Authorizer<H> {
     fn handle(&self, request: Request) {
         let from = request.connection.peer_addr().ip();
         match self.guard.admit(&Accounts::default(), &request.command, from) {

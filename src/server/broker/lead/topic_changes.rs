@@ -10,7 +10,7 @@ const RECENT_MAX: usize = 1_024;
 
 /// The recent changes, which are numbered.
 #[derive(Debug, Default)]
-pub struct TopicNews {
+pub struct TopicChanges {
     newest: u64,
     /// For the changes up to this number, the topics are not known.
     everything: u64,
@@ -18,7 +18,7 @@ pub struct TopicNews {
     recent: VecDeque<(u64, Arc<str>)>,
 }
 
-impl TopicNews {
+impl TopicChanges {
     /// Notes a change of anything. Returns its number; the first is 1.
     pub fn everything_changed(&mut self) -> u64 {
         self.newest += 1;
@@ -48,33 +48,33 @@ impl TopicNews {
 mod tests {
     use super::*;
 
-    fn since(news: &TopicNews, change: u64) -> Option<Vec<String>> {
-        let topics = news.since(change)?;
+    fn since(changes: &TopicChanges, change: u64) -> Option<Vec<String>> {
+        let topics = changes.since(change)?;
         Some(topics.iter().map(ToString::to_string).collect())
     }
 
     #[test]
     fn topics_are_known_one_by_one_since_everything_was() {
-        let mut news = TopicNews::default();
-        assert_eq!(news.everything_changed(), 1);
-        assert_eq!(news.topics_changed(&["a".into(), "b".into()]), 2);
-        assert_eq!(news.topics_changed(&["a".into()]), 3);
-        assert_eq!(since(&news, 0), None);
-        assert_eq!(since(&news, 1), Some(vec!["a".to_owned(), "b".to_owned()]));
-        assert_eq!(since(&news, 2), Some(vec!["a".to_owned()]));
-        assert_eq!(since(&news, 3), Some(vec![]));
-        assert_eq!(news.everything_changed(), 4);
-        assert_eq!((since(&news, 3), since(&news, 4)), (None, Some(vec![])));
+        let mut changes = TopicChanges::default();
+        assert_eq!(changes.everything_changed(), 1);
+        assert_eq!(changes.topics_changed(&["a".into(), "b".into()]), 2);
+        assert_eq!(changes.topics_changed(&["a".into()]), 3);
+        assert_eq!(since(&changes, 0), None);
+        assert_eq!(since(&changes, 1), Some(vec!["a".to_owned(), "b".to_owned()]));
+        assert_eq!(since(&changes, 2), Some(vec!["a".to_owned()]));
+        assert_eq!(since(&changes, 3), Some(vec![]));
+        assert_eq!(changes.everything_changed(), 4);
+        assert_eq!((since(&changes, 3), since(&changes, 4)), (None, Some(vec![])));
     }
 
     #[test]
     fn who_missed_too_many_is_told_of_all() {
-        let mut news = TopicNews::default();
+        let mut changes = TopicChanges::default();
         let many: Vec<Arc<str>> = (0..RECENT_MAX).map(|nth| format!("t{nth}").into()).collect();
-        news.topics_changed(&many);
-        assert_eq!(since(&news, 0).map(|topics| topics.len()), Some(RECENT_MAX));
-        news.topics_changed(&["one more".into()]);
-        assert_eq!(since(&news, 0), None);
-        assert_eq!(since(&news, 1), Some(vec!["one more".to_owned()]));
+        changes.topics_changed(&many);
+        assert_eq!(since(&changes, 0).map(|topics| topics.len()), Some(RECENT_MAX));
+        changes.topics_changed(&["one more".into()]);
+        assert_eq!(since(&changes, 0), None);
+        assert_eq!(since(&changes, 1), Some(vec!["one more".to_owned()]));
     }
 }

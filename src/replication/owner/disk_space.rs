@@ -14,19 +14,19 @@ use raft_log::{Disk, LogError};
 use tokio::time::sleep;
 
 use super::memory::Saying;
-use super::{Owner, ROOM_LOOK};
+use super::{Owner, SPACE_POLL};
 use crate::MemberName;
 use crate::disks::GroupDisks;
 use crate::machine::{Sequencer, Urgency};
-use crate::wire::Room;
+use crate::wire::DiskSpace;
 
-impl Room {
+impl DiskSpace {
     /// The least urgent proposals that are taken.
     fn least_urgency(self) -> Urgency {
         match self {
-            Room::Ample => Urgency::Ordinary,
-            Room::Reserve => Urgency::Small,
-            Room::Least => Urgency::MakesRoom,
+            DiskSpace::Ample => Urgency::Ordinary,
+            DiskSpace::Reserve => Urgency::Small,
+            DiskSpace::Least => Urgency::MakesRoom,
         }
     }
 }
@@ -34,16 +34,16 @@ impl Room {
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Whether the entries of a leader's message can be written. If not, the message is dropped: the leader sends the
     /// entries again until they are acknowledged.
-    pub(super) fn has_room_for(&self, append: &Message) -> bool {
+    pub(super) fn has_space_for(&self, append: &Message) -> bool {
         let bytes = append.entries.iter().map(|entry| entry.data.len()).sum();
         append.entries.is_empty()
-            || (!self.persist.lacks_room() && self.raft.store().has_segment_for(bytes))
+            || (!self.persist.lacks_space() && self.raft.store().has_segment_for(bytes))
     }
 
     /// Appends what raft counts as appended.
     pub(super) async fn append(&mut self, entries: &[Entry]) -> Result<(), LogError> {
         while let Err(error) = self.raft.mut_store().append(entries) {
-            self.wait_for_room(error).await?;
+            self.wait_for_space(error).await?;
         }
         Ok(())
     }
@@ -51,13 +51,13 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Waits for the next look for room if the disk is full. Until then, this member stores nothing, so it tells its
     /// peers each time: a connection may have been replaced. Returns any other failure; when the member is to stop, it
     /// returns that one too.
-    pub(super) async fn wait_for_room(&mut self, failure: LogError) -> Result<(), LogError> {
+    pub(super) async fn wait_for_space(&mut self, failure: LogError) -> Result<(), LogError> {
         if !matches!(failure, LogError::NoSpace { .. }) {
             return Err(failure);
         }
-        self.memory.told_disk = (Room::Least, self.disks.own_used_percent());
-        self.report_to_all(Saying::News);
-        sleep(ROOM_LOOK).await;
+        self.memory.told_disk = (DiskSpace::Least, self.disks.own_used_percent());
+        self.report_to_all(Saying::Update);
+        sleep(SPACE_POLL).await;
         self.take_commands();
         if self.stopping.is_some() {
             return Err(failure);
@@ -66,27 +66,27 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.raft.store().look_for_space()
     }
 
-    fn own_room(&self) -> Room {
+    fn own_space(&self) -> DiskSpace {
         let log = self.raft.store();
         match log.check_space() {
-            Ok(()) => Room::Ample,
-            Err(_) if log.has_reserve() => Room::Reserve,
-            Err(_) => Room::Least,
+            Ok(()) => DiskSpace::Ample,
+            Err(_) if log.has_reserve() => DiskSpace::Reserve,
+            Err(_) => DiskSpace::Least,
         }
     }
 
     /// Tells the peers how full the disk is whenever that changes.
-    pub(super) fn tell_room(&mut self) {
-        let disk = (self.own_room(), self.disks.own_used_percent());
+    pub(super) fn report_space(&mut self) {
+        let disk = (self.own_space(), self.disks.own_used_percent());
         if std::mem::replace(&mut self.memory.told_disk, disk) != disk {
-            self.report_to_all(Saying::News);
+            self.report_to_all(Saying::Update);
         }
     }
 
     /// Logs when a peer's disk is full, and when it has room again. Its report replaces the last one after this.
-    pub(super) fn observe_room_of(&self, peer: u64, room: Room) {
-        let is_full = room != Room::Ample;
-        if is_full == (self.memory.room_of(peer) != Room::Ample) {
+    pub(super) fn observe_space_of(&self, peer: u64, space: DiskSpace) {
+        let is_full = space != DiskSpace::Ample;
+        if is_full == (self.memory.space_of(peer) != DiskSpace::Ample) {
             return;
         }
         let (group, peer) = (&self.options.group, MemberName(peer));
@@ -106,33 +106,37 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let voters = &self.members.current.voters;
         let peers = self.peers.table().values().filter(|peer| voters.contains(&peer.id));
         let others =
-            peers.clone().map(|peer| peer.connected().then(|| self.memory.room_of(peer.id)));
-        let (own, others) = (self.own_room(), room_of_majority(others.collect()));
+            peers.clone().map(|peer| peer.connected().then(|| self.memory.space_of(peer.id)));
+        let (own, others) = (self.own_space(), space_of_majority(others.collect()));
         let used = peers.map(|peer| self.memory.disk_used_percent_of(peer.id)).collect();
         self.disks.publish(GroupDisks {
-            lacks_own_room: own != Room::Ample,
-            lacks_majority: others != Room::Ample,
-            needed_used_percent: if others == Room::Ample { used_by_majority(used) } else { 100 },
+            lacks_own_room: own != DiskSpace::Ample,
+            lacks_majority: others != DiskSpace::Ample,
+            needed_used_percent: if others == DiskSpace::Ample {
+                used_by_majority(used)
+            } else {
+                100
+            },
         });
-        let room = own.max(others);
-        if room == Room::Ample {
+        let space = own.max(others);
+        if space == DiskSpace::Ample {
             return;
         }
         let log = self.raft.store();
-        let lacks_room = self.persist.lacks_room();
-        let has_room_for = |bytes| !lacks_room && log.has_segment_for(bytes);
-        self.proposals.refuse_less_urgent(room.least_urgency(), has_room_for);
+        let lacks_space = self.persist.lacks_space();
+        let has_space_for = |bytes| !lacks_space && log.has_segment_for(bytes);
+        self.proposals.refuse_less_urgent(space.least_urgency(), has_space_for);
     }
 }
 
 /// The room that a leader's peers have for an entry that needs a majority. `None` stands for a peer that is away. It
 /// counts as full if another peer is: while all who are there have room, the entry may wait for those who are away.
-fn room_of_majority(mut peers: Vec<Option<Room>>) -> Room {
-    if peers.iter().flatten().all(|room| *room == Room::Ample) {
-        return Room::Ample;
+fn space_of_majority(mut peers: Vec<Option<DiskSpace>>) -> DiskSpace {
+    if peers.iter().flatten().all(|space| *space == DiskSpace::Ample) {
+        return DiskSpace::Ample;
     }
-    peers.sort_by_key(|room| room.unwrap_or(Room::Least));
-    peers[needed_of(peers.len()) - 1].unwrap_or(Room::Least)
+    peers.sort_by_key(|space| space.unwrap_or(DiskSpace::Least));
+    peers[needed_of(peers.len()) - 1].unwrap_or(DiskSpace::Least)
 }
 
 /// The used space of the fullest disk that a majority needs, in percent. A peer that is away counts with its last
@@ -153,22 +157,23 @@ mod tests {
 
     #[test]
     fn an_entry_needs_room_on_half_of_the_peers() {
-        let (ample, reserve, least) = (Some(Room::Ample), Some(Room::Reserve), Some(Room::Least));
-        let cases: &[(&[Option<Room>], Room)] = &[
-            (&[], Room::Ample),
-            (&[ample, ample], Room::Ample),
-            (&[None, None], Room::Ample),
-            (&[least, ample], Room::Ample),
-            (&[least, reserve], Room::Reserve),
-            (&[None, reserve], Room::Reserve),
-            (&[None, least], Room::Least),
-            (&[least, least, ample, ample], Room::Ample),
-            (&[least, least, reserve, ample], Room::Reserve),
-            (&[least, least, None, ample], Room::Least),
-            (&[reserve], Room::Reserve),
+        let (ample, reserve, least) =
+            (Some(DiskSpace::Ample), Some(DiskSpace::Reserve), Some(DiskSpace::Least));
+        let cases: &[(&[Option<DiskSpace>], DiskSpace)] = &[
+            (&[], DiskSpace::Ample),
+            (&[ample, ample], DiskSpace::Ample),
+            (&[None, None], DiskSpace::Ample),
+            (&[least, ample], DiskSpace::Ample),
+            (&[least, reserve], DiskSpace::Reserve),
+            (&[None, reserve], DiskSpace::Reserve),
+            (&[None, least], DiskSpace::Least),
+            (&[least, least, ample, ample], DiskSpace::Ample),
+            (&[least, least, reserve, ample], DiskSpace::Reserve),
+            (&[least, least, None, ample], DiskSpace::Least),
+            (&[reserve], DiskSpace::Reserve),
         ];
         for (peers, expected) in cases {
-            assert_eq!(room_of_majority(peers.to_vec()), *expected, "{peers:?}");
+            assert_eq!(space_of_majority(peers.to_vec()), *expected, "{peers:?}");
         }
     }
 

@@ -26,7 +26,7 @@ const REMEMBERED: Duration = Duration::from_secs(120);
 /// that broadcasts, no consumer takes the queue over from another, and the reset is forgotten.
 const CONNECTIONS_MAX: usize = 256;
 
-struct News {
+struct Notice {
     /// The connections that know of the reset.
     heard: BTreeSet<u64>,
     /// The queue's end at the reset. No consumer had an offset beyond it.
@@ -53,19 +53,19 @@ struct Announced {
 
 #[derive(Default)]
 struct Queues {
-    news: BTreeMap<OffsetKey, News>,
+    notices: BTreeMap<OffsetKey, Notice>,
     announced: BTreeMap<OffsetKey, Announced>,
 }
 
 /// The resets that this leader remembers, each with the connections that know of it.
 #[derive(Default)]
-pub struct ResetNews {
+pub struct ResetNotices {
     queues: Mutex<Queues>,
     /// The number of remembered resets. Every pull reads it without a lock.
     count: AtomicUsize,
 }
 
-impl ResetNews {
+impl ResetNotices {
     /// Whether no reset is remembered. Then no consumer can have missed one.
     pub fn is_empty(&self) -> bool {
         self.count.load(Ordering::Acquire) == 0
@@ -91,11 +91,11 @@ impl ResetNews {
     /// them.
     pub fn begin(&self, resets: Vec<Reset>, now: Instant) {
         let mut queues = self.queues.lock();
-        queues.news.retain(|_, news| now < news.until);
+        queues.notices.retain(|_, notice| now < notice.until);
         for Reset { key, end, .. } in resets {
             let heard = queues.announced.remove(&key).map(|announced| announced.told);
-            let news = News { heard: heard.unwrap_or_default(), end, until: now + REMEMBERED };
-            queues.news.insert(key, news);
+            let notice = Notice { heard: heard.unwrap_or_default(), end, until: now + REMEMBERED };
+            queues.notices.insert(key, notice);
         }
         self.count(&queues);
     }
@@ -112,10 +112,10 @@ impl ResetNews {
         {
             announced.told.insert(connection);
         }
-        let Some(news) = queues.news.get_mut(key) else { return };
-        news.heard.insert(connection);
-        if news.heard.len() > CONNECTIONS_MAX {
-            queues.news.remove(key);
+        let Some(notice) = queues.notices.get_mut(key) else { return };
+        notice.heard.insert(connection);
+        if notice.heard.len() > CONNECTIONS_MAX {
+            queues.notices.remove(key);
             self.count(&queues);
         }
     }
@@ -131,13 +131,13 @@ impl ResetNews {
         now: Instant,
     ) -> bool {
         let mut queues = self.queues.lock();
-        let Some(news) = queues.news.get(key) else { return false };
-        if news.end <= committed || news.until <= now {
-            queues.news.remove(key);
+        let Some(notice) = queues.notices.get(key) else { return false };
+        if notice.end <= committed || notice.until <= now {
+            queues.notices.remove(key);
             self.count(&queues);
             return false;
         }
-        committed < offset && !news.heard.contains(&connection)
+        committed < offset && !notice.heard.contains(&connection)
     }
 
     /// Forgets all resets, because this member no longer leads.
@@ -148,7 +148,7 @@ impl ResetNews {
     }
 
     fn count(&self, queues: &Queues) {
-        self.count.store(queues.news.len() + queues.announced.len(), Ordering::Release);
+        self.count.store(queues.notices.len() + queues.announced.len(), Ordering::Release);
     }
 }
 
@@ -166,63 +166,67 @@ mod tests {
 
     #[test]
     fn who_has_not_heard_has_missed_it() {
-        let (news, now) = (ResetNews::default(), Instant::now());
-        assert!(news.is_empty() && !news.has_missed(&key(0), 1, 60, 20, now));
-        news.heard(&key(0), 1, 20);
-        assert!(news.is_empty(), "without a reset there is nothing to hear of");
-        news.begin(vec![reset(0, 100)], now);
-        assert!(!news.is_empty() && news.has_missed(&key(0), 1, 60, 20, now));
-        news.heard(&key(0), 1, 20);
+        let (notices, now) = (ResetNotices::default(), Instant::now());
+        assert!(notices.is_empty() && !notices.has_missed(&key(0), 1, 60, 20, now));
+        notices.heard(&key(0), 1, 20);
+        assert!(notices.is_empty(), "without a reset there is nothing to hear of");
+        notices.begin(vec![reset(0, 100)], now);
+        assert!(!notices.is_empty() && notices.has_missed(&key(0), 1, 60, 20, now));
+        notices.heard(&key(0), 1, 20);
         for (connection, missed) in [(1, false), (2, true)] {
-            assert_eq!(news.has_missed(&key(0), connection, 60, 20, now), missed, "{connection}");
+            assert_eq!(
+                notices.has_missed(&key(0), connection, 60, 20, now),
+                missed,
+                "{connection}"
+            );
         }
-        assert!(!news.has_missed(&key(0), 2, 20, 20, now), "there it is right");
-        assert!(!news.has_missed(&key(1), 2, 60, 20, now), "another queue was not reset");
-        news.begin(vec![reset(0, 120)], now);
-        assert!(news.has_missed(&key(0), 1, 60, 20, now), "that is another reset");
-        news.clear();
-        assert!(news.is_empty() && !news.has_missed(&key(0), 3, 60, 20, now));
+        assert!(!notices.has_missed(&key(0), 2, 20, 20, now), "there it is right");
+        assert!(!notices.has_missed(&key(1), 2, 60, 20, now), "another queue was not reset");
+        notices.begin(vec![reset(0, 120)], now);
+        assert!(notices.has_missed(&key(0), 1, 60, 20, now), "that is another reset");
+        notices.clear();
+        assert!(notices.is_empty() && !notices.has_missed(&key(0), 3, 60, 20, now));
     }
 
     #[test]
     fn it_is_over_when_all_pull_from_the_queue() {
-        let (news, now) = (ResetNews::default(), Instant::now());
-        news.begin(vec![reset(0, 100)], now);
-        (1..=CONNECTIONS_MAX as u64).for_each(|connection| news.heard(&key(0), connection, 20));
-        assert!(news.has_missed(&key(0), 0, 60, 20, now));
-        news.heard(&key(0), 0, 20);
-        assert!(news.is_empty());
+        let (notices, now) = (ResetNotices::default(), Instant::now());
+        notices.begin(vec![reset(0, 100)], now);
+        (1..=CONNECTIONS_MAX as u64).for_each(|connection| notices.heard(&key(0), connection, 20));
+        assert!(notices.has_missed(&key(0), 0, 60, 20, now));
+        notices.heard(&key(0), 0, 20);
+        assert!(notices.is_empty());
     }
 
     #[test]
     fn it_is_over_when_the_group_is_past_it_and_in_the_end() {
-        let (news, now) = (ResetNews::default(), Instant::now());
-        news.begin(vec![reset(0, 100), reset(1, 100)], now);
-        assert!(news.has_missed(&key(0), 3, 100, 99, now));
-        assert!(!news.has_missed(&key(0), 3, 101, 100, now));
-        assert!(!news.has_missed(&key(0), 3, 60, 20, now), "it is over for good");
+        let (notices, now) = (ResetNotices::default(), Instant::now());
+        notices.begin(vec![reset(0, 100), reset(1, 100)], now);
+        assert!(notices.has_missed(&key(0), 3, 100, 99, now));
+        assert!(!notices.has_missed(&key(0), 3, 101, 100, now));
+        assert!(!notices.has_missed(&key(0), 3, 60, 20, now), "it is over for good");
         let last = now + REMEMBERED - Duration::from_millis(1);
-        assert!(news.has_missed(&key(1), 3, 60, 20, last));
-        assert!(!news.has_missed(&key(1), 3, 60, 20, now + REMEMBERED));
-        assert!(news.is_empty());
+        assert!(notices.has_missed(&key(1), 3, 60, 20, last));
+        assert!(!notices.has_missed(&key(1), 3, 60, 20, now + REMEMBERED));
+        assert!(notices.is_empty());
     }
 
     #[test]
     fn who_is_told_before_the_operator_has_heard() {
-        let (news, now) = (ResetNews::default(), Instant::now());
+        let (notices, now) = (ResetNotices::default(), Instant::now());
         let resets = vec![reset(0, 100), reset(1, 100)];
-        news.announce(&resets);
-        news.heard(&key(0), 1, 20);
-        news.heard(&key(0), 2, 60);
-        assert!(!news.has_missed(&key(0), 2, 60, 50, now), "it may not be applied");
-        news.begin(resets, now);
-        assert!(!news.has_missed(&key(0), 1, 60, 20, now));
-        assert!(news.has_missed(&key(0), 2, 60, 20, now), "it went on from where it was");
+        notices.announce(&resets);
+        notices.heard(&key(0), 1, 20);
+        notices.heard(&key(0), 2, 60);
+        assert!(!notices.has_missed(&key(0), 2, 60, 50, now), "it may not be applied");
+        notices.begin(resets, now);
+        assert!(!notices.has_missed(&key(0), 1, 60, 20, now));
+        assert!(notices.has_missed(&key(0), 2, 60, 20, now), "it went on from where it was");
 
         let again = [reset(0, 120)];
-        news.announce(&again);
-        news.withdraw(&again);
-        assert!(!news.has_missed(&key(0), 1, 60, 20, now), "that reset came to nothing");
-        assert!(news.has_missed(&key(0), 2, 60, 20, now));
+        notices.announce(&again);
+        notices.withdraw(&again);
+        assert!(!notices.has_missed(&key(0), 1, 60, 20, now), "that reset came to nothing");
+        assert!(notices.has_missed(&key(0), 2, 60, 20, now));
     }
 }
