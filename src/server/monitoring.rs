@@ -1,12 +1,16 @@
-//! A minimal HTTP/1.1 server for monitoring systems: GET of a few paths, one request for each connection.
+//! The HTTP/1.1 server for monitoring systems: GET of a few paths, one request for each connection.
 //!
-//! Invariant: the number of connections is bounded, and so are the memory and time that each takes. A refused
-//! request gets an answer that says why.
+//! Invariant: the number of connections is bounded, and so are the memory and time that each takes.
 
 use std::io;
 use std::sync::Arc;
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use http::{Method, Request, Response, header};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Duration, sleep, timeout};
@@ -15,8 +19,10 @@ use tokio::time::{Duration, sleep, timeout};
 const CONNECTIONS_MAX: usize = 32;
 /// Bytes of the request line and the headers together.
 const HEAD_BYTES_MAX: usize = 8 << 10;
-/// Time for the request to arrive, and again for the client to take the answer.
+/// Time for the request to arrive.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// Time for all of it: the request, collecting the answer, and the client's reading.
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(30);
 /// After the answer, input is read for so long: closing with unread input could make the client lose the answer.
 const LINGER: Duration = Duration::from_millis(500);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -51,9 +57,9 @@ impl Answer {
 
 /// Serves requests until the future is dropped.
 pub async fn serve(listener: TcpListener, site: Arc<dyn Site>) {
-    let seats = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let Ok(seat) = Arc::clone(&seats).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {
                 let site = Arc::clone(&site);
@@ -61,7 +67,7 @@ pub async fn serve(listener: TcpListener, site: Arc<dyn Site>) {
                     if let Err(error) = converse(stream, site).await {
                         tracing::debug!(%error, "a request for metrics was not answered");
                     }
-                    drop(seat);
+                    drop(permit);
                 });
             }
             Err(error) => {
@@ -73,49 +79,16 @@ pub async fn serve(listener: TcpListener, site: Arc<dyn Site>) {
 }
 
 async fn converse(mut stream: TcpStream, site: Arc<dyn Site>) -> io::Result<()> {
-    let late = || io::Error::from(io::ErrorKind::TimedOut);
-    let (answer, with_body) = match timeout(PATIENCE, read_head(&mut stream)).await {
-        Ok(head) => answer(head?, site).await,
-        Err(_) => (Answer::text("408 Request Timeout", "the request did not end in time"), true),
-    };
-    let Answer { status, content_type, body } = answer;
-    let allow = if status.starts_with("405") { "Allow: GET, HEAD\r\n" } else { "" };
-    let mut text = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\n{allow}\
-         Connection: close\r\n\r\n",
-        body.len()
-    );
-    if with_body {
-        text.push_str(&body);
-    }
-    let answered = async {
-        stream.write_all(text.as_bytes()).await?;
-        stream.flush().await?;
-        stream.shutdown().await
-    };
-    timeout(PATIENCE, answered).await.map_err(|_| late())??;
+    let service = service_fn(|request| respond(request, Arc::clone(&site)));
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_BYTES_MAX);
+    // Scripts close their side after the request, and search the answer for `Content-Length`.
+    builder.keep_alive(false).half_close(true).title_case_headers(true);
+    let connection = builder.serve_connection(TokioIo::new(&mut stream), service);
+    let served = timeout(CONNECTION_AGE_MAX, connection).await?;
     // The usual result is the end of the client's input. After an error or the timeout nothing is left to do either.
     let _ = timeout(LINGER, drain(&mut stream)).await;
-    Ok(())
-}
-
-/// The head of the request; none when it is too long.
-async fn read_head(stream: &mut TcpStream) -> io::Result<Option<String>> {
-    let mut head = Vec::with_capacity(1024);
-    loop {
-        if stream.read_buf(&mut head).await? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        if let Some(end) = head.windows(4).position(|bytes| bytes == b"\r\n\r\n")
-            && end <= HEAD_BYTES_MAX
-        {
-            head.truncate(end);
-            return Ok(Some(String::from_utf8_lossy(&head).into_owned()));
-        }
-        if head.len() > HEAD_BYTES_MAX {
-            return Ok(None);
-        }
-    }
+    served.map_err(io::Error::other)
 }
 
 async fn drain(stream: &mut TcpStream) -> io::Result<()> {
@@ -128,40 +101,37 @@ async fn drain(stream: &mut TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// The answer to a request, and whether the client wants its body.
-async fn answer(head: Option<String>, site: Arc<dyn Site>) -> (Answer, bool) {
-    let Some(head) = head else {
-        let line = format!("request line and headers are longer than {HEAD_BYTES_MAX} bytes");
-        return (Answer::text("431 Request Header Fields Too Large", line), true);
+async fn respond(
+    request: Request<Incoming>,
+    site: Arc<dyn Site>,
+) -> http::Result<Response<String>> {
+    let mut response = Response::builder();
+    let Answer { status, content_type, body } = match *request.method() {
+        Method::GET | Method::HEAD => page(request.uri().path().to_owned(), site).await,
+        _ => {
+            response = response.header(header::ALLOW, "GET, HEAD");
+            Answer::text("405 Method Not Allowed", "only GET and HEAD are answered")
+        }
     };
-    let line = head.split("\r\n").next().unwrap_or_default();
-    let mut words = line.split(' ');
-    let (Some(method), Some(target), Some(version), None) =
-        (words.next(), words.next(), words.next(), words.next())
-    else {
-        return (Answer::text("400 Bad Request", "that is no request line of HTTP"), true);
-    };
-    if !version.starts_with("HTTP/1.") {
-        return (Answer::text("505 HTTP Version Not Supported", "use HTTP/1.1"), true);
-    }
-    if !matches!(method, "GET" | "HEAD") {
-        return (Answer::text("405 Method Not Allowed", "only GET and HEAD are answered"), true);
-    }
-    let path = target.split('?').next().unwrap_or_default().to_owned();
+    let code = status.split(' ').next().unwrap_or_default();
+    response.status(code).header(header::CONTENT_TYPE, content_type).body(body)
+}
+
+async fn page(path: String, site: Arc<dyn Site>) -> Answer {
     let paths = site.paths();
-    // Collecting figures takes many lookups, which must not delay the tasks that serve clients.
-    let found = tokio::task::spawn_blocking(move || site.get(&path)).await;
-    let answer = match found {
+    // Collecting metrics takes many lookups, which must not delay the tasks that serve clients.
+    match tokio::task::spawn_blocking(move || site.get(&path)).await {
         Ok(Some(answer)) => answer,
         Ok(None) => Answer::text("404 Not Found", format!("there is {paths}")),
         Err(_) => Answer::text("500 Internal Server Error", "the log says why"),
-    };
-    (answer, method == "GET")
+    }
 }
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use tokio::io::AsyncWriteExt as _;
+
     use super::*;
 
     struct Here;
@@ -203,10 +173,9 @@ mod tests {
         for (request, status, why) in [
             (&b"GET /there HTTP/1.1\r\n\r\n"[..], "404", "/here"),
             (b"POST /here HTTP/1.1\r\n\r\n", "405", "GET"),
-            (b"GET /here\r\n\r\n", "400", "request line"),
-            (b"\xff\xfe\r\n\r\n", "400", "request line"),
-            (b"PRI * HTTP/2.0\r\n\r\n", "505", "HTTP/1.1"),
-            (&long, "431", "8192"),
+            (b"GET /here\r\n\r\n", "400", "Bad Request"),
+            (b"\xff\xfe\r\n\r\n", "400", "Bad Request"),
+            (&long, "431", "Too Large"),
         ] {
             let answer = ask(request).await;
             assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{answer}");
@@ -216,7 +185,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_request_that_does_not_end_is_given_up() {
-        let answer = ask(b"GET /here HTTP/1.1\r\n").await;
-        assert!(answer.starts_with("HTTP/1.1 408 "), "{answer}");
+        let asked = tokio::time::Instant::now();
+        assert_eq!(ask(b"GET /here HTTP/1.1\r\n").await, "");
+        assert!((PATIENCE..CONNECTION_AGE_MAX).contains(&asked.elapsed()));
     }
 }
