@@ -19,6 +19,17 @@ use tracing_subscriber::{Registry, reload};
 /// this program.
 const FILTER: &str = "info,raft=warn,raftmq=info,raft_log=info,sled=warn";
 
+/// The modules that 53e8eb0 had below `raftmq::`, by the place where they are now. A module with a crate of its own
+/// needs no entry.
+const MOVED_MODULES: &[(&str, &[&str])] = &[
+    ("raftmq_base", &["contained", "open_files"]),
+    ("raftmq_net", &["remoting", "spare_port", "tls"]),
+    ("raftmq_engine", &["access", "host", "state", "store"]),
+    ("raftmq_server", &["broker", "config", "front", "namesrv"]),
+    ("raftmq_server::daemon", &["spare_thread", "stop", "watchdog"]),
+    ("raftmq_tools", &["admin", "bench", "console", "import", "mirror", "quickstart"]),
+];
+
 type Filtered = Layered<EnvFilter, Registry>;
 type Lines = fmt::Layer<Filtered, format::DefaultFields, format::Format, BoxMakeWriter>;
 
@@ -43,7 +54,9 @@ impl Logging {
     /// selects what is logged.
     #[must_use]
     pub fn start() -> Logging {
-        let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(FILTER));
+        let given = std::env::var(EnvFilter::DEFAULT_ENV).ok();
+        let filter = given.and_then(|given| EnvFilter::try_new(with_present_targets(&given)).ok());
+        let filter = filter.unwrap_or_else(|| EnvFilter::new(FILTER));
         let lines = fmt::layer()
             .with_writer(BoxMakeWriter::new(stderr))
             .with_ansi(output::has_colours(stderr().is_terminal()))
@@ -79,5 +92,44 @@ impl Logging {
             output::remark(format_args!("raftmq: the log stays on standard error: {error}"));
         }
         Ok(())
+    }
+}
+
+/// Translates the targets of a filter that was written for 53e8eb0, whose code was one crate.
+fn with_present_targets(filter: &str) -> String {
+    let translated = filter.split(',').map(|directive| {
+        let Some(rest) = directive.strip_prefix("raftmq::") else { return directive.to_owned() };
+        let module = rest.split([':', '=', '[']).next().unwrap_or_default();
+        match MOVED_MODULES.iter().find(|(_, modules)| modules.contains(&module)) {
+            Some((place, _)) => format!("{place}::{rest}"),
+            None if module == "metrics" => format!("raftmq_server::monitoring{}", level_of(rest)),
+            None => format!("raftmq_{rest}"),
+        }
+    });
+    Vec::from_iter(translated).join(",")
+}
+
+fn level_of(directive: &str) -> &str {
+    directive.rfind('=').map_or("", |at| &directive[at..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn filters_of_the_last_release_select_the_same_code() {
+        for (given, expected) in [
+            ("info,raftmq::broker=debug", "info,raftmq_server::broker=debug"),
+            ("raftmq::replication::owner=trace", "raftmq_replication::owner=trace"),
+            (
+                "raftmq::store::extent,raftmq::stop=off",
+                "raftmq_engine::store::extent,raftmq_server::daemon::stop=off",
+            ),
+            ("raftmq::metrics::http=debug", "raftmq_server::monitoring=debug"),
+            ("raftmq=warn,raftmq_net=debug", "raftmq=warn,raftmq_net=debug"),
+        ] {
+            assert_eq!(with_present_targets(given), expected);
+        }
     }
 }
