@@ -66,7 +66,7 @@ pub(super) enum Next {
     Settled,
     /// It looks again, because there may be other messages: those that it found were not wanted, or the group was moved
     /// meanwhile.
-    LookAgain,
+    TryAgain,
     /// The messages are in files, and others read first.
     NotBefore(Instant),
 }
@@ -118,7 +118,7 @@ pub async fn pop(
                 reader = Reader::HasWaited;
                 continue;
             }
-            Next::LookAgain if !is_over => {
+            Next::TryAgain if !is_over => {
                 // The topic or the group may be gone.
                 target.check(core).await?;
                 continue;
@@ -167,7 +167,7 @@ async fn try_pop(
         in_order: target.in_order,
         is_full: false,
     };
-    if matches!(next, Next::LookAgain) && popped.rest == 0 {
+    if matches!(next, Next::TryAgain) && popped.rest == 0 {
         next = Next::Settled;
     }
     Ok((popped, next))
@@ -218,7 +218,7 @@ pub(super) async fn take_from(
     }
     let handed_out = hand_out(core, taken).await?;
     if has_proposed && handed_out.is_empty() {
-        next = Next::LookAgain;
+        next = Next::TryAgain;
     }
     Ok((handed_out, next))
 }

@@ -89,7 +89,7 @@ pub async fn pop(
                     }
                 }
             }
-            Next::LookAgain if !is_over => continue,
+            Next::TryAgain if !is_over => continue,
             _ => {}
         }
         let has_found = !handed_out.is_empty();
@@ -113,7 +113,7 @@ pub async fn pop(
         tokio::select! {
             biased;
             () = &mut gone => return Ok(popped),
-            // Whether there is news or not, the loop looks once more.
+            // Whether it was woken or not, the loop tries once more.
             _ = timeout(patience, wakeup) => {}
         }
     }
