@@ -401,6 +401,7 @@ impl World {
                 history: self.history.clone(),
                 messages: self.chats.clone(),
                 acknowledged: Arc::default(),
+                first_stored: Arc::default(),
                 findings: self.findings.clone(),
                 trace: self.trace.clone(),
             };

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// (seed, what it found)
-const FOUND: [(u64, &str); 57] = [
+const FOUND: [(u64, &str); 58] = [
     (212, "the only voter of a group led before its term was durable"),
     (264, "a commit that came by a detour took a newer one back"),
     (698, "a durable file of members was read with the length of its successor"),
@@ -86,6 +86,7 @@ const FOUND: [(u64, &str); 57] = [
         "a group founded by mistake took a send after a start, before the name server refused it",
     ),
     (1_000_149, "raft did not start with a tail in memory that was smaller than an append"),
+    (1_000_328, "a check took every lite topic to begin at zero, also after others were deleted"),
 ];
 
 #[test]

@@ -3,7 +3,7 @@
 //! A consumer may forget a message, or acknowledge it late. Then it leaves alone what follows in the same lite topic,
 //! because that comes again together with the message.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -43,6 +43,9 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// The places that somebody has tried to acknowledge: group, light queue and offset.
 type Acknowledged = Arc<Mutex<BTreeSet<(usize, String, i64)>>>;
 
+/// The number of the first acknowledged message of each lite topic, by group and name.
+type FirstStored = Arc<Mutex<BTreeMap<(usize, &'static str), u64>>>;
+
 /// What the producer and the consumers need.
 #[derive(Clone)]
 pub struct Chat {
@@ -54,6 +57,8 @@ pub struct Chat {
     pub messages: Parcels,
     /// Shared by the consumers.
     pub acknowledged: Acknowledged,
+    /// Written by the producer.
+    pub first_stored: FirstStored,
     /// Takes the report if a message comes at the wrong time.
     pub findings: Findings,
     /// The events of the run.
@@ -84,13 +89,16 @@ pub async fn chat(with: Chat) {
         let number = with.messages.posts();
         let mut properties = PropertiesBuilder::new();
         properties.put(UNIQ_KEY, &format!("chat-{number}"));
-        properties.put(LITE_TOPIC, dice.pick(&LITE_TOPICS));
+        let name = dice.pick(&LITE_TOPICS);
+        properties.put(LITE_TOPIC, name);
         let body = message::body(number, with.parameters.body_bytes_max);
         let command = message::request("chat", CHATS, properties, body);
         let answer = remoting.invoke(&address, command, PATIENCE).await;
         let is_stored = answer.is_ok_and(|answer| answer.code == response::SUCCESS);
         if is_stored {
             with.messages.is_stored(number);
+            let mut first = with.first_stored.lock().unwrap_or_else(PoisonError::into_inner);
+            first.entry((group, name)).or_insert(number);
         }
         with.trace.note(format_args!("chat {number}: stored {is_stored}"));
         sleep(Duration::from_millis(dice.between(0, 100))).await;
@@ -222,10 +230,22 @@ impl Chat {
         self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether a message may be the first of a lite topic that does not begin at zero.
+    fn may_begin_queue(&self, group: usize, message: &Heard) -> bool {
+        let first = self.first_stored.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut earlier = first.iter().filter(|(_, number)| **number < message.number);
+        self.parameters.tenants
+            && !earlier.any(|((at, name), _)| *at == group && message.queue.ends_with(name))
+    }
+
     /// Checks that each lite topic is given message by message, and that everything before was acknowledged.
     fn is_in_order(&self, group: usize, heard: &[Heard]) {
         const ORDER: &str = "the messages of a lite topic come in order, and none is passed over";
-        let tried = self.tried();
+        let mut tried = self.tried();
+        // A new lite topic begins behind the offsets of all that were deleted, and tenants delete theirs.
+        for message in heard.iter().filter(|message| self.may_begin_queue(group, message)) {
+            tried.extend((0..message.offset).map(|at| (group, message.queue.clone(), at)));
+        }
         for queue in heard.iter().map(|message| &message.queue).collect::<BTreeSet<_>>() {
             let offsets = heard.iter().filter(|message| message.queue == *queue);
             let offsets: Vec<i64> = offsets.map(|message| message.offset).collect();
