@@ -51,3 +51,17 @@ fn a_member_that_believes_its_older_copy_is_found_out() {
     assert!(!well, "{story}");
     assert!(story.contains("FOUND "), "{story}");
 }
+
+/// README says that a killed leader pauses sends for 0.1 s. Simulated time does not depend on the machine's load, so
+/// here the claim needs no margin.
+#[test]
+fn a_killed_leader_pauses_sends_for_a_tenth_of_a_second_at_most() {
+    const PAUSE_MS_MAX: u64 = 100;
+    for seed in 0..8 {
+        let (story, well) = printed(&["--scenario", "leader-killed", "--seed", &seed.to_string()]);
+        assert!(well, "{story}");
+        let (_, rest) = story.split_once("a new send is acknowledged ").unwrap();
+        let pause_ms: u64 = rest.split(' ').next().unwrap().parse().unwrap();
+        assert!(pause_ms <= PAUSE_MS_MAX, "seed {seed}: {story}");
+    }
+}
