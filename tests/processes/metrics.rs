@@ -147,7 +147,9 @@ fn figures_are_those_of_what_was_sent_and_pulled() {
     assert!(stored >= SENDS, "{table}");
     assert_eq!(table["msgGetTotalTodayNow"], half.to_string());
 
-    the_board_names_what_is_exported(&get(address, "/metrics").1);
+    let page = get(address, "/metrics").1;
+    the_board_names_what_is_exported(&page);
+    the_manual_lists_what_is_exported(&page);
     for path in ["/live", "/ready"] {
         assert_eq!(get(address, path).0, "HTTP/1.1 200 OK", "{path}");
     }
@@ -201,6 +203,21 @@ fn expressions(value: &Value, found: &mut Vec<String>) {
         Value::Array(items) => items.iter().for_each(|item| expressions(item, found)),
         _ => {}
     }
+}
+
+fn the_manual_lists_what_is_exported(page: &str) {
+    let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
+    let exported: BTreeSet<(&str, &str)> = types.collect();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/metrics.md");
+    let manual = std::fs::read_to_string(path).unwrap();
+    let rows = manual.lines().filter_map(|line| {
+        let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
+        Some((name, rest.split(' ').next()?))
+    });
+    let is_metric = |name: &str| name.starts_with("raftmq_") || name.starts_with("rocketmq_");
+    let listed: BTreeSet<(&str, &str)> = rows.filter(|(name, _)| is_metric(name)).collect();
+    let differing: Vec<_> = exported.symmetric_difference(&listed).collect();
+    assert!(differing.is_empty(), "only exported, or only in docs/metrics.md: {differing:?}");
 }
 
 fn the_board_names_what_is_exported(page: &str) {
