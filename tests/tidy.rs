@@ -103,6 +103,10 @@ fn packages_have_what_builds_the_program_and_nothing_else() {
     let cases = [
         ("raftmq", &["LICENSE", "README.md", "build.rs", "conf", "docs", "src"][..]),
         ("raftmq-log", &["LICENSE", "src"]),
+        (
+            "raftmq-net",
+            &["LICENSE", "lib.rs", "remoting", "spare_port.rs", "tls", "tls_settings.rs"],
+        ),
     ];
     for (package, expected) in cases {
         let mut list = Command::new(env!("CARGO"));
@@ -115,6 +119,36 @@ fn packages_have_what_builds_the_program_and_nothing_else() {
         let own = tops.into_iter().filter(|top| !ADDED_BY_CARGO.contains(top));
         assert_eq!(own.collect::<Vec<_>>(), expected, "{package}");
     }
+}
+
+#[test]
+fn the_client_builds_without_the_broker_and_the_simulation_without_tools() {
+    let dependencies = |folder: &str, package: &str| {
+        let mut tree = Command::new(env!("CARGO"));
+        tree.args([
+            "tree",
+            "--locked",
+            "--edges",
+            "normal",
+            "--prefix",
+            "none",
+            "--package",
+            package,
+        ]);
+        let output = tree.current_dir(root().join(folder)).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let lines = String::from_utf8(output.stdout).unwrap();
+        BTreeSet::from_iter(
+            lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned),
+        )
+    };
+    let client = dependencies(".", "raftmq-client");
+    assert!(client.contains("raftmq-net"), "{client:?}");
+    for heavy in ["sled", "raft", "raftmq-log", "hyper", "tonic", "clap"] {
+        assert!(!client.contains(heavy), "the client depends on {heavy}");
+    }
+    let simulation = dependencies("simulation", "simulation");
+    assert!(simulation.contains("raftmq-server") && !simulation.contains("raftmq-tools"));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Real processes of the built program, driven from outside.
 //!
-//! They are one test program, because each program links the whole library. `cargo test --test processes crash::` runs
-//! one module.
+//! They are one test program, because each program links the libraries. `cargo test --test processes crash::` runs one
+//! module.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "drives real processes")]
 
@@ -20,6 +20,7 @@ mod delayed;
 mod derived;
 mod doctor;
 mod exactly_once;
+mod examples;
 mod failover;
 mod failover_table;
 mod first_commands;
