@@ -6,7 +6,7 @@ use super::timeline::{POINTS_PER_LAGS, Reading};
 use crate::broker::core::Core;
 
 impl Core {
-    /// Adds the present to the timeline; called every [`SAMPLE_PERIOD_MS`].
+    /// Adds the present to the timeline; called every `SAMPLE_PERIOD_MS`.
     pub fn sample_timeline(&self, now_ms: i64) {
         let timeline = &self.stats.timeline;
         if timeline.lock().readings.is_multiple_of(POINTS_PER_LAGS) {
