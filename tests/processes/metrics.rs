@@ -147,6 +147,10 @@ fn figures_are_those_of_what_was_sent_and_pulled() {
     assert!(stored >= SENDS, "{table}");
     assert_eq!(table["msgGetTotalTodayNow"], half.to_string());
 
+    poll::until("an idle leader has applied its whole log", LIMIT, || {
+        let behind = Samples::of(address).one("rocketmq_storage_dispatch_behind_bytes", &[]);
+        (behind == 0.0).then_some(())
+    });
     let page = get(address, "/metrics").1;
     the_board_names_what_is_exported(&page);
     the_manual_lists_what_is_exported(&page);

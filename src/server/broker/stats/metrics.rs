@@ -328,7 +328,10 @@ fn broker(core: &Core, page: &mut Page) {
 fn storage(core: &Core, page: &mut Page) {
     let (first, last, applied) = {
         let status = core.status.borrow();
-        (status.first_position.0, status.last_position.0, core.view.max_position().0)
+        // The log's end is aligned for the next entry, and the end of the applied entry is not.
+        let is_applied = core.view.applied() >= status.last_index;
+        let applied = if is_applied { status.last_position } else { core.view.max_position() };
+        (status.first_position.0, status.last_position.0, applied.0)
     };
     let labels = [("storage_type", "local"), ("storage_medium", "disk")];
     let help = "Bytes from the log's beginning to its end.";
