@@ -60,7 +60,7 @@ class Crate:
             self.names.update(other.names)
         for path, number in sorted(self.exports, key=lambda export: len(export[0]), reverse=True):
             self.names[self.definition(number)] = path
-        self.own = {root["name"]} | {name for other in others for name in other.own}
+        self.own: set[str] = {root["name"]} | {name for other in others for name in other.own}
         # What `Self` and an elided lifetime stand for in the signature that is being written.
         self.self_type = "Self"
         self.elided = "'_"
@@ -130,7 +130,9 @@ class Crate:
     def bounds(self, bounds: list[Json]) -> str:
         # A list of captures is left out: a wrapper has other parameters.
         named = [one for one in bounds if "use" not in one]
-        return " + ".join(self.lifetime(b["outlives"]) if "outlives" in b else self.trait(b["trait_bound"]) for b in named)
+        return " + ".join(
+            self.lifetime(b["outlives"]) if "outlives" in b else self.trait(b["trait_bound"]) for b in named
+        )
 
     def type(self, described: Json) -> str:
         [(kind, inner)] = described.items()
@@ -144,7 +146,7 @@ class Crate:
             case "borrowed_ref":
                 lifetime, target = self.lifetime(inner["lifetime"]), self.type(inner["type"])
                 target = f"({target})" if target.startswith(("dyn ", "impl ")) else target
-                return "&" + ("" if lifetime == "'_" else f"{lifetime} ") + "mut " * inner["is_mutable"] + target
+                return "&" + ("" if lifetime == "'_" else f"{lifetime} ") + "mut " * bool(inner["is_mutable"]) + target
             case "tuple":
                 return f"({', '.join(map(self.type, inner))}{',' * (len(inner) == 1)})"
             case "slice":
