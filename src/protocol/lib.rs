@@ -20,6 +20,7 @@ pub mod credentials;
 pub mod data_version;
 pub mod fastjson;
 pub mod filter;
+pub mod front_end;
 pub mod group;
 pub mod heartbeat;
 pub mod history;

@@ -25,6 +25,7 @@ mod failover;
 mod failover_table;
 mod first_commands;
 mod follower_reads;
+mod grpc_answers;
 mod history;
 mod import;
 mod in_order;

@@ -1,11 +1,10 @@
-//! A minimal client of RocketMQ's gRPC protocol. It only receives: many calls at a time on one connection.
+//! A minimal client of RocketMQ's gRPC protocol. It makes many calls at a time on one connection.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use h2::client::{ResponseFuture, SendRequest};
-use prost::Message as _;
 
 pub const OK: i32 = 20_000;
 pub const MESSAGE_NOT_FOUND: i32 = 40_401;
@@ -117,9 +116,27 @@ impl Channel {
     }
 
     /// Receives messages. Panics if the call does not end as gRPC wants it.
-    pub async fn receive(&self, wish: Receive<'_>) -> Received {
+    pub async fn receive(&self, receive: Receive<'_>) -> Received {
         let began = Instant::now();
-        let (head, mut response) = self.open(wish).await.await.unwrap().into_parts();
+        let parts: Vec<Part> =
+            self.call("ReceiveMessage", &request_of(receive), receive.deadline).await;
+        let mut received = Received { code: 0, bodies: Vec::new(), took: began.elapsed() };
+        for part in parts {
+            received.code = part.status.map_or(received.code, |status| status.code);
+            received.bodies.extend(part.message.map(|message| message.body));
+        }
+        received
+    }
+
+    /// Calls a method, and returns the messages of its response.
+    pub async fn call<R: prost::Message + Default>(
+        &self,
+        method: &str,
+        request: &impl prost::Message,
+        deadline: Duration,
+    ) -> Vec<R> {
+        let (head, mut response) =
+            self.open(method, request, deadline).await.await.unwrap().into_parts();
         let mut content = BytesMut::new();
         while let Some(part) = response.data().await {
             let part = part.unwrap();
@@ -128,32 +145,26 @@ impl Channel {
         }
         let trailers = response.trailers().await.unwrap().unwrap_or(head.headers);
         assert_eq!(trailers["grpc-status"], "0", "{trailers:?}");
-        let mut received = Received { code: 0, bodies: Vec::new(), took: began.elapsed() };
+        let mut messages = Vec::new();
         while !content.is_empty() {
             assert_eq!(content.get_u8(), 0, "not compressed");
             let length = content.get_u32() as usize;
-            let part = Part::decode(content.split_to(length)).unwrap();
-            received.code = part.status.map_or(received.code, |status| status.code);
-            received.bodies.extend(part.message.map(|message| message.body));
+            messages.push(R::decode(content.split_to(length)).unwrap());
         }
-        received
+        messages
     }
 
-    async fn open(&self, wish: Receive<'_>) -> ResponseFuture {
-        let named = |name: &str| Some(Resource { name: name.to_owned() });
-        let broker = Some(Broker { name: wish.broker.to_owned() });
-        let request = Request {
-            group: named(wish.group),
-            queue: Some(Queue { topic: named(wish.topic), broker }),
-            batch_size: wish.batch_size,
-            invisible: Some(Seconds { seconds: wish.invisible.as_secs() }),
-            polling: Some(Seconds { seconds: wish.polling.as_secs() }),
-        };
-        let call = "apache.rocketmq.v2.MessagingService/ReceiveMessage";
+    async fn open(
+        &self,
+        method: &str,
+        request: &impl prost::Message,
+        deadline: Duration,
+    ) -> ResponseFuture {
+        let call = format!("apache.rocketmq.v2.MessagingService/{method}");
         let head = http::Request::post(format!("http://{}/{call}", self.address))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
-            .header("grpc-timeout", format!("{}m", wish.deadline.as_millis()))
+            .header("grpc-timeout", format!("{}m", deadline.as_millis()))
             .header("x-mq-client-id", "test");
         let head = head.body(()).unwrap();
         let mut requests = self.requests.clone().ready().await.unwrap();
@@ -165,5 +176,17 @@ impl Channel {
         request.encode(&mut frame).unwrap();
         body.send_data(frame.freeze(), true).unwrap();
         response
+    }
+}
+
+fn request_of(receive: Receive<'_>) -> Request {
+    let named = |name: &str| Some(Resource { name: name.to_owned() });
+    let broker = Some(Broker { name: receive.broker.to_owned() });
+    Request {
+        group: named(receive.group),
+        queue: Some(Queue { topic: named(receive.topic), broker }),
+        batch_size: receive.batch_size,
+        invisible: Some(Seconds { seconds: receive.invisible.as_secs() }),
+        polling: Some(Seconds { seconds: receive.polling.as_secs() }),
     }
 }

@@ -14,6 +14,7 @@ use raftmq_net::remoting::header::{
 use raftmq_net::remoting::{Connection, RemotingCommand, Request, RequestHandler};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::front_end::MAY_BE_REPEATED;
 use tokio::time::Instant;
 
 use super::answer::{Failure, Outcome, refuse, respond, success, success_with};
@@ -240,7 +241,14 @@ async fn carry_out(
             produce::reply::take(core, command, connection.peer_addr()).await
         }
         request::END_TRANSACTION => {
-            produce::transactions::end(core, &header(command)?).await?;
+            let decision = header(command)?;
+            let may_be_repeated = command.ext_fields.get(MAY_BE_REPEATED).is_some();
+            match produce::transactions::end(core, &decision).await {
+                Err(ended) if may_be_repeated && ended.code == response::ILLEGAL_OPERATION => {
+                    produce::ended_transaction::confirm(core, &decision, command).await?;
+                }
+                outcome => outcome?,
+            }
             Ok(success())
         }
         request::RESUME_CHECK_HALF_MESSAGE => {

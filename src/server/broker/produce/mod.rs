@@ -1,6 +1,7 @@
 //! Stores messages that producers send or that consumers send back.
 
 pub mod delayed;
+pub mod ended_transaction;
 pub mod light_queues;
 pub(crate) mod mirrored;
 pub mod priority;

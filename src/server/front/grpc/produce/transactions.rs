@@ -14,7 +14,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raftmq_client::{Answer, Ask, Gateway, Question};
 use raftmq_net::remoting::header::CheckTransactionHeader;
-use raftmq_protocol::code::{request, response};
+use raftmq_protocol::code::request;
+use raftmq_protocol::front_end::MAY_BE_REPEATED;
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::record::RecordView;
@@ -118,12 +119,11 @@ impl Front {
             )
             .with("msgId", &request.message_id)
             .with("transactionId", &request.message_id)
-            .with("bname", &id.broker_name);
-        match self.gateway.ask_leader(&topic, &id.broker_name, call.deadline, &ask).await {
-            // An earlier attempt has reached the broker, or a check has ended the transaction.
-            Err(error) if error.code() == Some(response::ILLEGAL_OPERATION) => Ok(()),
-            outcome => Ok(outcome.map(drop)?),
-        }
+            .with("bname", &id.broker_name)
+            // An earlier attempt may have reached the broker, or a check may have ended the transaction.
+            .with(MAY_BE_REPEATED, true);
+        self.gateway.ask_leader(&topic, &id.broker_name, call.deadline, &ask).await?;
+        Ok(())
     }
 
     /// Notes to which topics a producer sends. They replace those of its last settings.

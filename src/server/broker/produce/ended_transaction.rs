@@ -1,0 +1,55 @@
+//! Answers a decision about a transaction that has ended, for senders that may repeat their requests.
+//!
+//! The state forgets a transaction when it ends. But a committed message is in its topic, under its unique key.
+//!
+//! Invariant: such a decision succeeds only if the transaction has ended that way.
+
+use raftmq_engine::KeyQuery;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::header::EndTransactionHeader;
+use raftmq_protocol::code::response;
+use raftmq_protocol::record::RecordView;
+use raftmq_protocol::sysflag::TRANSACTION_COMMIT;
+use tokio::time::{Duration, sleep};
+
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+
+/// How often the state is checked while the entry that ends the transaction is in flight.
+const POLL_PERIOD: Duration = Duration::from_millis(5);
+/// The most messages with the same unique key that are compared.
+const COPIES_MAX: usize = 32;
+
+/// Compares a decision with the outcome that its transaction has had.
+pub async fn confirm(
+    core: &Core,
+    header: &EndTransactionHeader,
+    command: &RemotingCommand,
+) -> Result<(), Failure> {
+    let transaction = header.transaction;
+    while core.view.with_state(|state| state.transactions().get(transaction).is_some()) {
+        if !core.serving() || core.is_stopping() {
+            return Err(Failure::unavailable("the leader changes: send the decision again"));
+        }
+        sleep(POLL_PERIOD).await;
+    }
+    core.read_barrier().await?;
+    let (topic, key) = (command.ext_fields.require("topic")?, command.ext_fields.require("msgId")?);
+    let query = KeyQuery { topic, key, messages: COPIES_MAX, begin_ms: 0, end_ms: i64::MAX };
+    let found = core.view.query_keys(query)?.records;
+    let is_own =
+        |record: RecordView<'_>| record.prepared_transaction_offset == header.commit_log_offset;
+    let remark = match header.commit_or_rollback {
+        // A topic that deduplicates may hold the message from an earlier transaction instead.
+        TRANSACTION_COMMIT if found.is_empty() => format!(
+            "transaction {transaction} was rolled back or given up, and its message is not in topic {topic}: \
+             send the message again"
+        ),
+        TRANSACTION_COMMIT => return Ok(()),
+        _ if found.iter().any(|record| RecordView::parse(record).is_ok_and(is_own)) => {
+            format!("transaction {transaction} was committed before, and consumers get its message")
+        }
+        _ => return Ok(()),
+    };
+    Err(Failure::new(response::ILLEGAL_OPERATION, remark))
+}

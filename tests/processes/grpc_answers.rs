@@ -1,0 +1,118 @@
+//! The gRPC front end answers OK only for what happened, and hands out only what was asked for.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use raftmq_server::front::grpc::wire::{
+    EndTransactionRequest, EndTransactionResponse, Message, MessageType, Resource,
+    SendMessageRequest, SendMessageResponse, SendResultEntry, SystemProperties,
+    TransactionResolution,
+};
+use tokio::runtime::Runtime;
+
+use crate::support::cluster::{Cluster, GRPC_PORT};
+use crate::support::grpc::{Channel, OK};
+use crate::support::poll;
+use crate::support::wire::Wire;
+
+const TOPIC: &str = "Answers";
+const BAD_REQUEST: i32 = 40_000;
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A cluster with one topic, and a client of a follower's front end.
+struct Session {
+    runtime: Runtime,
+    channel: Channel,
+    leader: Wire,
+    _cluster: Cluster,
+}
+
+fn named(name: &str) -> Option<Resource> {
+    Some(Resource { name: name.to_owned(), ..Resource::default() })
+}
+
+impl Session {
+    fn start(settings: &str, message_type: &str) -> Session {
+        let cluster = Cluster::start_with(&format!("grpcServerPort={GRPC_PORT}\n{settings}"));
+        let leader = cluster.await_leader(None).0;
+        let create = format!(
+            "updateTopic -c RaftCluster -t {TOPIC} -r 1 -w 1 -a +message.type={message_type}"
+        );
+        cluster.admin(&Vec::from_iter(create.split(' ')));
+        let runtime = Runtime::new().unwrap();
+        let channel =
+            runtime.block_on(Channel::connect(cluster.grpc_addresses()[(leader + 1) % 3]));
+        Session { runtime, channel, leader: cluster.connect(leader), _cluster: cluster }
+    }
+
+    fn call<R: prost::Message + Default>(
+        &self,
+        method: &str,
+        request: &impl prost::Message,
+    ) -> Vec<R> {
+        self.runtime.block_on(self.channel.call(method, request, LIMIT))
+    }
+
+    /// Sends a message whose body is its id.
+    fn send(&self, id: &str, system: SystemProperties) -> SendResultEntry {
+        let message = Message {
+            topic: named(TOPIC),
+            system_properties: Some(SystemProperties { message_id: id.to_owned(), ..system }),
+            body: Bytes::from(id.to_owned()),
+            ..Message::default()
+        };
+        let request = SendMessageRequest { messages: vec![message] };
+        let mut answer = self.call::<SendMessageResponse>("SendMessage", &request).remove(0);
+        assert_eq!(answer.status.as_ref().unwrap().code, OK, "{answer:?}");
+        answer.entries.remove(0)
+    }
+
+    fn begin(&self, id: &str) -> SendResultEntry {
+        let message_type = MessageType::Transaction.into();
+        self.send(id, SystemProperties { message_type, ..SystemProperties::default() })
+    }
+
+    fn end(&self, half: &SendResultEntry, resolution: TransactionResolution) -> i32 {
+        let request = EndTransactionRequest {
+            topic: named(TOPIC),
+            message_id: half.message_id.clone(),
+            transaction_id: half.transaction_id.clone(),
+            resolution: resolution.into(),
+            ..EndTransactionRequest::default()
+        };
+        self.call::<EndTransactionResponse>("EndTransaction", &request)
+            .remove(0)
+            .status
+            .unwrap()
+            .code
+    }
+}
+
+#[test]
+fn a_decision_may_be_repeated_and_the_opposite_one_fails() {
+    use TransactionResolution::{Commit, Rollback};
+    let mut session = Session::start("", "TRANSACTION");
+    let (paid, cancelled) = (session.begin("paid"), session.begin("cancelled"));
+    assert_eq!(
+        [Commit, Commit, Rollback].map(|end| session.end(&paid, end)),
+        [OK, OK, BAD_REQUEST]
+    );
+    assert_eq!(
+        [Rollback, Rollback, Commit].map(|end| session.end(&cancelled, end)),
+        [OK, OK, BAD_REQUEST]
+    );
+    assert_eq!(session.leader.max_offset(TOPIC, 0).unwrap(), 1);
+}
+
+#[test]
+fn a_commit_after_the_last_check_fails() {
+    let checks = "transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=1\n";
+    let mut session = Session::start(checks, "TRANSACTION");
+    let half = session.begin("slow");
+    poll::until("the transaction is given up", LIMIT, || {
+        let given_up = session.leader.max_offset("TRANS_CHECK_MAX_TIME_TOPIC", 0);
+        given_up.is_ok_and(|count| count == 1).then_some(())
+    });
+    assert_eq!(session.end(&half, TransactionResolution::Commit), BAD_REQUEST);
+    assert_eq!(session.leader.max_offset(TOPIC, 0).unwrap(), 0);
+}
