@@ -4,18 +4,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raftmq_server::front::grpc::wire::{
-    EndTransactionRequest, EndTransactionResponse, Message, MessageType, Resource,
-    SendMessageRequest, SendMessageResponse, SendResultEntry, SystemProperties,
+    self, Broker, EndTransactionRequest, EndTransactionResponse, FilterExpression, FilterType,
+    Message, MessageQueue, MessageType, ReceiveMessageRequest, ReceiveMessageResponse, Received,
+    Resource, SendMessageRequest, SendMessageResponse, SendResultEntry, SystemProperties,
     TransactionResolution,
 };
 use tokio::runtime::Runtime;
 
-use crate::support::cluster::{Cluster, GRPC_PORT};
+use crate::support::cluster::{BROKER_NAME, Cluster, GRPC_PORT};
 use crate::support::grpc::{Channel, OK};
 use crate::support::poll;
 use crate::support::wire::Wire;
 
 const TOPIC: &str = "Answers";
+const GROUP: &str = "askers";
+/// The least that the protocol allows.
+const INVISIBLE: Duration = Duration::from_secs(10);
 const BAD_REQUEST: i32 = 40_000;
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -67,6 +71,41 @@ impl Session {
         answer.entries.remove(0)
     }
 
+    /// Waits up to 5 s for messages with these tags.
+    fn receive(&self, tags: &str) -> Vec<SystemProperties> {
+        let seconds =
+            |seconds: u64| Some(wire::Duration { seconds: seconds.cast_signed(), nanos: 0 });
+        let broker = Some(Broker { name: BROKER_NAME.to_owned(), ..Broker::default() });
+        let request = ReceiveMessageRequest {
+            group: named(GROUP),
+            message_queue: Some(MessageQueue {
+                topic: named(TOPIC),
+                broker,
+                ..MessageQueue::default()
+            }),
+            filter_expression: Some(FilterExpression {
+                kind: FilterType::Tag.into(),
+                expression: tags.to_owned(),
+            }),
+            batch_size: 32,
+            invisible_duration: seconds(INVISIBLE.as_secs()),
+            long_polling_timeout: seconds(5),
+            ..ReceiveMessageRequest::default()
+        };
+        let parts = self.call::<ReceiveMessageResponse>("ReceiveMessage", &request);
+        let messages = parts.into_iter().filter_map(|part| match part.content {
+            Some(Received::Message(message)) => message.system_properties,
+            _ => None,
+        });
+        messages.collect()
+    }
+
+    fn await_messages(&self, tags: &str) -> Vec<SystemProperties> {
+        poll::until("messages come", LIMIT, || {
+            Some(self.receive(tags)).filter(|some| !some.is_empty())
+        })
+    }
+
     fn begin(&self, id: &str) -> SendResultEntry {
         let message_type = MessageType::Transaction.into();
         self.send(id, SystemProperties { message_type, ..SystemProperties::default() })
@@ -115,4 +154,18 @@ fn a_commit_after_the_last_check_fails() {
     });
     assert_eq!(session.end(&half, TransactionResolution::Commit), BAD_REQUEST);
     assert_eq!(session.leader.max_offset(TOPIC, 0).unwrap(), 0);
+}
+
+#[test]
+fn a_tag_with_the_hash_of_the_subscribed_one_is_left_out() {
+    let session = Session::start("", "NORMAL");
+    // "Aa" and "BB" have the same hash in Java.
+    for (id, tag) in [("1", "BB"), ("2", "Aa"), ("3", "BB"), ("4", "Aa"), ("5", "BB")] {
+        session.send(
+            id,
+            SystemProperties { tag: Some(tag.to_owned()), ..SystemProperties::default() },
+        );
+    }
+    let ids = session.await_messages("Aa").into_iter().map(|message| message.message_id);
+    assert_eq!(Vec::from_iter(ids), ["2", "4"]);
 }

@@ -21,7 +21,8 @@ use crate::config::BrokerConfig;
 pub enum Filter {
     /// All messages.
     All,
-    /// Messages whose tag has one of these hashes. The consumer compares the tags themselves.
+    /// Messages whose tag has one of these hashes. A pulling consumer compares the tags themselves, and for a pop
+    /// the broker does.
     Tags(Arc<BTreeSet<i32>>),
     /// Messages whose properties match an SQL92 expression. The consumer does not check them again.
     Properties(Arc<PropertyFilter>),

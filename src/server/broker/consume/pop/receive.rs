@@ -5,6 +5,7 @@
 //!
 //! Invariant: the messages in an answer are in flight under the receipt handles that the answer contains.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::pin;
 
@@ -15,9 +16,9 @@ use raftmq_engine::{FetchLimits, FetchStatus};
 use raftmq_net::remoting::header::PopHeader;
 use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
 use raftmq_protocol::pop::{PoppedOffsets, PoppedTopic, ReceiptHandle};
-use raftmq_protocol::properties::{self, POP_CK};
-use raftmq_protocol::record::{self, records};
-use raftmq_protocol::{light_queue, lite_topic};
+use raftmq_protocol::properties::{self, POP_CK, TAGS};
+use raftmq_protocol::record::{self, RecordView, records};
+use raftmq_protocol::{light_queue, lite_topic, tags};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::claims::Claim;
@@ -283,7 +284,9 @@ async fn take<'a>(
         Err(turn) => return Ok(Err(turn)),
     };
     let (records, until) = match fetched.status {
-        FetchStatus::Found => (fetched.records, fetched.next_begin_offset),
+        FetchStatus::Found => {
+            (with_named_tags(checked, fetched.records), fetched.next_begin_offset)
+        }
         FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),
         _ => (Bytes::new(), begin),
     };
@@ -316,6 +319,21 @@ async fn take<'a>(
         PoppedTopic::Retry => renamed(core, &records, &checked.asked.topic, &pop),
     };
     Ok(Ok(Some(Taken { claim, pop, offsets, records, has_more: until < bounds.max })))
+}
+
+/// Leaves out messages whose tag only has the hash of a subscribed one. gRPC clients do not compare tags themselves.
+fn with_named_tags(checked: &CheckedPop<'_>, stored: Bytes) -> Bytes {
+    let (Filter::Tags(_), Some(expression)) = (checked.filter, &checked.asked.expression) else {
+        return stored;
+    };
+    let named: BTreeSet<&str> = tags::split_expression(expression).collect();
+    let is_named =
+        |record: &RecordView<'_>| record.property(TAGS).is_some_and(|tag| named.contains(tag));
+    if records(&stored).map_while(Result::ok).all(|record| is_named(&record)) {
+        return stored;
+    }
+    let kept = records(&stored).map_while(Result::ok).filter(is_named);
+    Vec::from_iter(kept.map(|record| record.bytes)).concat().into()
 }
 
 /// Whether retention is about to remove the first of these records. It waits for messages in flight, and a consumer
