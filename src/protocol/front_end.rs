@@ -2,3 +2,5 @@
 
 /// In `END_TRANSACTION`: the request may be a repetition, and succeeds if the transaction has ended that way.
 pub const MAY_BE_REPEATED: &str = "mayBeRepeated";
+/// In the answer to `ACK_MESSAGE`: the message's invisible time was over, so it may be delivered again.
+pub const IS_LATE: &str = "isLate";

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raftmq_server::front::grpc::wire::{
-    self, Broker, EndTransactionRequest, EndTransactionResponse, FilterExpression, FilterType,
-    Message, MessageQueue, MessageType, ReceiveMessageRequest, ReceiveMessageResponse, Received,
-    Resource, SendMessageRequest, SendMessageResponse, SendResultEntry, SystemProperties,
-    TransactionResolution,
+    self, AckMessageEntry, AckMessageRequest, AckMessageResponse, Broker, EndTransactionRequest,
+    EndTransactionResponse, FilterExpression, FilterType, Message, MessageQueue, MessageType,
+    ReceiveMessageRequest, ReceiveMessageResponse, Received, Resource, SendMessageRequest,
+    SendMessageResponse, SendResultEntry, SystemProperties, TransactionResolution,
 };
 use tokio::runtime::Runtime;
 
@@ -21,6 +21,7 @@ const GROUP: &str = "askers";
 /// The least that the protocol allows.
 const INVISIBLE: Duration = Duration::from_secs(10);
 const BAD_REQUEST: i32 = 40_000;
+const INVALID_RECEIPT_HANDLE: i32 = 40_013;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A cluster with one topic, and a client of a follower's front end.
@@ -106,6 +107,14 @@ impl Session {
         })
     }
 
+    fn acknowledge(&self, message: &SystemProperties) -> i32 {
+        let receipt_handle = message.receipt_handle.clone().unwrap();
+        let entries =
+            vec![AckMessageEntry { message_id: message.message_id.clone(), receipt_handle }];
+        let request = AckMessageRequest { group: named(GROUP), topic: named(TOPIC), entries };
+        self.call::<AckMessageResponse>("AckMessage", &request).remove(0).status.unwrap().code
+    }
+
     fn begin(&self, id: &str) -> SendResultEntry {
         let message_type = MessageType::Transaction.into();
         self.send(id, SystemProperties { message_type, ..SystemProperties::default() })
@@ -168,4 +177,15 @@ fn a_tag_with_the_hash_of_the_subscribed_one_is_left_out() {
     }
     let ids = session.await_messages("Aa").into_iter().map(|message| message.message_id);
     assert_eq!(Vec::from_iter(ids), ["2", "4"]);
+}
+
+#[test]
+fn an_acknowledgement_after_the_invisible_time_fails() {
+    let session = Session::start("", "NORMAL");
+    session.send("slow", SystemProperties::default());
+    let first = session.await_messages("*").remove(0);
+    let again = session.await_messages("*").remove(0);
+    assert_eq!((&*first.message_id, &*again.message_id), ("slow", "slow"));
+    assert_eq!(session.acknowledge(&again), OK);
+    assert_eq!(session.acknowledge(&first), INVALID_RECEIPT_HANDLE);
 }

@@ -313,10 +313,7 @@ async fn carry_out(
             let count = pop::notification::polling(core, &header(command)?).await?;
             Ok(success().with_ext("pollingNum", count as u64))
         }
-        request::ACK_MESSAGE => {
-            pop::ack::one(core, &header(command)?).await?;
-            Ok(success())
-        }
+        request::ACK_MESSAGE => pop::ack::one(core, &header(command)?).await,
         request::BATCH_ACK_MESSAGE => {
             pop::ack::many(core, &body(command)?).await?;
             Ok(success())

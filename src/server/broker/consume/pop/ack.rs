@@ -7,11 +7,12 @@ use raftmq_engine::state::{AckedBatch, Command, POP_MESSAGES_MAX, State};
 use raftmq_net::remoting::header::AckHeader;
 use raftmq_protocol::body::{BatchAck, BatchAckBody};
 use raftmq_protocol::code::response;
+use raftmq_protocol::front_end::IS_LATE;
 use raftmq_protocol::names;
 use raftmq_protocol::pop::{PoppedTopic, ReceiptHandle};
 
 use super::target::check_level;
-use crate::broker::answer::Failure;
+use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::core::Core;
 
 /// The most pops whose messages one request acknowledges.
@@ -66,8 +67,8 @@ impl NamedMessage<'_> {
     }
 }
 
-/// Acknowledges one message.
-pub async fn one(core: &Core, asked: &AckHeader) -> Result<(), Failure> {
+/// Acknowledges one message. The answer says if that came too late to be sure of an effect.
+pub async fn one(core: &Core, asked: &AckHeader) -> Outcome {
     check_level(core)?;
     let named = NamedMessage {
         group: &asked.consumer_group,
@@ -76,7 +77,11 @@ pub async fn one(core: &Core, asked: &AckHeader) -> Result<(), Failure> {
         offset: asked.offset,
         extra_info: &asked.extra_info,
     };
-    acknowledge(core, vec![named.place(core)?]).await
+    acknowledge(core, vec![named.place(core)?]).await?;
+    let is_late = ReceiptHandle::parse(&asked.extra_info).is_ok_and(|handle| {
+        handle.pop_time_ms.saturating_add(handle.invisible_ms) <= core.replica.now_ms()
+    });
+    Ok(if is_late { success().with_ext(IS_LATE, true) } else { success() })
 }
 
 /// Acknowledges many messages. Those that cannot be in flight are left out.

@@ -4,8 +4,9 @@
 //! call for ever.
 
 use futures_util::stream::{self, StreamExt as _};
-use raftmq_client::{Ask, ClientError};
+use raftmq_client::{Answer, Ask, ClientError};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::front_end::IS_LATE;
 use tokio::time::Instant;
 
 use super::handle::Handle;
@@ -70,7 +71,13 @@ impl Front {
         entry: &AckMessageEntry,
     ) -> Result<(), Status> {
         let handle = self.renewals.take(&entry.receipt_handle).await?;
-        self.end(group, topic, &handle, call.deadline).await
+        match self.end(group, topic, &handle, call.deadline).await?.text(IS_LATE) {
+            None => Ok(()),
+            Some(_) => Err(Status::new(
+                Code::InvalidReceiptHandle,
+                "the invisible duration was over, so the message may come again: ask for a longer one",
+            )),
+        }
     }
 
     /// Tells the broker that a message is done with.
@@ -80,10 +87,10 @@ impl Front {
         topic: &str,
         handle: &Handle,
         deadline: Instant,
-    ) -> Result<(), Status> {
+    ) -> Result<Answer, Status> {
         let ask = named(Ask::new(request::ACK_MESSAGE), group, topic, handle);
         let answer = self.gateway.ask_leader(topic, handle.broker_name(), deadline, &ask).await;
-        answer.map(drop).map_err(refusal)
+        answer.map_err(refusal)
     }
 
     /// Changes when a message is delivered again. The client's new handle replaces its old one.
@@ -152,7 +159,7 @@ impl Front {
             .with("bname", handle.broker_name());
         let sent = self.gateway.ask_leader(&topic, handle.broker_name(), call.deadline, &ask).await;
         sent.map_err(refusal)?;
-        self.end(&group, &topic, &handle, call.deadline).await
+        self.end(&group, &topic, &handle, call.deadline).await.map(drop)
     }
 }
 
