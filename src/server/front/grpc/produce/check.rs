@@ -51,7 +51,10 @@ pub fn check(
     body_bytes_max: usize,
 ) -> Result<Checked, Status> {
     let Message { user_properties, system_properties, body, .. } = message;
-    let system = system_properties.unwrap_or_default();
+    let mut system = system_properties.unwrap_or_default();
+    // Go's client sends what a program sets, such as `SetTag("")`. As with remoting, empty means absent.
+    system.tag.take_if(|tag| tag.is_empty());
+    system.keys.retain(|key| !key.is_empty());
     check_body(&body, body_bytes_max)?;
     check_labels(&system)?;
     check_user_properties(&user_properties, &system)?;
@@ -161,9 +164,9 @@ fn check_user_properties(
             return Err(refused(Code::IllegalMessagePropertyKey, text));
         }
         let separates = |text: &str| text.contains(['\u{1}', '\u{2}']);
-        if name.is_empty() || value.is_empty() || separates(name) || separates(value) {
+        if name.is_empty() || separates(name) || separates(value) {
             let text = format!(
-                "property `{}` has an empty name or value, or one with the character 1 or 2",
+                "property `{}` has an empty name, or the character 1 or 2 in its name or value",
                 name.escape_debug()
             );
             return Err(refused(Code::IllegalMessagePropertyKey, text));
@@ -261,6 +264,18 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_tag_key_or_value_counts_as_none() {
+        let checked = checked(|message, system| {
+            message.user_properties = HashMap::from([("note".to_owned(), String::new())]);
+            system.tag = Some(String::new());
+            system.keys = vec![String::new(), "k".to_owned(), String::new()];
+        })
+        .unwrap();
+        let property = |name| properties::get(checked.properties.as_bytes(), name);
+        assert_eq!([TAGS, "note", KEYS].map(property), [None, None, Some("k")]);
+    }
+
+    #[test]
     fn each_mistake_has_its_code() {
         let text = |text: &str| Some(text.to_owned());
         let code =
@@ -275,7 +290,7 @@ mod tests {
         for (name, value, expected) in [
             ("TAGS", "a", 40_007),
             ("a\u{1}b", "a", 40_007),
-            ("a", "", 40_007),
+            ("", "a", 40_007),
             ("a", "x".repeat(PROPERTIES_BYTES_MAX).as_str(), 43_101),
         ] {
             let pair = (name.to_owned(), value.to_owned());
