@@ -249,3 +249,23 @@ async fn who_has_not_heard_of_a_reset_does_not_undo_it_when_another_has_taken_it
     let later = Ask::new();
     assert_eq!(progress.keep(&later, 12).await, response::SUCCESS, "the group is past it");
 }
+
+#[tokio::test]
+async fn a_reset_to_an_offset_that_was_just_committed_moves_a_running_consumer() {
+    let cluster = Cluster::start(1, "").await;
+    cluster.leader().await;
+    let (consumer, operator) = (Ask::new(), Ask::new());
+    let at = cluster.node(0).address.as_str();
+    for _ in 0..10 {
+        operator.send(at, "Orders", "x").await;
+    }
+    let progress = Progress { at, queue: "0" };
+    assert_eq!(progress.pull(&consumer, 0).await, (response::SUCCESS, 10));
+
+    assert_eq!(progress.keep(&operator, 2).await, response::SUCCESS);
+    let queue = [("topic", "Orders"), ("group", GROUP), ("queueId", "0")];
+    let reset = [&queue[..], &[("timestamp", "0"), ("offset", "2"), ("isForce", "false")]].concat();
+    let put = operator.fields(at, request::INVOKE_BROKER_TO_RESET_OFFSET, &reset).await;
+    assert_eq!(put.code, response::SUCCESS);
+    assert_eq!(progress.pull(&consumer, 10).await, (response::PULL_OFFSET_MOVED, 2));
+}

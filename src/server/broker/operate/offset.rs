@@ -24,9 +24,10 @@ const TO_THE_END: i64 = -1;
 /// Resets a group to a time, an offset or the end, in one queue or in all queues of a topic.
 pub async fn reset(core: &Core, asked: &ResetOffsetHeader) -> Outcome {
     let (topic, group) = (asked.topic.as_str(), asked.group.as_str());
-    let (timestamp_ms, force) = (asked.timestamp, asked.is_force);
     let queue = Some(asked.queue_id).filter(|queue| *queue >= 0);
     let offset = asked.offset.filter(|offset| *offset >= 0);
+    // mqadmin commits a named offset first, and then asks for the reset without force.
+    let (timestamp_ms, force) = (asked.timestamp, asked.is_force || offset.is_some());
     let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
     core.view.group(group).ok_or_else(|| Failure::no_group(group))?;
     let queues = known.config.queue_nums();
