@@ -177,7 +177,7 @@ impl PeerEntry {
     }
 }
 
-/// How much a member remembers of its own past; see the table in `docs/architecture.md`.
+/// How much a member remembers of its own past; see the table in `docs/internals/lost-disk.md`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub(super) enum StandingKind {
