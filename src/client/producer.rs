@@ -221,7 +221,7 @@ impl Producer {
     /// Sends a message and waits for a consumer's reply, which the consumer creates with [`ReceivedMessage::reply`].
     ///
     /// ```no_run
-    /// # async fn example(producer: raftmq_client::Producer) -> Result<(), raftmq::client::ClientError> {
+    /// # async fn example(producer: raftmq_client::Producer) -> Result<(), raftmq_client::ClientError> {
     /// use std::time::Duration;
     ///
     /// use raftmq_client::Message;

@@ -55,7 +55,7 @@ impl Producer {
     /// Sends a message with a delivery time, as [`Producer::send`] does. The result also has the handle for a recall.
     ///
     /// ```no_run
-    /// # async fn example(producer: raftmq_client::Producer) -> Result<(), raftmq::client::ClientError> {
+    /// # async fn example(producer: raftmq_client::Producer) -> Result<(), raftmq_client::ClientError> {
     /// use std::time::Duration;
     ///
     /// use raftmq_client::Message;

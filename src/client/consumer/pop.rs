@@ -104,7 +104,7 @@ impl PoppedMessage {
 /// A consumer that acknowledges each message. It leaves its group when dropped.
 ///
 /// ```no_run
-/// # async fn example(client: raftmq_client::Client) -> Result<(), raftmq::client::ClientError> {
+/// # async fn example(client: raftmq_client::Client) -> Result<(), raftmq_client::ClientError> {
 /// use std::time::Duration;
 ///
 /// use raftmq_client::{PopConsumer, PopOptions};
