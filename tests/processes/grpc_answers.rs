@@ -153,6 +153,19 @@ fn a_decision_may_be_repeated_and_the_opposite_one_fails() {
 }
 
 #[test]
+fn another_message_that_has_the_id_as_a_key_does_not_pass_for_the_commit() {
+    use TransactionResolution::{Commit, Rollback};
+    let session = Session::start("", "TRANSACTION");
+    let cancelled = session.begin("cancelled");
+    assert_eq!(session.end(&cancelled, Rollback), OK);
+    let (message_type, keys) = (MessageType::Transaction.into(), vec!["cancelled".to_owned()]);
+    let notice = session
+        .send("notice", SystemProperties { message_type, keys, ..SystemProperties::default() });
+    assert_eq!(session.end(&notice, Commit), OK);
+    assert_eq!(session.end(&cancelled, Commit), BAD_REQUEST);
+}
+
+#[test]
 fn a_commit_after_the_last_check_fails() {
     let checks = "transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=1\n";
     let mut session = Session::start(checks, "TRANSACTION");

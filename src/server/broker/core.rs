@@ -81,8 +81,7 @@ pub struct Core {
     pub front_ends: FrontEnds,
     /// The client lists of large groups, while other members are asked for them too.
     pub known_lists: KnownLists,
-    /// Counts the clients that were refused because
-    /// of a limit on connections or open files.
+    /// Counts the clients that were refused because of a limit on connections or open files.
     pub admission: Arc<Admission>,
     /// The shared parts for storing messages.
     pub producing: Producing,

@@ -8,6 +8,7 @@ use raftmq_engine::KeyQuery;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::remoting::header::EndTransactionHeader;
 use raftmq_protocol::code::response;
+use raftmq_protocol::properties::UNIQ_KEY;
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::sysflag::TRANSACTION_COMMIT;
 use tokio::time::{Duration, sleep};
@@ -17,7 +18,7 @@ use crate::broker::core::Core;
 
 /// How often the state is checked while the entry that ends the transaction is in flight.
 const POLL_PERIOD: Duration = Duration::from_millis(5);
-/// The most messages with the same unique key that are compared.
+/// The most messages with that key that are compared, newest first.
 const COPIES_MAX: usize = 32;
 
 /// Compares a decision with the outcome that its transaction has had.
@@ -37,16 +38,21 @@ pub async fn confirm(
     let (topic, key) = (command.ext_fields.require("topic")?, command.ext_fields.require("msgId")?);
     let query = KeyQuery { topic, key, messages: COPIES_MAX, begin_ms: 0, end_ms: i64::MAX };
     let found = core.view.query_keys(query)?.records;
+    // The index also finds messages that have the text among their keys.
+    let mut copies = found
+        .iter()
+        .flat_map(|record| RecordView::parse(record))
+        .filter(|record| record.property(UNIQ_KEY) == Some(key));
     let is_own =
         |record: RecordView<'_>| record.prepared_transaction_offset == header.commit_log_offset;
     let remark = match header.commit_or_rollback {
         // A topic that deduplicates may hold the message from an earlier transaction instead.
-        TRANSACTION_COMMIT if found.is_empty() => format!(
+        TRANSACTION_COMMIT if copies.next().is_none() => format!(
             "transaction {transaction} was rolled back or given up, and its message is not in topic {topic}: \
              send the message again"
         ),
         TRANSACTION_COMMIT => return Ok(()),
-        _ if found.iter().any(|record| RecordView::parse(record).is_ok_and(is_own)) => {
+        _ if copies.any(is_own) => {
             format!("transaction {transaction} was committed before, and consumers get its message")
         }
         _ => return Ok(()),
