@@ -33,6 +33,7 @@ mod inspect;
 mod large_messages;
 mod light_queues;
 mod limits;
+mod linearizable;
 mod lite_topics;
 mod log_files;
 mod long_polls;

@@ -1,0 +1,66 @@
+//! Porcupine checks histories of the official Java client while members are killed, frozen and cut off.
+//!
+//! The program in `tests/linearizable/` starts its own clusters. Without Go, a JDK and Maven the tests say so and pass.
+//! With `CI=true` they fail.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::support::cluster::built;
+use crate::support::official::{prepared, say};
+
+#[test]
+fn histories_with_every_fault_are_linearizable() {
+    if !has_tools() {
+        return;
+    }
+    // The program removes its files unless it fails.
+    let (code, printed) = run(check().args(["-histories", "6", "-clusters", "2"]));
+    assert_eq!(code, Some(0), "{printed}");
+    assert!(printed.contains("histories: 6 Ok, 0 Illegal, 0 Unknown, 0 TooThin"), "{printed}");
+    say("Porcupine: 6 of 6 cases passed");
+}
+
+#[test]
+fn the_history_of_a_group_that_forgets_is_illegal() {
+    if !has_tools() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let arguments = ["-histories", "1", "-set-back", "-directory"];
+    let (code, printed) = run(check().args(arguments).arg(directory.path()));
+    assert_eq!(code, Some(1), "{printed}");
+    assert!(printed.contains("histories: 0 Ok, 1 Illegal"), "{printed}");
+    let page = printed.lines().find_map(|line| line.strip_prefix("  see "));
+    assert!(page.is_some_and(|page| Path::new(page).is_file()), "{printed}");
+}
+
+#[test]
+fn each_model_refuses_wrong_histories() {
+    if !has_tools() {
+        return;
+    }
+    let (code, printed) = run(Command::new("go").args(["test", "."]).current_dir(folder()));
+    assert_eq!(code, Some(0), "{printed}");
+}
+
+fn has_tools() -> bool {
+    prepared("java-5.5.0", &["java", "mvn", "go"]).is_some()
+}
+
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/linearizable")
+}
+
+fn check() -> Command {
+    let mut command = Command::new(folder().join("run"));
+    command.arg("-program").arg(built());
+    command
+}
+
+/// The exit code of a command, and all that it has printed.
+fn run(command: &mut Command) -> (Option<i32>, String) {
+    let output = command.output().unwrap();
+    let printed = [output.stdout, output.stderr].concat();
+    (output.status.code(), String::from_utf8_lossy(&printed).into_owned())
+}
