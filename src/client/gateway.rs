@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+#[cfg(not(madsim))]
 use raftmq_net::remoting::Shortcut;
 use raftmq_net::tls::Dialer;
 use raftmq_protocol::body::FrontEndClients;
@@ -82,6 +83,7 @@ impl Gateway {
     }
 
     /// From now on takes the shortcut to the broker of this process.
+    #[cfg(not(madsim))]
     pub fn take_shortcut(&self, shortcut: Shortcut) {
         self.client.shared.remote.take_shortcut(shortcut);
     }

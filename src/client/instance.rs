@@ -12,7 +12,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use raftmq_base::clock;
-#[cfg(not(madsim))]
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::remoting::limits::ANSWER_BYTES_MAX;
 use raftmq_net::remoting::{ClientOptions as RemotingOptions, Connection, RemotingClient};
@@ -75,12 +74,10 @@ struct Signals {
     /// The channels for brokers' questions about transactions, by producer group.
     checks: Mutex<BTreeMap<String, mpsc::Sender<Question>>>,
     /// Takes brokers' notices of lost subscriptions to lite topics.
-    #[cfg(not(madsim))]
     lite_losses: Mutex<Option<mpsc::Sender<LiteLoss>>>,
 }
 
 /// A consumer has lost its subscription to a lite topic to another one.
-#[cfg(not(madsim))]
 pub struct LiteLoss {
     /// The consumer.
     pub client_id: String,
@@ -129,7 +126,6 @@ impl Signals {
     }
 }
 
-#[cfg(not(madsim))]
 impl Signals {
     /// Passes on that a consumer lost a subscription. Brokers repeat it until the consumer knows.
     fn lost_lite_topic(&self, notice: &RemotingCommand) {
@@ -148,7 +144,6 @@ impl RequestHandler for Signals {
             self.rebalance.send_modify(|count| *count += 1);
             return;
         }
-        #[cfg(not(madsim))]
         if request.command.code == request::NOTIFY_UNSUBSCRIBE_LITE {
             return self.lost_lite_topic(&request.command);
         }
@@ -200,7 +195,6 @@ impl Client {
             questions: Mutex::default(),
             replies: Arc::default(),
             checks: Mutex::default(),
-            #[cfg(not(madsim))]
             lite_losses: Mutex::default(),
         });
         let handler: Arc<dyn RequestHandler> = signals.clone();
@@ -228,7 +222,6 @@ impl Client {
     }
 
     /// From now on passes on which subscriptions to lite topics are lost.
-    #[cfg(not(madsim))]
     pub(super) fn lite_losses(&self) -> mpsc::Receiver<LiteLoss> {
         let (tell, losses) = mpsc::channel(CHECKS_MAX);
         *self.shared.signals.lite_losses.lock() = Some(tell);

@@ -22,8 +22,6 @@ mod admin;
 mod consumer;
 mod controller;
 mod error;
-// Front ends listen with socket options that a simulation does not have.
-#[cfg(not(madsim))]
 mod gateway;
 mod instance;
 mod leader;
@@ -58,28 +56,23 @@ pub use consumer::{
 };
 pub use controller::{ControllerMetadata, Elected};
 pub use error::ClientError;
-#[cfg(not(madsim))]
 #[doc(hidden)]
 pub use gateway::Gateway;
 pub use instance::Client;
-#[cfg(not(madsim))]
 #[doc(hidden)]
 pub use instance::LiteLoss;
 pub use message::{Message, ReceivedMessage, SendResult, SendStatus};
 pub use operate::{ConsumeMode, Upkeep};
 pub use options::ClientOptions;
 pub use producer::{Producer, ProducerOptions};
-#[cfg(not(madsim))]
 #[doc(hidden)]
 pub use remote::{Answer, Ask};
-#[cfg(not(madsim))]
 #[doc(hidden)]
 pub use route::TopicRoute;
 pub use scan::{STRETCH_MESSAGES, Stretch, StretchStatus};
 pub use security::ClientSecurity;
 pub use timed::TimedResult;
 pub use trace::Tracer;
-#[cfg(not(madsim))]
 #[doc(hidden)]
 pub use transaction::Question;
 pub use transaction::{TransactionProducer, TransactionResult, TransactionState};

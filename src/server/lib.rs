@@ -16,7 +16,6 @@ pub mod config;
 // A simulation has no process of its own, no TLS, no HTTP and no monitoring system.
 #[cfg(not(madsim))]
 pub mod daemon;
-#[cfg(not(madsim))]
 pub mod front;
 #[cfg(not(madsim))]
 pub mod monitoring;

@@ -3,6 +3,8 @@
 //! Invariant: a front end keeps nothing that must survive it. A client may continue with any other one.
 
 pub mod grpc;
+#[cfg(not(madsim))]
 mod proxy;
 
+#[cfg(not(madsim))]
 pub use self::proxy::{Proxy, ProxyError};

@@ -7,7 +7,8 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`wire`] | the messages, as clients encode them |
-//! | [`server`], [`service`], [`intake`] | the port, its connections, the methods, and their memory |
+//! | [`security`], [`server`], [`service`], [`intake`] | the port, its connections, HTTP/2, and its memory |
+//! | [`methods`], `direct` | the methods by name, and calls without HTTP/2 for the simulation |
 //! | [`access`] | whether a client may do what it asks for |
 //! | [`call`], [`clients`], [`telemetry`], [`settings`] | who calls, and what is agreed with each client |
 //! | [`registration`] | tells brokers who the clients are |
@@ -20,13 +21,21 @@ mod access;
 mod call;
 mod clients;
 mod consume;
+#[cfg(any(madsim, test))]
+mod direct;
+#[cfg(not(madsim))]
 mod intake;
 mod message;
+mod methods;
 mod produce;
 mod registration;
 mod reserved;
 mod route;
+#[cfg(not(madsim))]
+mod security;
+#[cfg(not(madsim))]
 mod server;
+#[cfg(not(madsim))]
 mod service;
 mod settings;
 mod status;
@@ -36,22 +45,26 @@ pub mod wire;
 
 pub use self::message::decompressed;
 
-use std::io;
 use std::sync::{Arc, Weak};
 
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep};
 
+#[cfg(any(madsim, test))]
+pub use self::direct::Answers;
+#[cfg(not(madsim))]
+pub use self::security::{Security, serve, serve_with};
+#[cfg(not(madsim))]
 pub use self::server::Server;
 pub use crate::config::CertificateFiles;
 use raftmq_client::{ClientError, Gateway};
+#[cfg(not(madsim))]
 use raftmq_net::remoting::AddressLimit;
 use raftmq_protocol::credentials::Credentials;
 
-use crate::config::{TlsRules, TlsSettings};
+#[cfg(not(madsim))]
 pub use raftmq_net::tls::CertificateError;
-use raftmq_net::tls::{Dialer, Port, TlsError};
+use raftmq_net::tls::Dialer;
 
 /// How often clients are looked for that are gone.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
@@ -69,15 +82,6 @@ pub struct Options {
     pub connections_max: usize,
 }
 
-/// Who may call a front end, and how it speaks TLS with its clients and with the cluster.
-#[derive(Debug, Clone)]
-pub struct Security {
-    port: Port,
-    servers: Option<Dialer>,
-    signatures: Signatures,
-    connections_per_address_max: usize,
-}
-
 /// Signatures of a front end's clients, and its own. By default there are none.
 #[derive(Debug, Clone, Default)]
 pub struct Signatures {
@@ -89,69 +93,6 @@ pub struct Signatures {
     pub own: Option<Credentials>,
 }
 
-impl Security {
-    /// As a file says. `own` is the certificate of the port for gRPC, if it has another one than the other ports.
-    ///
-    /// # Errors
-    /// When a configured file cannot be used.
-    pub fn of_settings(
-        rules: impl Into<TlsRules>,
-        own: Option<CertificateFiles>,
-    ) -> Result<Security, TlsError> {
-        let rules = rules.into();
-        let port = Port::for_grpc(rules.clone(), own)?;
-        let servers = Dialer::of_settings(rules)?;
-        let signatures = Signatures::default();
-        Ok(Security { port, servers, signatures, connections_per_address_max: 0 })
-    }
-
-    /// The same, for a cluster with accounts.
-    #[must_use]
-    pub fn with_signatures(mut self, signatures: Signatures) -> Security {
-        self.signatures = signatures;
-        self
-    }
-
-    /// The same, with a limit for the connections of one address; zero stands for none.
-    #[must_use]
-    pub fn with_connections_per_address(mut self, max: usize) -> Security {
-        self.connections_per_address_max = max;
-        self
-    }
-}
-
-/// Starts a front end on a listener, until `unwanted` completes: see [`Server::start`]. Its port takes plain text and
-/// TLS. Without a configured certificate one is made.
-///
-/// # Errors
-/// When the certificate cannot be used, or no name server is given.
-pub async fn serve<T: Send + 'static>(
-    listener: TcpListener,
-    options: Options,
-    certificate: Option<&CertificateFiles>,
-    unwanted: impl Future<Output = T> + Send + 'static,
-) -> io::Result<Server> {
-    let security = Security::of_settings(&TlsSettings::default(), certificate.cloned())?;
-    serve_with(listener, options, security, unwanted).await
-}
-
-/// As [`serve`], with accounts and TLS as `security` says.
-///
-/// # Errors
-/// When no name server is given.
-pub async fn serve_with<T: Send + 'static>(
-    listener: TcpListener,
-    options: Options,
-    security: Security,
-    unwanted: impl Future<Output = T> + Send + 'static,
-) -> io::Result<Server> {
-    let Security { port, servers, signatures, connections_per_address_max } = security;
-    let limit_per_address = AddressLimit::new(connections_per_address_max);
-    let front = Front::start_with(options, servers, signatures, limit_per_address).await;
-    let front = front.map_err(io::Error::other)?;
-    Server::start(listener, front, port, unwanted)
-}
-
 /// What all calls share.
 pub struct Front {
     options: Options,
@@ -160,8 +101,10 @@ pub struct Front {
     clients: Arc<clients::Clients>,
     producers: produce::Producers,
     renewals: consume::Renewals,
+    #[cfg(not(madsim))]
     intake: Arc<intake::Intake>,
     consents: access::Consents,
+    #[cfg(not(madsim))]
     limit_per_address: Arc<AddressLimit>,
     /// Becomes true when this front end stops.
     stopping: watch::Sender<bool>,
@@ -173,14 +116,15 @@ impl Front {
     /// # Errors
     /// When no name server is given.
     pub async fn start(options: Options) -> Result<Arc<Front>, ClientError> {
-        Self::start_with(options, None, Signatures::default(), AddressLimit::new(0)).await
+        Self::start_with(options, None, Signatures::default(), 0).await
     }
 
     async fn start_with(
         options: Options,
         tls: Option<Dialer>,
         signatures: Signatures,
-        limit_per_address: Arc<AddressLimit>,
+        #[cfg_attr(madsim, expect(unused_variables, reason = "the simulation opens no port"))]
+        connections_per_address_max: usize,
     ) -> Result<Arc<Front>, ClientError> {
         let credentials = signatures.own.clone();
         let gateway =
@@ -193,9 +137,11 @@ impl Front {
             clients: Arc::default(),
             producers: produce::Producers::default(),
             renewals: consume::Renewals::default(),
+            #[cfg(not(madsim))]
             intake: Arc::default(),
             consents: access::Consents::default(),
-            limit_per_address,
+            #[cfg(not(madsim))]
+            limit_per_address: AddressLimit::new(connections_per_address_max),
             stopping: watch::Sender::new(false),
         });
         tokio::spawn(forget_silent_clients(Arc::downgrade(&front)));

@@ -25,6 +25,7 @@ pub async fn tell_brokers(front: Weak<Front>) {
     let mut wait = INTERVAL;
     loop {
         tokio::select! {
+            biased;
             () = clients.changed() => {}
             // A new leader knows nothing yet.
             _ = routes.changed() => {}

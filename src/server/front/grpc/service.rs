@@ -1,64 +1,36 @@
-//! Finds the method of a call, decodes the request, and encodes the response.
+//! Calls over HTTP/2: decodes the request, has the method answer it, and encodes the response.
 //!
 //! Invariant: a call that was understood ends with the status of gRPC for success, and says in its response what went
 //! wrong. Clients repeat calls, or isolate this server, if they get another status of gRPC.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use tonic::body::Body;
 use tonic::server::{Grpc, ServerStreamingService, StreamingService, UnaryService};
-use tonic::{Status as Failure, Streaming};
+use tonic::{Code, Status as Failure, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::Front;
 use super::call::Call;
-use super::consume::Messages;
 use super::intake::Share;
-use super::telemetry::Commands;
-use super::wire::{
-    EndTransactionResponse, ForwardMessageToDeadLetterQueueResponse, HeartbeatRequest,
-    HeartbeatResponse, NotifyClientTerminationRequest, NotifyClientTerminationResponse,
-    QueryAssignmentResponse, QueryRouteResponse, RecallMessageResponse, ReceiveMessageRequest,
-    ReceiveMessageResponse, SERVICE, SendMessageResponse, Status, SyncLiteSubscriptionResponse,
-    TelemetryCommand,
-};
+use super::methods::{self, Transport};
+use super::telemetry;
+use super::wire::{ReceiveMessageRequest, ReceiveMessageResponse, SERVICE, TelemetryCommand};
 
 /// The largest request: a message of the largest size that brokers take, with its properties.
 const REQUEST_BYTES_MAX: usize = 17 << 20;
 /// The largest command of a client's stream.
 const COMMAND_BYTES_MAX: usize = 1 << 20;
 
+type Responses<T> = BoxStream<'static, Result<T, Failure>>;
 type Outcome<T> = Pin<Box<dyn Future<Output = Result<tonic::Response<T>, Failure>> + Send>>;
-
-/// A response that has a status and can consist of nothing else.
-trait Refused: Default {
-    fn refused(status: Status) -> Self;
-}
-
-macro_rules! refused {
-    ($($response:ident),*) => {$(
-        impl Refused for $response {
-            #[allow(clippy::needless_update, reason = "some responses have only a status")]
-            fn refused(status: Status) -> Self {
-                Self { status: Some(status), ..Self::default() }
-            }
-        }
-    )*};
-}
-refused!(
-    EndTransactionResponse,
-    ForwardMessageToDeadLetterQueueResponse,
-    QueryAssignmentResponse,
-    QueryRouteResponse,
-    RecallMessageResponse,
-    SendMessageResponse,
-    SyncLiteSubscriptionResponse
-);
 
 /// A method with one request and one response.
 struct Unary<F>(F);
@@ -86,13 +58,17 @@ struct Telemetry {
 
 impl StreamingService<TelemetryCommand> for Telemetry {
     type Response = TelemetryCommand;
-    type ResponseStream = Commands;
-    type Future = Outcome<Commands>;
+    type ResponseStream = Responses<TelemetryCommand>;
+    type Future = Outcome<Self::ResponseStream>;
 
     fn call(&mut self, request: tonic::Request<Streaming<TelemetryCommand>>) -> Self::Future {
         let (front, call) = (Arc::clone(&self.front), self.call.clone());
-        let commands = request.into_inner();
-        Box::pin(async move { front.telemetry(call, commands).map(tonic::Response::new) })
+        // The stream ends at a command that cannot be decoded.
+        let commands = request.into_inner().scan((), |(), command| ready(command.ok())).boxed();
+        Box::pin(async move {
+            let answers = front.telemetry(call, commands).map_err(failure)?;
+            Ok(tonic::Response::new(answers.map_err(failure).boxed()))
+        })
     }
 }
 
@@ -104,36 +80,47 @@ struct Receive {
 
 impl ServerStreamingService<ReceiveMessageRequest> for Receive {
     type Response = ReceiveMessageResponse;
-    type ResponseStream = Messages;
-    type Future = Outcome<Messages>;
+    type ResponseStream = Responses<ReceiveMessageResponse>;
+    type Future = Outcome<Self::ResponseStream>;
 
     fn call(&mut self, request: tonic::Request<ReceiveMessageRequest>) -> Self::Future {
         let (front, call) = (Arc::clone(&self.front), self.call.clone());
         let request = request.into_inner();
-        Box::pin(
-            async move { Ok(tonic::Response::new(front.receive_message(call, request).await)) },
-        )
+        Box::pin(async move {
+            let messages = front.receive_message(call, request).await;
+            Ok(tonic::Response::new(messages.map(Ok).boxed()))
+        })
     }
 }
 
-/// Answers with a method whose outcome is a response or a refusal.
-async fn unary<Q, A, R>(
-    share: &Arc<Share>,
+/// The request of a call, whose bytes count against the memory of all calls.
+struct Http2<'a> {
+    share: &'a Arc<Share>,
     request: Request<Incoming>,
-    method: impl FnMut(Q) -> R + Send,
-) -> Response<Body>
-where
-    Q: prost::Message + Default + 'static,
-    A: prost::Message + Default + 'static,
-    R: Future<Output = A> + Send + 'static,
-{
-    let codec = ProstCodec::<A, Q>::default();
-    let mut server = Grpc::new(codec).max_decoding_message_size(REQUEST_BYTES_MAX);
-    server.unary(Unary(method), request.map(|body| share.count(body))).await
 }
 
-fn answered<A: Refused>(outcome: Result<A, Status>) -> A {
-    outcome.unwrap_or_else(A::refused)
+impl Transport for Http2<'_> {
+    type Response = Response<Body>;
+
+    async fn answer<Q, A, R>(self, method: impl FnMut(Q) -> R + Send) -> Response<Body>
+    where
+        Q: prost::Message + Default + 'static,
+        A: prost::Message + Default + 'static,
+        R: Future<Output = A> + Send + 'static,
+    {
+        let codec = ProstCodec::<A, Q>::default();
+        let mut server = Grpc::new(codec).max_decoding_message_size(REQUEST_BYTES_MAX);
+        server.unary(Unary(method), self.request.map(|body| self.share.count(body))).await
+    }
+}
+
+fn failure(reason: telemetry::Failure) -> Failure {
+    let code = match reason {
+        telemetry::Failure::InvalidArgument(_) => Code::InvalidArgument,
+        telemetry::Failure::TooManyClients => Code::ResourceExhausted,
+        telemetry::Failure::NoBroker => Code::Unavailable,
+    };
+    Failure::new(code, reason.to_string())
 }
 
 /// Answers a call from `peer`.
@@ -145,79 +132,23 @@ pub async fn answer(
     let authority = request.uri().authority().map(http::uri::Authority::as_str);
     let call = Call::read(request.headers(), authority, peer);
     let method = request.uri().path().strip_prefix(SERVICE).unwrap_or_default().to_owned();
-    // It is dropped after the answer.
-    let share = Share::of(&front.intake);
-    // Each method is called once, so it may take what it needs.
-    macro_rules! method {
-        (|$front:ident, $call:ident, $request:ident $(: $kind:ty)?| $answer:expr) => {{
-            unary(&share, request, move |$request $(: $kind)?| {
-                let ($front, $call) = (Arc::clone(&front), call.clone());
-                async move { $answer }
-            })
-            .await
-        }};
-    }
     Ok(match method.as_str() {
-        "QueryRoute" => method!(|front, call, request| {
-            let queues = front.query_route(&call, request).await;
-            answered(queues.map(|message_queues| QueryRouteResponse {
-                status: Some(Status::ok()),
-                message_queues,
-            }))
-        }),
-        "Heartbeat" => method!(|front, call, _request: HeartbeatRequest| {
-            front.clients.heard(&call.client_id);
-            HeartbeatResponse { status: Some(Status::ok()) }
-        }),
-        "SendMessage" => {
-            method!(|front, call, request| answered(front.send_message(&call, request).await))
-        }
-        "EndTransaction" => method!(|front, call, request| {
-            let ended = front.end_transaction(&call, request).await;
-            answered(ended.map(|()| EndTransactionResponse { status: Some(Status::ok()) }))
-        }),
-        "RecallMessage" => {
-            method!(|front, call, request| answered(front.recall_message(&call, request).await))
-        }
-        "QueryAssignment" => method!(|front, call, request| {
-            let assignments = front.query_assignment(&call, request).await;
-            answered(assignments.map(|assignments| QueryAssignmentResponse {
-                status: Some(Status::ok()),
-                assignments,
-            }))
-        }),
         "ReceiveMessage" => {
             let codec = ProstCodec::<ReceiveMessageResponse, ReceiveMessageRequest>::default();
             Grpc::new(codec).server_streaming(Receive { front, call }, request).await
-        }
-        "AckMessage" => method!(|front, call, request| front.ack_message(&call, request).await),
-        "ChangeInvisibleDuration" => method!(|front, call, request| {
-            front.change_invisible_duration(&call, request).await
-        }),
-        "ForwardMessageToDeadLetterQueue" => {
-            method!(|front, call, request| {
-                let forwarded = front.forward_to_dead_letters(&call, request).await;
-                answered(forwarded.map(|()| ForwardMessageToDeadLetterQueueResponse {
-                    status: Some(Status::ok()),
-                }))
-            })
-        }
-        "SyncLiteSubscription" => method!(|front, call, request| {
-            let synced = front.sync_lite_subscription(&call, request).await;
-            answered(synced.map(|()| SyncLiteSubscriptionResponse { status: Some(Status::ok()) }))
-        }),
-        "NotifyClientTermination" => {
-            method!(|front, call, _request: NotifyClientTerminationRequest| {
-                let topics = front.clients.remove(&call.client_id);
-                front.leave(topics);
-                NotifyClientTerminationResponse { status: Some(Status::ok()) }
-            })
         }
         "Telemetry" => {
             let codec = ProstCodec::<TelemetryCommand, TelemetryCommand>::default();
             let mut server = Grpc::new(codec).max_decoding_message_size(COMMAND_BYTES_MAX);
             server.streaming(Telemetry { front, call }, request).await
         }
-        _ => Failure::unimplemented("this server does not have the method").into_http(),
+        unary => {
+            // It is dropped after the answer.
+            let share = Share::of(&front.intake);
+            let answer = methods::unary(front, call, unary, Http2 { share: &share, request }).await;
+            answer.unwrap_or_else(|| {
+                Failure::unimplemented("this server does not have the method").into_http()
+            })
+        }
     })
 }

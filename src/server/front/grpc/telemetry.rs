@@ -3,27 +3,35 @@
 //!
 //! Invariant: each of the client's settings gets exactly one answer, because the client waits for it.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
-use futures_util::Stream;
-use futures_util::stream;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
 use tokio::time::Duration;
-use tonic::{Status as Failure, Streaming};
 
 use super::Front;
 use super::call::Call;
 use super::clients::OpenStream;
 use super::wire::{Command, Status, TelemetryCommand};
 
+/// Why a stream ends. Clients get it as a status of gRPC.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    #[error("{0}")]
+    InvalidArgument(String),
+    #[error("too many clients are connected: try again later")]
+    TooManyClients,
+    #[error("no broker has answered: try again")]
+    NoBroker,
+}
+
 /// The answers and questions of this front end.
-pub type Commands = Pin<Box<dyn Stream<Item = Result<TelemetryCommand, Failure>> + Send>>;
+pub type Commands = BoxStream<'static, Result<TelemetryCommand, Failure>>;
 
 /// An open stream. It ends when this is dropped.
 struct Session {
     front: Arc<Front>,
     call: Call,
-    commands: Streaming<TelemetryCommand>,
+    commands: BoxStream<'static, TelemetryCommand>,
     stream: OpenStream,
     has_ended: bool,
 }
@@ -43,12 +51,10 @@ impl Front {
     pub(super) fn telemetry(
         self: Arc<Front>,
         call: Call,
-        commands: Streaming<TelemetryCommand>,
+        commands: BoxStream<'static, TelemetryCommand>,
     ) -> Result<Commands, Failure> {
-        let id = call.client_id().map_err(|status| Failure::invalid_argument(status.message))?;
-        let full =
-            || Failure::resource_exhausted("too many clients are connected: try again later");
-        let stream = self.clients.connect(id).ok_or_else(full)?;
+        let id = call.client_id().map_err(|status| Failure::InvalidArgument(status.message))?;
+        let stream = self.clients.connect(id).ok_or(Failure::TooManyClients)?;
         let session = Session { front: self, call, commands, stream, has_ended: false };
         Ok(Box::pin(stream::unfold(session, |mut session| async move {
             let next = session.next().await?;
@@ -69,8 +75,8 @@ impl Session {
                 biased;
                 () = self.front.stopped() => return None,
                 question = self.stream.questions.recv() => return question.map(Ok),
-                command = self.commands.message() => {
-                    let answer = self.answer(command.ok()??).await;
+                command = self.commands.next() => {
+                    let answer = self.answer(command?).await;
                     if let Some(answer) = answer {
                         return Some(answer);
                     }
@@ -80,7 +86,10 @@ impl Session {
     }
 
     /// The answer to the client's command, if it gets one.
-    async fn answer(&self, command: TelemetryCommand) -> Option<Result<TelemetryCommand, Failure>> {
+    async fn answer(
+        &mut self,
+        command: TelemetryCommand,
+    ) -> Option<Result<TelemetryCommand, Failure>> {
         self.front.clients.heard(&self.call.client_id);
         // The other commands are answers to questions that this front end does not ask.
         let Some(Command::Settings(settings)) = command.command else { return None };
@@ -91,8 +100,8 @@ impl Session {
                 status: Some(Status::ok()),
                 command: Some(Command::Settings(settings)),
             }),
-            Ok(Err(status)) => Err(Failure::invalid_argument(status.message)),
-            Err(_) => Err(Failure::unavailable("no broker has answered: try again")),
+            Ok(Err(status)) => Err(Failure::InvalidArgument(status.message)),
+            Err(_) => Err(Failure::NoBroker),
         })
     }
 }

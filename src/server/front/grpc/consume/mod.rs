@@ -12,5 +12,4 @@ mod settle;
 mod tests;
 
 pub use lite::tell_losses;
-pub use receive::Messages;
 pub use renewal::{Renewals, keep_invisible};

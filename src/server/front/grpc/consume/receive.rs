@@ -17,7 +17,6 @@ use raftmq_protocol::heartbeat::{ConsumeType, SubscriptionData};
 use raftmq_protocol::record::records;
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
-use tonic::Status as Failure;
 
 use super::handle::{Handle, Popped};
 use crate::front::grpc::Front;
@@ -85,7 +84,7 @@ pub struct Messages {
 }
 
 impl Stream for Messages {
-    type Item = Result<ReceiveMessageResponse, Failure>;
+    type Item = ReceiveMessageResponse;
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let content = if let Some(status) = self.status.take() {
@@ -98,7 +97,7 @@ impl Stream for Messages {
         } else {
             return Poll::Ready(None);
         };
-        Poll::Ready(Some(Ok(ReceiveMessageResponse { content: Some(content) })))
+        Poll::Ready(Some(ReceiveMessageResponse { content: Some(content) }))
     }
 }
 
