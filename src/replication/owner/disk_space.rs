@@ -1,7 +1,8 @@
 //! Full disks: which entries and proposals the member still takes.
 //!
 //! Members tell each other how much room they have. A leader refuses what a majority cannot store, so that nobody waits
-//! for it. What is on its way by then fits into the followers' reserves.
+//! for it. What is on its way by then fits into the followers' reserves, unless a follower is still catching up. Then
+//! the callers are told that the outcome is unknown.
 //!
 //! Invariants:
 //! - On a full disk a member takes nothing that it may be unable to write. It refuses proposals that free disk space
@@ -11,7 +12,7 @@
 
 use raft::eraftpb::{Entry, Message};
 use raft_log::{Disk, LogError};
-use tokio::time::sleep;
+use tokio::time::{Duration, sleep};
 
 use super::memory::Saying;
 use super::{Owner, SPACE_POLL};
@@ -19,6 +20,9 @@ use crate::MemberName;
 use crate::disks::GroupDisks;
 use crate::machine::{Sequencer, Urgency};
 use crate::wire::DiskSpace;
+
+/// How long callers wait for an entry in flight while no majority has room. Producers wait 3 s for their answer.
+const FULL_PATIENCE: Duration = Duration::from_millis(1_500);
 
 impl DiskSpace {
     /// The least urgent proposals that are taken.
@@ -122,6 +126,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if space == DiskSpace::Ample {
             return;
         }
+        self.proposals.release_callers_after(FULL_PATIENCE);
         let log = self.raft.store();
         let lacks_space = self.persist.lacks_space();
         let has_space_for = |bytes| !lacks_space && log.has_segment_for(bytes);

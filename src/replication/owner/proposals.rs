@@ -18,8 +18,8 @@ struct InFlight<P> {
     index: u64,
     term: u64,
     since: Instant,
-    /// The callers that wait for the entry.
-    pending: P,
+    /// The callers that wait for the entry; none after they were told that its outcome is unknown.
+    pending: Option<P>,
 }
 
 /// An entry as the sequencer made it.
@@ -148,7 +148,7 @@ impl<S: Sequencer> Proposals<S> {
             last.is_none_or(|last| (last.term, last.index) < (term, index)),
             "entries are proposed in log order"
         );
-        self.in_flight.push_back(InFlight { index, term, since, pending });
+        self.in_flight.push_back(InFlight { index, term, since, pending: Some(pending) });
     }
 
     /// The callers that wait for a committed entry, and when it was proposed. `None` if this member did not propose the
@@ -159,9 +159,9 @@ impl<S: Sequencer> Proposals<S> {
             let proposed_in = first.term;
             mistake!(AnswersForAnother => let proposed_in = term.0);
             if first.index == index.0 && proposed_in == term.0 {
-                return Some((first.pending, first.since));
+                return Some((first.pending?, first.since));
             }
-            S::abandon(first.pending, Refusal::Unknown);
+            first.pending.into_iter().for_each(|pending| S::abandon(pending, Refusal::Unknown));
         }
         None
     }
@@ -170,10 +170,19 @@ impl<S: Sequencer> Proposals<S> {
     /// the outcome is unknown. Waiting proposals are refused once a leader is known, or after `patience`.
     pub fn abandon(&mut self, patience: Duration) {
         mistake!(AnswersForAnother => return);
-        for in_flight in self.in_flight.drain(..) {
-            S::abandon(in_flight.pending, Refusal::Unknown);
+        for pending in self.in_flight.drain(..).filter_map(|in_flight| in_flight.pending) {
+            S::abandon(pending, Refusal::Unknown);
         }
         self.hold_until = Instant::now() + patience;
+    }
+
+    /// Tells the callers of entries that have been in flight for so long that their outcome is unknown. The entries
+    /// stay in flight.
+    pub fn release_callers_after(&mut self, patience: Duration) {
+        let late = self.in_flight.iter_mut().take_while(|entry| entry.since.elapsed() >= patience);
+        for pending in late.filter_map(|entry| entry.pending.take()) {
+            S::abandon(pending, Refusal::Unknown);
+        }
     }
 
     /// Refuses proposals that were not sequenced before leadership ended, as soon as a leader is
