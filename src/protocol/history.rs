@@ -4,6 +4,9 @@
 pub const HISTORY: &str = "raftHistory";
 /// In the answer to a registration: whether another member shows that the sender's group has been founded.
 pub const GROUP_EXISTS: &str = "raftGroupExists";
+/// In the answer to a registration: for how many milliseconds a name server that has just started still expects
+/// running brokers to register again. Until then it may not know that a group exists.
+pub const UNSURE_MS: &str = "raftUnsureMs";
 /// In the answer to a stale registration: the highest term that the name server knows of the group.
 pub const HIGHEST_TERM: &str = "raftHighestTerm";
 /// In a registration: that highest term, once a majority has confirmed the sender as leader in spite of it.

@@ -22,7 +22,7 @@ fn with_memory(mut config: BrokerConfig, parameters: &Parameters) -> BrokerConfi
 /// The configuration of the name server.
 pub(super) fn name_server_settings(parameters: &Parameters) -> String {
     format!(
-        "kvConfigPath=/namesrv/kvConfig.json\nlistenPort=9876\nrouteGraceMillis=3000\nrouteSettleMillis=500\n\
+        "kvConfigPath=/namesrv/kvConfig.json\nlistenPort=9876\nrouteGraceMillis=3000\nrouteSettleMillis=1200\n\
          brokerExpiredTimeoutMillis={}\nscanNotActiveBrokerInterval={}\n",
         parameters.broker_expiry_ms,
         parameters.register_period_ms / 2,

@@ -50,7 +50,8 @@ settings_with_tls! {
              registration period. (Not a key of RocketMQ.)";
         route_settle_ms: u64 = "routeSettleMillis", "2000", "ms", Between(0, 600_000),
             "This period ends early when a broker has registered and no further one follows within \
-             this time. (Not a key of RocketMQ.)";
+             this time. For this long after a start, new members also wait before they found a \
+             group, because one of that name may be about to register. (Not a key of RocketMQ.)";
         need_wait_for_service: bool = "needWaitForService", "false", "", Any,
             "Whether no route at all is answered until waitSecondsForService after a start.";
         wait_seconds_for_service: u64 = "waitSecondsForService", "45", "s", Between(0, 3_600),

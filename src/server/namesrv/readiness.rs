@@ -35,6 +35,12 @@ impl Readiness {
             || waited_ms >= signed(config.wait_seconds_for_service * 1_000)
     }
 
+    /// For how much longer brokers that ran before this name server may still be absent.
+    pub fn unsure_ms(&self, now_ms: i64, config: &NamesrvConfig) -> i64 {
+        let wait_ms = signed(config.route_settle_ms.min(config.route_grace_ms));
+        (wait_ms - (now_ms - self.started_ms)).clamp(0, wait_ms)
+    }
+
     /// Whether an unknown topic does not exist. Otherwise its broker may not have registered yet.
     pub fn knows_all(&self, now_ms: i64, config: &NamesrvConfig) -> bool {
         let settled = self
@@ -65,6 +71,13 @@ mod tests {
         readiness.member_joined(2_000);
         assert!(!readiness.knows_all(3_999, &config), "another broker prolongs it");
         assert!(readiness.knows_all(4_000, &config));
+    }
+
+    #[test]
+    fn a_name_server_is_unsure_of_groups_until_brokers_have_had_time_to_return() {
+        let config = NamesrvConfig::from_text("").unwrap();
+        let unsure_ms = |now_ms| Readiness::new(1_000).unsure_ms(now_ms, &config);
+        assert_eq!([0, 1_000, 2_500, 3_000, 9_000].map(unsure_ms), [2_000, 2_000, 500, 0, 0]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use raftmq_protocol::body::{KvTable, RegisterBrokerBody};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
-use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, SET_BACK_FROM};
+use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, SET_BACK_FROM, UNSURE_MS};
 use tracing::{info, warn};
 
 use crate::config::NamesrvConfig;
@@ -190,8 +190,9 @@ impl Service {
         }
         let exists = self.histories.group_exists(&self.table, &registration);
         let outcome = self.table.register(now_ms, registration);
-        let mut answer =
-            RemotingCommand::response(response::SUCCESS).with_ext(GROUP_EXISTS, exists);
+        let mut answer = RemotingCommand::response(response::SUCCESS)
+            .with_ext(GROUP_EXISTS, exists)
+            .with_ext(UNSURE_MS, self.readiness.unsure_ms(now_ms, &self.config));
         match outcome {
             Outcome::Accepted { new_member, leader_changed } => {
                 if new_member {

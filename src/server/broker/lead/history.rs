@@ -7,7 +7,7 @@ use std::sync::Arc;
 use raft_log::{History, Term};
 use raftmq_engine::state::level;
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY};
+use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, UNSURE_MS};
 use raftmq_replication::history::Founding;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
@@ -17,6 +17,8 @@ use crate::broker::core::Core;
 /// How long fewer than [`ENOUGH_FOUNDERS`] wait for members that their files do not name. Those connect every second.
 const STRANGER_PATIENCE: Duration = Duration::from_millis(1500);
 const ENOUGH_FOUNDERS: usize = 3;
+/// The longest wait for a name server that has just started.
+const UNSURE_MAX: Duration = Duration::from_secs(30);
 /// How often the group's feature level is checked, until it allows an id.
 const LEVEL_PERIOD: Duration = Duration::from_secs(1);
 
@@ -26,6 +28,9 @@ pub async fn allow(core: Arc<Core>) {
     let (started, lineage) = (Instant::now(), core.replica.lineage());
     // Name servers that stay silent must not keep a new cluster from starting.
     let _ = timeout(NAME_SERVER_PATIENCE, core.registrar.first_answers()).await;
+    if lineage.founding() == Founding::Waits && !core.config.is_standalone() {
+        core.registrar.sure_answers().await;
+    }
     if core.config.dleger_peers.len() < ENOUGH_FOUNDERS && !core.config.is_standalone() {
         sleep_until(started + STRANGER_PATIENCE).await;
     }
@@ -50,6 +55,8 @@ pub(super) fn learn(core: &Core, answer: &RemotingCommand) -> Option<History> {
     if fields.get(GROUP_EXISTS).map_or_else(has_leader, |exists| exists == "true") {
         lineage.set_founding(Founding::Forbidden);
     }
+    let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
+    core.registrar.note_unsure_for(Duration::from_millis(unsure_ms).min(UNSURE_MAX));
     fields.get(HISTORY).and_then(History::decode).inspect(|listed| lineage.hear_of(listed))
 }
 

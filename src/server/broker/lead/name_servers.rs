@@ -18,9 +18,10 @@ use super::registrar::Known;
 use super::registration::{Told, Untold, broker_id, identified, tell};
 use crate::broker::core::Core;
 
-/// The pause after the first failed registration. It doubles up to `RETRY_MAX`.
+/// The pause after the first failed registration. It doubles up to `RETRY_MAX`, which is less than the time that a new
+/// name server gives running brokers to register (`routeSettleMillis`).
 const RETRY_MIN: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_secs(3);
+const RETRY_MAX: Duration = Duration::from_secs(1);
 /// The time limit for unregistering.
 const GOODBYE: Duration = Duration::from_secs(1);
 

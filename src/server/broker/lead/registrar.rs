@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::History;
 use tokio::sync::watch;
-use tokio::time::{Duration, Instant, timeout};
+use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::topic_changes::TopicChanges;
 use crate::config::BrokerConfig;
@@ -35,6 +35,8 @@ pub(super) struct Known {
 pub struct Registrar {
     changes: Mutex<TopicChanges>,
     started: Instant,
+    /// From this time on, a name server that has answered knows all running groups.
+    sure_at: Mutex<Option<Instant>>,
     /// The number of the last change that the name servers have to know.
     pub(super) wanted: watch::Sender<u64>,
     pub(super) name_servers: Vec<(String, watch::Sender<Known>)>,
@@ -49,6 +51,7 @@ impl Registrar {
         Registrar {
             changes: Mutex::new(changes),
             started: Instant::now(),
+            sure_at: Mutex::default(),
             wanted: watch::channel(first).0,
             name_servers: config.namesrv_addr.iter().map(known).collect(),
         }
@@ -110,6 +113,21 @@ impl Registrar {
             .map(|known| Box::pin(async { drop(known.wait_for(|known| known.answered).await) }));
         if !self.name_servers.is_empty() {
             futures_util::future::select_all(answers).await;
+        }
+    }
+
+    /// Notes that a name server knows all running groups after this time.
+    pub(super) fn note_unsure_for(&self, time: Duration) {
+        let (at, mut sure_at) = (Instant::now() + time, self.sure_at.lock());
+        *sure_at = Some(sure_at.map_or(at, |known| known.min(at)));
+    }
+
+    /// If all name servers that have answered are new, waits until one knows all running groups, and asks again.
+    pub(super) async fn sure_answers(&self) {
+        let sure_at = *self.sure_at.lock();
+        if let Some(sure_at) = sure_at.filter(|at| *at > Instant::now()) {
+            sleep_until(sure_at).await;
+            self.register_now().await;
         }
     }
 
