@@ -245,7 +245,7 @@ async fn carry_out(
             let may_be_repeated = command.ext_fields.get(MAY_BE_REPEATED).is_some();
             match produce::transactions::end(core, &decision).await {
                 Err(ended) if may_be_repeated && ended.code == response::ILLEGAL_OPERATION => {
-                    produce::ended_transaction::confirm(core, &decision, command).await?;
+                    produce::ended_transaction::confirm(core, &decision, command)?;
                 }
                 outcome => outcome?,
             }

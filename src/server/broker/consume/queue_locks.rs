@@ -33,6 +33,23 @@ const ANSWER_ON_ITS_WAY_MS: i64 = 3_000;
 pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchResponse, Failure> {
     check(&request)?;
     core.group_or_create(&request.consumer_group).await?;
+    let answer = try_lock(core, &request).await?;
+    if answer.locked.len() == request.mq_set.len() {
+        return Ok(answer);
+    }
+    // A grant goes through the log. A refusal does not, and a former leader would judge by old locks.
+    core.read_barrier().await?;
+    let is_free = |queue: &MessageQueue| {
+        let lock = core.view.queue_lock(&request.consumer_group, &queue.topic, queue.queue_id);
+        exists(core, queue) && !lock.is_some_and(|lock| lock.lasts(core.view.lease_time_ms()))
+    };
+    match request.mq_set.iter().any(is_free) {
+        true => try_lock(core, &request).await,
+        false => Ok(answer),
+    }
+}
+
+async fn try_lock(core: &Core, request: &LockBatchRequest) -> Result<LockBatchResponse, Failure> {
     let (group, client_id) = (&*request.consumer_group, &*request.client_id);
     let wanted: Vec<&MessageQueue> =
         request.mq_set.iter().filter(|queue| exists(core, queue)).collect();
@@ -66,7 +83,7 @@ pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchRes
         locked.await?;
         drop(released);
     }
-    let held = wanted.into_iter().filter(|queue| holds(core, &request, queue)).cloned().collect();
+    let held = wanted.into_iter().filter(|queue| holds(core, request, queue)).cloned().collect();
     Ok(LockBatchResponse { locked: held })
 }
 
@@ -74,6 +91,10 @@ pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchRes
 pub async fn unlock(core: &Core, request: LockBatchRequest) -> Result<(), Failure> {
     check(&request)?;
     let (group, client_id) = (&*request.consumer_group, &*request.client_id);
+    if !request.mq_set.iter().all(|queue| holds(core, &request, queue)) {
+        // A former leader does not know the locks that its successor has granted.
+        core.read_barrier().await?;
+    }
     let held = request.mq_set.iter().filter(|queue| holds(core, &request, queue));
     let queues: Vec<QueueName> = held.map(name).collect();
     if !queues.is_empty() {

@@ -11,30 +11,20 @@ use raftmq_protocol::code::response;
 use raftmq_protocol::properties::UNIQ_KEY;
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::sysflag::TRANSACTION_COMMIT;
-use tokio::time::{Duration, sleep};
 
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// How often the state is checked while the entry that ends the transaction is in flight.
-const POLL_PERIOD: Duration = Duration::from_millis(5);
 /// The most messages with that key that are compared, newest first.
 const COPIES_MAX: usize = 32;
 
-/// Compares a decision with the outcome that its transaction has had.
-pub async fn confirm(
+/// Compares a decision with the outcome that its transaction has had. The end of the transaction is applied.
+pub fn confirm(
     core: &Core,
     header: &EndTransactionHeader,
     command: &RemotingCommand,
 ) -> Result<(), Failure> {
     let transaction = header.transaction;
-    while core.view.with_state(|state| state.transactions().get(transaction).is_some()) {
-        if !core.serving() || core.is_stopping() {
-            return Err(Failure::unavailable("the leader changes: send the decision again"));
-        }
-        sleep(POLL_PERIOD).await;
-    }
-    core.read_barrier().await?;
     let (topic, key) = (command.ext_fields.require("topic")?, command.ext_fields.require("msgId")?);
     let query = KeyQuery { topic, key, messages: COPIES_MAX, begin_ms: 0, end_ms: i64::MAX };
     let found = core.view.query_keys(query)?.records;

@@ -26,6 +26,7 @@ use raftmq_protocol::properties::{
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::sysflag;
 use raftmq_protocol::topic::{TopicConfig, permission};
+use tokio::time::{Duration, sleep};
 
 use super::delayed::{self, Place};
 use super::timers;
@@ -38,6 +39,8 @@ use crate::broker::operate::message;
 const OPEN_MAX: usize = 1_000_000;
 /// The half topic and the topic of given-up messages have one queue each.
 const QUEUE_ID: i32 = 0;
+/// How often the state is checked while the entry that ends a transaction is in flight.
+const POLL_PERIOD: Duration = Duration::from_millis(5);
 const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
 
 /// An open transaction with its half message.
@@ -107,15 +110,15 @@ pub async fn end(core: &Core, header: &EndTransactionHeader) -> Result<(), Failu
         }
     };
     let transaction = header.transaction;
-    let half = half(core, transaction)?.ok_or_else(|| not_open(transaction))?;
+    let half = match named_half(core, header) {
+        Ok(half) => half,
+        Err(_) => {
+            // A former leader does not know the transactions that its successor has opened.
+            core.read_barrier().await?;
+            named_half(core, header)?
+        }
+    };
     let record = half.parse()?;
-    let wrong = |what: &str| Err(Failure::new(response::SYSTEM_ERROR, format!("The {what} wrong")));
-    if *half.open.producer_group != *header.producer_group {
-        return wrong("producer group");
-    }
-    if first_position(&record) != header.commit_log_offset {
-        return wrong("commit log offset");
-    }
     let message = if commits { Some(committed(core, &half, &record)?) } else { None };
     mistake!(CommitsBeforeEnding => let message = commit_apart(core, message).await?);
     match propose(core, TransactionChange::End { transaction }, message).await? {
@@ -124,8 +127,36 @@ pub async fn end(core: &Core, header: &EndTransactionHeader) -> Result<(), Failu
             counted.count(1, 0);
             Ok(())
         }
-        false => Err(not_open(transaction)),
+        false => {
+            until_ended(core, transaction).await?;
+            Err(not_open(transaction))
+        }
     }
+}
+
+/// The open transaction that a decision is about.
+fn named_half(core: &Core, header: &EndTransactionHeader) -> Result<Half, Failure> {
+    let half = half(core, header.transaction)?.ok_or_else(|| not_open(header.transaction))?;
+    let wrong = |what: &str| Err(Failure::new(response::SYSTEM_ERROR, format!("The {what} wrong")));
+    if *half.open.producer_group != *header.producer_group {
+        return wrong("producer group");
+    }
+    if first_position(&half.parse()?) != header.commit_log_offset {
+        return wrong("commit log offset");
+    }
+    Ok(half)
+}
+
+/// Waits until the entry in flight that ends a transaction is applied. A leader that is cut off never commits it.
+async fn until_ended(core: &Core, transaction: i64) -> Result<(), Failure> {
+    let term = core.status.borrow().term;
+    while core.view.with_state(|state| state.transactions().get(transaction).is_some()) {
+        if !core.leads_in(term) {
+            return Err(Failure::unavailable("the leader changes: send the decision again"));
+        }
+        sleep(POLL_PERIOD).await;
+    }
+    Ok(())
 }
 
 /// Opens a given-up transaction again for an operator, so that producers are asked again (323).
