@@ -66,6 +66,8 @@ pub const PUSH_REPLY_TIME: &str = "PUSH_REPLY_TIME";
 pub const POP_CK: &str = "POP_CK";
 /// When a message was popped first, in milliseconds since the Unix epoch.
 pub const FIRST_POP_TIME: &str = "1ST_POP_TIME";
+/// The consumer group for which a copy in a retry topic is meant.
+pub const ORIGIN_GROUP: &str = "ORIGIN_GROUP";
 /// Relative delay in seconds.
 pub const TIMER_DELAY_SEC: &str = "TIMER_DELAY_SEC";
 /// Relative delay in milliseconds.

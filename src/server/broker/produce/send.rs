@@ -21,7 +21,7 @@ use raftmq_protocol::batch;
 use raftmq_protocol::code::response;
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::names::{self, REGION};
-use raftmq_protocol::properties::{self, PROPERTIES_BYTES_MAX};
+use raftmq_protocol::properties::{self, ORIGIN_GROUP, POP_CK, PROPERTIES_BYTES_MAX};
 use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_replication::machine::Refusal;
 use smallvec::{SmallVec, smallvec};
@@ -99,17 +99,31 @@ impl Checked {
         let told = Told::default();
         Checked { topic, create_topics, messages, queue_id, keyed, opens: None, told }
     }
+
+    fn told(self, told: Told) -> Checked {
+        Checked { told, ..self }
+    }
 }
 
-/// Fields in the answer to the sender of a message that has to wait.
+/// The text of a unique key. Those of official clients need no allocation.
+type UniqueKey = SmallVec<[u8; 64]>;
+
+/// Fields in the answer that do not follow from where the message is stored.
 #[derive(Default)]
 struct Told {
     /// The queue to which a delayed message will go.
     real_queue_id: Option<i32>,
-    /// The id of the transaction that a half message opens.
-    transaction_id: Option<String>,
+    /// The unique key of the message. For a half message it is the id of its transaction.
+    transaction_id: Option<UniqueKey>,
     /// The handle by which a timed message can be recalled.
     recall_handle: Option<String>,
+}
+
+impl Told {
+    fn of(properties: &[u8]) -> Told {
+        let key = properties::get(properties, properties::UNIQ_KEY);
+        Told { transaction_id: key.map(|key| key.as_bytes().into()), ..Told::default() }
+    }
 }
 
 /// Special treatment that a message's properties ask for, and which of the usual properties it has.
@@ -117,6 +131,8 @@ struct Told {
 struct Features {
     has_unique_key: bool,
     has_region: bool,
+    /// Whether it has properties of an earlier delivery, because a consumer sends it on.
+    was_delivered: bool,
     half: bool,
     timed: bool,
     /// The delivery time, if the message has to wait for one.
@@ -260,8 +276,8 @@ fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &
     let told_queue_id = told.real_queue_id.filter(|_| !stored.is_copy);
     fields.set("queueId", told_queue_id.unwrap_or(stored.queue_id));
     fields.set("queueOffset", stored.first_queue_offset);
-    if let Some(transaction_id) = &told.transaction_id {
-        fields.set("transactionId", transaction_id.as_str());
+    if let Some(Ok(transaction_id)) = told.transaction_id.as_deref().map(str::from_utf8) {
+        fields.set("transactionId", transaction_id);
     }
     if let Some(recall_handle) = &told.recall_handle {
         fields.set("recallHandle", recall_handle.as_str());
@@ -299,28 +315,29 @@ pub fn check(core: &Core, sending: &Sending<'_>) -> Result<Checked, Failure> {
             light_queues::prepare(core, &topic, &config, &mut message.properties)?;
         }
         let keyed = keyed(&topic, &config, &messages);
-        return Ok(Checked::at_once(topic, create_topics, messages, queue_id, keyed));
+        let checked = Checked::at_once(topic, create_topics, messages, queue_id, keyed);
+        return Ok(checked.told(Told::of(header.properties.as_bytes())));
     }
     let (mut message, Features { half, delay_level, due_ms, .. }) =
         single_message(core, sending, exhausted.is_some())?;
     let keyed = keyed(&topic, &config, std::slice::from_ref(&message));
+    let mut told = Told::of(&message.properties);
     if delay_level == 0 && !half && due_ms.is_none() {
         light_queues::prepare(core, &topic, &config, &mut message.properties)?;
         let queue_id = priority::queue(&config, &message.properties).unwrap_or(queue_id);
-        return Ok(Checked::at_once(topic, create_topics, smallvec![message], queue_id, keyed));
+        let checked = Checked::at_once(topic, create_topics, smallvec![message], queue_id, keyed);
+        return Ok(checked.told(told));
     }
     let real_queue_id = match queue_id {
         0.. => queue_id,
         _ => delayed::any_queue(core, config.write_queue_nums),
     };
     let destination = Place { topic, queue_id: real_queue_id };
-    let (create, mut told) = (&mut create_topics, Told::default());
+    let create = &mut create_topics;
     told.real_queue_id = Some(real_queue_id);
     let (opens, place) = if half {
         let group = header.producer_group;
         let (opens, place) = transactions::park(core, &destination, group, &mut message, create)?;
-        let id = properties::get(&message.properties, properties::UNIQ_KEY);
-        told.transaction_id = id.map(str::to_owned);
         (Some(opens), place)
     } else if let Some(due_ms) = due_ms {
         let place = timers::park(core, &destination, due_ms, &mut message, create);
@@ -414,6 +431,10 @@ fn single_message(
 ) -> Result<(NewMessage, Features), Failure> {
     let header = &sending.header;
     check_body(core, sending.body.len())?;
+    // Earlier releases stored messages without a body, and a consumer may give one back.
+    if !names::is_retry_topic(header.topic) {
+        refuse_empty(sending.body)?;
+    }
     let given = header.properties.as_bytes();
     check_properties(given)?;
     let mut features = features(given)?;
@@ -467,6 +488,7 @@ fn batch_messages(
     let elements = batch::decode(sending.body.clone(), BATCH_MESSAGES_MAX)
         .map_err(|error| illegal(error.to_string()))?;
     let message = |element: batch::BatchElement| {
+        refuse_empty(&element.body)?;
         let features = features(&element.properties)?;
         if features.half {
             return Err(illegal("messages of a batch cannot be in a transaction".to_owned()));
@@ -499,6 +521,14 @@ pub(super) fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Java consumers would get such a message with a body that is null.
+fn refuse_empty(body: &[u8]) -> Result<(), Failure> {
+    match body.is_empty() {
+        true => Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body")),
+        false => Ok(()),
+    }
+}
+
 fn check_properties(properties: &[u8]) -> Result<(), Failure> {
     let bytes = properties.len();
     if bytes > PROPERTIES_BYTES_MAX {
@@ -519,6 +549,12 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
             b"REPLY_TO_CLIENT" => features.request = true,
             b"DELAY" => features.delay_level = delayed::level(&String::from_utf8_lossy(value))?,
             b"TIMER_DELAY_SEC" | b"TIMER_DELAY_MS" | b"TIMER_DELIVER_MS" => features.timed = true,
+            b"POP_CK" | b"ORIGIN_GROUP" => features.was_delivered = true,
+            b"TIMER_DEL_UNIQKEY" => {
+                let remark = "TIMER_DEL_UNIQKEY cancels no timer here: call recallMessage with the handle that the \
+                              send returned";
+                return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
+            }
             _ => {}
         }
     }
@@ -529,9 +565,13 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
 ///
 /// Tools look messages up by the unique key. Consumers' clients write no trace of a message without a region.
 fn completed(core: &Core, given: &[u8], features: &Features) -> Bytes {
-    let &Features { has_unique_key, has_region, .. } = features;
+    let &Features { has_unique_key, has_region, was_delivered, .. } = features;
     let mut completed = BytesMut::with_capacity(given.len() + ADDED_BYTES);
-    completed.extend_from_slice(given);
+    match was_delivered {
+        // The next consumer would acknowledge the message under the old receipt handle.
+        true => completed.extend_from_slice(&properties::without(given, &[POP_CK, ORIGIN_GROUP])),
+        false => completed.extend_from_slice(given),
+    }
     if !has_unique_key {
         let unique_key = core.producing.unique_ids.next(raftmq_base::clock::now_ms());
         properties::append(&mut completed, properties::UNIQ_KEY, &unique_key);
