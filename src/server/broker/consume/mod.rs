@@ -30,6 +30,7 @@ pub mod pop;
 pub mod pull;
 pub mod queue_locks;
 pub mod reset_notices;
+pub mod retry_owner;
 
 /// The most offset commits that wait to be written to the log.
 const COMMITS_MAX: usize = 100_000;

@@ -28,6 +28,7 @@ use super::long_polling::{Parked, Reason, Woken};
 use super::offsets::{self, check_queue};
 use super::paced_fetch;
 use super::parked_pull::Pull;
+use super::retry_owner;
 use crate::broker::answer::{Failure, refuse, respond};
 use crate::broker::clients::manager::SubscriptionLookup;
 use crate::broker::core::Core;
@@ -220,7 +221,12 @@ fn check(core: &Core, header: &PullHeader<'_>) -> Result<Checked, Failure> {
     }
     check_queue(queue_id, topic_config.read_queue_nums, topic)?;
     let broadcast_enable = group_config.consume_broadcast_enable;
-    let filter = filter(core, header, broadcast_enable)?;
+    let filter = match filter(core, header, broadcast_enable)? {
+        Filter::All if retry_owner::may_be_shared(group, topic) => {
+            retry_owner::own_copies(group).unwrap_or(Filter::All)
+        }
+        filter => filter,
+    };
     let commits = sys_flag & FLAG_COMMIT_OFFSET != 0 && header.commit_offset >= 0;
     let key = || OffsetKey { group: group.to_owned(), topic: topic.to_owned(), queue_id };
     // There may be very many light queues, so they share their counters.

@@ -22,6 +22,7 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use tokio::time::{Duration, sleep};
 
 use super::due::{self, PAUSE_STUCK, is_intact};
+use crate::broker::consume::retry_owner;
 use crate::broker::core::Core;
 use crate::broker::produce::send_back;
 use crate::broker::repair_wait::pause_after;
@@ -138,6 +139,7 @@ impl Revived {
         if copy.properties.len() > PROPERTIES_BYTES_MAX {
             copy.properties = stored.slice_ref(record.properties);
         }
+        retry_owner::mark(&mut copy.properties, &topic, &batch.group);
         self.copies.entry(topic).or_default().push(copy);
         true
     }

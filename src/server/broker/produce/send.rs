@@ -37,6 +37,7 @@ use super::timers;
 use super::transactions;
 use crate::broker::answer::{Failure, Outcome, refuse, success};
 use crate::broker::consume::offsets::check_queue;
+use crate::broker::consume::retry_owner;
 use crate::broker::core::Core;
 use crate::broker::forward::{self, hand_over};
 use crate::broker::lead::feature_level;
@@ -320,6 +321,12 @@ pub fn check(core: &Core, sending: &Sending<'_>) -> Result<Checked, Failure> {
     }
     let (mut message, Features { half, delay_level, due_ms, .. }) =
         single_message(core, sending, exhausted.is_some())?;
+    if let Some(group) =
+        names::group_of_retry_topic(&topic).filter(|_| !names::is_shortened(&topic))
+        && core.view.group(group).is_some()
+    {
+        retry_owner::mark(&mut message.properties, &topic, group);
+    }
     let keyed = keyed(&topic, &config, std::slice::from_ref(&message));
     let mut told = Told::of(&message.properties);
     if delay_level == 0 && !half && due_ms.is_none() {

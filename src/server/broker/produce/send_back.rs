@@ -18,8 +18,8 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::names;
 use raftmq_protocol::properties::{
-    self, DELAY, DLQ_ORIGIN_MESSAGE_ID, DLQ_ORIGIN_TOPIC, ORIGIN_MESSAGE_ID, PROPERTIES_BYTES_MAX,
-    REAL_QID, REAL_TOPIC, RETRY_TOPIC,
+    self, DELAY, DLQ_ORIGIN_MESSAGE_ID, DLQ_ORIGIN_TOPIC, ORIGIN_GROUP, ORIGIN_MESSAGE_ID,
+    PROPERTIES_BYTES_MAX, REAL_QID, REAL_TOPIC, RETRY_TOPIC,
 };
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::topic::{TopicConfig, permission};
@@ -27,6 +27,7 @@ use smallvec::smallvec;
 
 use super::delayed::{self, Place};
 use crate::broker::answer::Failure;
+use crate::broker::consume::retry_owner;
 use crate::broker::core::Core;
 
 /// The delay level before the first repeated attempt. Each later attempt has the next level.
@@ -69,6 +70,7 @@ pub async fn take(
     };
     let (destination, mut create_topics) = destination(core, &names::kept_topic(topic), queues)?;
     let mut message = again(core, &bytes, &record, origin_topic, dead);
+    retry_owner::mark(&mut message.properties, &destination.topic, &header.group);
     let place = if dead {
         destination
     } else {
@@ -142,6 +144,7 @@ pub fn again(
         REAL_TOPIC,
         REAL_QID,
         RETRY_TOPIC,
+        ORIGIN_GROUP,
         ORIGIN_MESSAGE_ID,
         DLQ_ORIGIN_TOPIC,
         DLQ_ORIGIN_MESSAGE_ID,

@@ -61,6 +61,7 @@ const RESERVED: &[&str] = &[
 /// Names that are not in that list, but that a server adds itself. Sends with them are accepted, as in RocketMQ.
 const INTERNAL: &[&str] = &[
     "CHECK_IMMUNITY_TIME_IN_SECONDS",
+    "ORIGIN_GROUP",
     "TRACE_CONTEXT",
     "TRANSACTION_CHECK_TIMES",
     "__LITE_TOPIC",

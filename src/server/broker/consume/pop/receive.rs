@@ -29,7 +29,7 @@ use crate::broker::consume::catch_up::Reader;
 use crate::broker::consume::commits::OffsetKey;
 use crate::broker::consume::filter::{Filter, check_allowed};
 use crate::broker::consume::offsets::young_queue;
-use crate::broker::consume::paced_fetch;
+use crate::broker::consume::{paced_fetch, retry_owner};
 use crate::broker::core::Core;
 
 /// The `initMode` of a group that begins at the end.
@@ -285,7 +285,8 @@ async fn take<'a>(
     };
     let (records, until) = match fetched.status {
         FetchStatus::Found => {
-            (with_named_tags(checked, fetched.records), fetched.next_begin_offset)
+            let own = own_copies(checked, kind, fetched.records);
+            (with_named_tags(checked, own), fetched.next_begin_offset)
         }
         FetchStatus::NoMatchedMessage => (Bytes::new(), fetched.next_begin_offset),
         _ => (Bytes::new(), begin),
@@ -327,12 +328,23 @@ fn with_named_tags(checked: &CheckedPop<'_>, stored: Bytes) -> Bytes {
         return stored;
     };
     let named: BTreeSet<&str> = tags::split_expression(expression).collect();
-    let is_named =
-        |record: &RecordView<'_>| record.property(TAGS).is_some_and(|tag| named.contains(tag));
-    if records(&stored).map_while(Result::ok).all(|record| is_named(&record)) {
+    only(stored, |record| record.property(TAGS).is_some_and(|tag| named.contains(tag)))
+}
+
+/// Leaves out the copies that other groups have in the same retry topic.
+fn own_copies(checked: &CheckedPop<'_>, kind: PoppedTopic, stored: Bytes) -> Bytes {
+    let (group, topic) = (&*checked.asked.consumer_group, &*checked.asked.topic);
+    if kind == PoppedTopic::Normal && !retry_owner::may_be_shared(group, topic) {
         return stored;
     }
-    let kept = records(&stored).map_while(Result::ok).filter(is_named);
+    only(stored, |record| !retry_owner::is_foreign(record, group, topic))
+}
+
+fn only(stored: Bytes, is_kept: impl Fn(&RecordView<'_>) -> bool) -> Bytes {
+    if records(&stored).map_while(Result::ok).all(|record| is_kept(&record)) {
+        return stored;
+    }
+    let kept = records(&stored).map_while(Result::ok).filter(is_kept);
     Vec::from_iter(kept.map(|record| record.bytes)).concat().into()
 }
 
