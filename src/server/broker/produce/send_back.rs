@@ -45,10 +45,6 @@ pub async fn take(
 ) -> Result<(), Failure> {
     let group = core.group_or_create(&header.group).await?;
     core.check_accepts_messages()?;
-    if group.retry_queue_nums <= 0 {
-        // The group has no retry queues, which means that it wants no retries.
-        return Ok(());
-    }
     let position = u64::try_from(header.offset).map_err(|_| not_there(header.offset))?;
     let bytes = core.view.read_message_at(Position(position))?;
     let bytes = bytes.ok_or_else(|| not_there(header.offset))?;
@@ -63,7 +59,9 @@ pub async fn take(
         return Err(not_there(header.offset));
     }
     let attempts_max = attempts_max(header, &group, client_version);
-    let dead = header.delay_level < 0 || record.reconsume_times >= attempts_max;
+    // A group without retry queues wants no retries. RocketMQ drops its message, and answers success.
+    let wants_no_retry = header.delay_level < 0 || group.retry_queue_nums <= 0;
+    let dead = wants_no_retry || record.reconsume_times >= attempts_max;
     let (topic, queues) = match dead {
         true => (names::dead_letter_topic(&header.group), DEAD_LETTER_QUEUES),
         false => (names::retry_topic(&header.group), group.retry_queue_nums),

@@ -60,6 +60,8 @@ struct CheckedReceive {
     invisible_ms: i64,
     is_renewed: bool,
     is_in_order: bool,
+    /// How often the group gets a message before it becomes a dead letter.
+    attempts_max: i32,
     /// The client's id, if it receives from the lite topics below the topic.
     lite_client: Option<String>,
     attempt_id: String,
@@ -213,7 +215,7 @@ impl Front {
         let polling = request.long_polling_timeout.map(wire::Duration::to_ms);
         let polling = polling.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
         let request_timeout = self.clients.request_timeout(&call.client_id);
-        let is_in_order = self.gateway.group(&topic, &group).await?.consume_message_orderly;
+        let settings = self.gateway.group(&topic, &group).await?;
         let lite_client = match self.gateway.topic(&topic).await?.has_lite_topics() {
             true => Some(call.client_id()?.to_owned()),
             false => None,
@@ -224,7 +226,8 @@ impl Front {
             messages_max: request.batch_size.clamp(1, BATCH_MAX),
             invisible_ms,
             is_renewed: request.auto_renew,
-            is_in_order,
+            is_in_order: settings.consume_message_orderly,
+            attempts_max: settings.retry_max_times.max(0).saturating_add(1),
             lite_client,
             attempt_id: request.attempt_id.unwrap_or_default(),
             until: polls_until(call.deadline, polling, request_timeout)?,
@@ -242,7 +245,10 @@ impl Front {
                 self.gateway.poll(&checked.topic, &checked.broker_name, checked.until, ask).await;
             match answer {
                 Ok(answer) if answer.code() == response::SUCCESS => {
-                    return parcels(checked, &answer);
+                    let parcels = self.without_dead(checked, parcels(checked, &answer)?).await;
+                    if !parcels.is_empty() || Instant::now() >= checked.until {
+                        return Ok(parcels);
+                    }
                 }
                 // A broker that has too many waiting requests, or stops, answers early.
                 Ok(_) if Instant::now() + EARLY_PAUSE < checked.until => sleep(EARLY_PAUSE).await,
@@ -254,6 +260,33 @@ impl Front {
                 Err(error) => return Err(error.into()),
             }
         }
+    }
+
+    /// Moves the messages that have used up their attempts to the dead letters. In order, a message stays at the head
+    /// of its queue, and a simple consumer has no call to remove it. The client gets a message that cannot be moved.
+    async fn without_dead(
+        &self,
+        checked: &CheckedReceive,
+        parcels: VecDeque<Parcel>,
+    ) -> VecDeque<Parcel> {
+        if !checked.is_in_order && checked.lite_client.is_none() {
+            return parcels;
+        }
+        let (CheckedReceive { group, topic, .. }, mut alive) = (checked, VecDeque::new());
+        let deadline = Instant::now() + POLL_MIN;
+        for parcel in parcels {
+            let dead = parcel.message.system_properties.as_ref();
+            let dead = dead.filter(|system| system.delivery_attempt > Some(checked.attempts_max));
+            if let Some(system) = dead {
+                let id = &system.message_id;
+                match self.make_dead_letter(group, topic, id, &parcel.handle, deadline).await {
+                    Ok(()) => continue,
+                    Err(status) => tracing::debug!(reason = status.message, "no dead letter yet"),
+                }
+            }
+            alive.push_back(parcel);
+        }
+        alive
     }
 }
 

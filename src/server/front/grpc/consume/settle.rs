@@ -148,18 +148,30 @@ impl Front {
         let (group, topic) =
             self.consumed(call, request.group.as_ref(), request.topic.as_ref()).await?;
         let handle = self.renewals.take(&request.receipt_handle).await?;
+        self.make_dead_letter(&group, &topic, &request.message_id, &handle, call.deadline).await
+    }
+
+    /// Stores a message in flight as a dead letter, and acknowledges it.
+    pub(super) async fn make_dead_letter(
+        &self,
+        group: &str,
+        topic: &str,
+        message_id: &str,
+        handle: &Handle,
+        deadline: Instant,
+    ) -> Result<(), Status> {
         let ask = Ask::new(request::CONSUMER_SEND_MSG_BACK)
-            .with("group", &group)
+            .with("group", group)
             .with("offset", handle.position())
             .with("delayLevel", TO_DEAD_LETTERS)
-            .with("originMsgId", &request.message_id)
-            .with("originTopic", &topic)
+            .with("originMsgId", message_id)
+            .with("originTopic", topic)
             .with("unitMode", false)
             .with("maxReconsumeTimes", 0)
             .with("bname", handle.broker_name());
-        let sent = self.gateway.ask_leader(&topic, handle.broker_name(), call.deadline, &ask).await;
+        let sent = self.gateway.ask_leader(topic, handle.broker_name(), deadline, &ask).await;
         sent.map_err(refusal)?;
-        self.end(&group, &topic, &handle, call.deadline).await.map(drop)
+        self.end(group, topic, handle, deadline).await.map(drop)
     }
 }
 
