@@ -31,7 +31,7 @@ impl Default for GroupRetryPolicy {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SubscriptionGroupConfig {
-    /// Free attributes.
+    /// Attributes such as `lite.sub.model`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub attributes: BTreeMap<String, String>,
     /// Broker id from which the group consumes; zero for the master.
@@ -132,6 +132,11 @@ impl SubscriptionGroupConfig {
         quota.map_or(lite_topic::SUBSCRIPTIONS_MAX_DEFAULT, |quota| {
             usize::try_from(quota).unwrap_or(usize::MAX)
         })
+    }
+
+    /// The percentage of pops that take messages by priority. The others take the queues in turn.
+    pub fn priority_percent(&self) -> u32 {
+        self.attributes.get("priority.factor").and_then(|text| text.parse().ok()).unwrap_or(100)
     }
 
     /// Whether each lite topic has one subscriber in the group: the client that asked last.

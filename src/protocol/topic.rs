@@ -64,7 +64,7 @@ pub const MESSAGE_TYPE: &str = "message.type";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicConfig {
-    /// Free attributes such as `message.type`.
+    /// Attributes such as `message.type`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub attributes: BTreeMap<String, String>,
     /// Whether the topic is globally ordered.

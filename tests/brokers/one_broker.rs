@@ -255,8 +255,14 @@ async fn a_groups_attributes_are_changed_one_by_one() {
     cluster.leader().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
     let changes = [
-        (r#"{"+a":"1","+b":"2"}"#, r#""attributes":{"a":"1","b":"2"}"#),
-        (r#"{"-a":"","+b":"3"}"#, r#""attributes":{"b":"3"}"#),
+        (
+            r#"{"+lite.bind.topic":"t","+priority.factor":"2"}"#,
+            r#""attributes":{"lite.bind.topic":"t","priority.factor":"2"}"#,
+        ),
+        (
+            r#"{"-lite.bind.topic":"","+priority.factor":"3"}"#,
+            r#""attributes":{"priority.factor":"3"}"#,
+        ),
         ("{}", r#""attributes":{"b":"3"}"#),
     ];
     for (change, expected) in changes {

@@ -81,9 +81,9 @@ await run({
 
   async "a topic is changed"() {
     await follow("Re%41|funds");
-    await act("Change topic", { "Read queues": "3", "Changes of attributes": "+note=<i>x</i>" });
+    await act("Change topic", { "Read queues": "3", "Changes of attributes": "+message.type=NORMAL" });
     await see("2 / 3", card("Settings"));
-    await see("note=<i>x</i>", card("Settings"));
+    await see("message.type=NORMAL", card("Settings"));
   },
 
   async "a hostile message stays text, in the page and in the command line"() {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use raftmq_base::output;
 use raftmq_client::ClientError;
 use raftmq_engine::DEDUP_ATTRIBUTE;
+use raftmq_protocol::attributes::{AttributeError, Attributes, OF_GROUPS, OF_TOPICS};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
 use raftmq_protocol::topic::{TopicConfig, permission};
@@ -101,8 +102,9 @@ impl Catalog {
         }
         wanted.retain(|group| !known.contains_key(&group.group_name));
         for mut group in wanted {
-            let attributes = group.attributes.into_iter();
-            group.attributes = attributes.map(|(key, value)| (format!("+{key}"), value)).collect();
+            let taken = taken_attributes(target, &group.group_name, OF_GROUPS, &group.attributes);
+            group.attributes =
+                taken.map(|(key, value)| (format!("+{key}"), value.clone())).collect();
             self.note(
                 &group.group_name,
                 target.admin.update_group(&target.leader(), &group).await,
@@ -139,15 +141,31 @@ impl Catalog {
     }
 }
 
+/// The attributes that a site takes. Its refusal of another one would keep the messages from being copied.
+fn taken_attributes<'a>(
+    target: &'a Site,
+    name: &'a str,
+    known: Attributes,
+    attributes: &'a BTreeMap<String, String>,
+) -> impl Iterator<Item = (&'a String, &'a String)> {
+    attributes.iter().filter(move |(key, value)| match known.check(key, value) {
+        Ok(()) => target.is_raftmq || *key != DEDUP_ATTRIBUTE,
+        Err(AttributeError::NoEffect { .. }) if !target.is_raftmq => true,
+        Err(error) => {
+            tracing::warn!(name, %error, "an attribute is not copied");
+            false
+        }
+    })
+}
+
 async fn create_topic(
     target: &Site,
     wanted: &TopicConfig,
     known: Option<&TopicConfig>,
 ) -> Result<(), ClientError> {
     let Some(known) = known else {
-        // RocketMQ refuses attributes that it does not know.
         let attributes =
-            wanted.attributes.iter().filter(|(key, _)| target.is_raftmq || *key != DEDUP_ATTRIBUTE);
+            taken_attributes(target, &wanted.topic_name, OF_TOPICS, &wanted.attributes);
         let changes: Vec<_> = attributes.map(|(key, value)| format!("+{key}={value}")).collect();
         return target.admin.update_topic(&target.leader(), wanted, Some(&changes.join(","))).await;
     };

@@ -229,7 +229,8 @@ fn groups(tools: &mut Tools) {
         let policy = ["updateSubGroup", "-c", CLUSTER, "-g", "Third", "-p", policy];
         tools.same(&policy, exact);
     }
-    for changes in ["+a=b,+c=d", "+a=e,-c"] {
+    for changes in ["+lite.bind.topic=b,+priority.factor=5", "+lite.bind.topic=e,-priority.factor"]
+    {
         let change = ["updateSubGroup", "-b", &leader, "-g", "Third", "--attributes", changes];
         tools.same(&change, exact);
     }

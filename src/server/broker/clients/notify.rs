@@ -44,9 +44,12 @@ const YIELD_MAX: Duration = Duration::from_millis(100);
 
 /// Sends the notices of changes while the broker runs.
 pub async fn tell_consumers(core: Arc<Core>) {
+    let wants_notices = |group: &str| {
+        core.view.group(group).is_none_or(|config| config.notify_consumer_ids_changed_enable)
+    };
     loop {
         core.clients.changed.notified().await;
-        while core.clients.tell_some(Instant::now()) {
+        while core.clients.tell_some_of(Instant::now(), wants_notices) {
             let due = Instant::now() + ROUND;
             sleep(ROUND).await;
             sleep(yield_after(due.elapsed())).await;
@@ -82,9 +85,14 @@ impl<C: ClientChannel> ClientManager<C> {
         }
     }
 
-    /// Tells the next clients of each changed group, up to the limit of a round. False if no client is left to be
-    /// told.
+    #[cfg(test)]
     pub(super) fn tell_some(&self, now: Instant) -> bool {
+        self.tell_some_of(now, |_| true)
+    }
+
+    /// Tells the next clients of each changed group that wants notices, up to the limit of a round. False if no client
+    /// is left to be told.
+    fn tell_some_of(&self, now: Instant, wants_notices: impl Fn(&str) -> bool) -> bool {
         let mut told = Vec::new();
         let more = {
             let mut tables = self.tables.lock();
@@ -97,7 +105,7 @@ impl<C: ClientChannel> ClientManager<C> {
             });
             !untold.is_empty()
         };
-        for (group, channels) in told {
+        for (group, channels) in told.into_iter().filter(|(group, _)| wants_notices(group)) {
             for channel in channels {
                 let mut command = RemotingCommand::request(request::NOTIFY_CONSUMER_IDS_CHANGED);
                 command.ext_fields.insert("consumerGroup", &group);

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use futures_util::future::try_join_all;
 use raftmq_engine::state::{Command, State, level};
 use raftmq_net::remoting::header::{ConsumeStatsHeader, DeleteGroupHeader, GroupInTopicHeader};
+use raftmq_protocol::attributes::OF_GROUPS;
 use raftmq_protocol::body::{
     ConsumeStats, ConsumeStatsList, ConsumeTimeSpanBody, GroupConfigList, GroupList, OffsetWrapper,
     QueueTimeSpan, SubscriptionBody, SubscriptionGroupWrapper,
@@ -50,7 +51,7 @@ fn checked(
         .map_err(|error| Failure::invalid(error.to_string()))?;
     let known = core.view.group(&config.group_name);
     let attributes = known.map(|known| known.attributes.clone()).unwrap_or_default();
-    config.attributes = attributes::changed_by_pairs(attributes, &config.attributes)?;
+    config.attributes = attributes::changed_by_pairs(OF_GROUPS, attributes, &config.attributes)?;
     Ok(config)
 }
 

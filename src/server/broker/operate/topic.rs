@@ -9,6 +9,7 @@ use futures_util::future::try_join_all;
 use raftmq_engine::state::{Command, level};
 use raftmq_engine::{DEDUP_ATTRIBUTE, may_deduplicate};
 use raftmq_net::remoting::header::CreateTopicHeader;
+use raftmq_protocol::attributes::OF_TOPICS;
 use raftmq_protocol::body::{
     TopicConfigList, TopicConfigSerializeWrapper, TopicOffset, TopicStatsTable,
 };
@@ -49,8 +50,11 @@ pub async fn update_all(core: &Core, list: TopicConfigList) -> Outcome {
     let mut configs = Vec::with_capacity(count);
     for mut config in list.topic_config_list {
         let changes = std::mem::take(&mut config.attributes);
-        config.attributes =
-            attributes::changed_by_pairs(known_attributes(core, &config.topic_name), &changes)?;
+        config.attributes = attributes::changed_by_pairs(
+            OF_TOPICS,
+            known_attributes(core, &config.topic_name),
+            &changes,
+        )?;
         check(core, &config)?;
         configs.push(config);
     }
@@ -77,7 +81,7 @@ fn config(core: &Core, wanted: CreateTopicHeader) -> Result<TopicConfig, Failure
     let known = known_attributes(core, &wanted.topic);
     let changes = wanted.attributes.unwrap_or_default();
     let config = TopicConfig {
-        attributes: attributes::changed_by_text(known, &changes)?,
+        attributes: attributes::changed_by_text(OF_TOPICS, known, &changes)?,
         order: wanted.order,
         perm: wanted.perm,
         read_queue_nums: wanted.read_queue_nums,
@@ -124,16 +128,13 @@ fn check(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
 /// Checks the attribute of a topic that stores each message once.
 fn check_dedup(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
     match config.attributes.get(DEDUP_ATTRIBUTE).map(String::as_str) {
-        None | Some("false") => Ok(()),
         Some("true") if !may_deduplicate(&config.topic_name) => Err(Failure::invalid(
             "a retry or dead letter topic cannot have dedup=true: its messages keep their unique keys",
         )),
         Some("true") => {
             feature_level::require(core.view.level(), level::DEDUPLICATION, "dedup=true")
         }
-        Some(other) => {
-            Err(Failure::invalid(format!("the attribute dedup is true or false, not {other:?}")))
-        }
+        _ => Ok(()),
     }
 }
 

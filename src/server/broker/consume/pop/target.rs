@@ -20,6 +20,7 @@ const RETRY_FIRST_EVERY: u32 = 5;
 /// queues have their turn although several groups share the count of pops.
 const QUEUE_STEP: u32 = 0x9e37_79b9;
 const RETRY_STEP: u32 = 0x85eb_ca6b;
+const PRIORITY_STEP: u32 = 0xc2b2_ae35;
 
 /// What a consumer asks for.
 #[derive(Debug, Clone, Copy)]
@@ -69,8 +70,10 @@ impl<'a> Target<'a> {
     }
 
     fn queues(self, core: &Core, turn: u32) -> Queues<'a> {
+        let percent = || core.view.group(self.group).map_or(100, |group| group.priority_percent());
         let has_priorities =
-            core.view.topic(self.topic).is_some_and(|known| known.config.has_priorities());
+            core.view.topic(self.topic).is_some_and(|known| known.config.has_priorities())
+                && spread(turn, PRIORITY_STEP, 100) < percent();
         let all = |kind: PoppedTopic, topic: &str| {
             let queues = core.view.topic(topic).map_or(0, |known| known.config.read_queue_nums);
             if has_priorities {

@@ -1,0 +1,182 @@
+//! The attributes of topics and consumer groups, and the values that have their effect here.
+//!
+//! Invariant: a value that passes the check does what RocketMQ's documentation says.
+
+/// Why an attribute cannot be set.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AttributeError {
+    /// Neither RocketMQ nor raftmq has the key.
+    #[error("there is no attribute {key:?}; the attributes are {known}")]
+    Unknown { key: String, known: String },
+    /// The key does not have the value.
+    #[error("the attribute {key} is {expected}, not {value:?}")]
+    Value { key: &'static str, value: String, expected: String },
+    /// RocketMQ acts on the value, and raftmq would not.
+    #[error("{key}={value} would have no effect: {instead}")]
+    NoEffect { key: &'static str, value: String, instead: &'static str },
+}
+
+/// The values of an attribute. Upper and lower case count as equal, except for flags.
+#[derive(Debug, Clone, Copy)]
+enum Values {
+    Text,
+    Flag,
+    OneOf(&'static [&'static str]),
+    Between(i64, i64),
+}
+
+/// An attribute.
+#[derive(Debug, Clone, Copy)]
+struct Attribute {
+    key: &'static str,
+    values: Values,
+    /// If only RocketMQ's default holds here: that value, and what happens instead of the others.
+    only: Option<(&'static str, &'static str)>,
+}
+
+const fn works(key: &'static str, values: Values) -> Attribute {
+    Attribute { key, values, only: None }
+}
+
+const fn fixed(
+    key: &'static str,
+    values: Values,
+    default: &'static str,
+    instead: &'static str,
+) -> Attribute {
+    Attribute { key, values, only: Some((default, instead)) }
+}
+
+/// The attributes of topics, or those of groups.
+#[derive(Debug, Clone, Copy)]
+pub struct Attributes(&'static [Attribute]);
+
+const MESSAGE_TYPES: &[&str] =
+    &["NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED", "UNSPECIFIED"];
+const BY_AGE: &str = "all messages are kept for fileReservedTime of the broker";
+const KEEPS_OFFSET: &str = "a group keeps its offset in a lite topic until an operator resets it";
+const NO_LIMIT: i64 = -1;
+
+/// The attributes of topics.
+pub const OF_TOPICS: Attributes = Attributes(&[
+    works("message.type", Values::OneOf(MESSAGE_TYPES)),
+    works("dedup", Values::Flag),
+    fixed("cleanup.policy", Values::OneOf(&["DELETE", "COMPACTION"]), "DELETE", BY_AGE),
+    fixed("reserve.time", Values::Between(NO_LIMIT, i64::MAX), "-1", BY_AGE),
+    fixed("lite.topic.expiration", Values::Between(NO_LIMIT, 43_200), "-1", BY_AGE),
+    fixed(
+        "queue.type",
+        Values::OneOf(&["SimpleCQ", "BatchCQ"]),
+        "SimpleCQ",
+        "a batch is stored as single messages",
+    ),
+]);
+
+/// The attributes of consumer groups.
+pub const OF_GROUPS: Attributes = Attributes(&[
+    works("priority.factor", Values::Between(0, 100)),
+    works("lite.bind.topic", Values::Text),
+    works("lite.sub.model", Values::OneOf(&["Shared", "Exclusive"])),
+    works("lite.sub.client.quota", Values::Between(NO_LIMIT, i64::MAX)),
+    fixed("lite.sub.reset.offset.exclusive", Values::Flag, "false", KEEPS_OFFSET),
+    fixed("lite.sub.reset.offset.unsubscribe", Values::Flag, "false", KEEPS_OFFSET),
+    fixed(
+        "lite.sub.client.max.event.cnt",
+        Values::Between(10, i64::MAX),
+        "400",
+        "clients have no queue of events",
+    ),
+    fixed("lite.sub.wildcard", Values::Text, "", "clients subscribe to lite topics by name"),
+]);
+
+impl Attributes {
+    /// Checks that there is an attribute with this key.
+    ///
+    /// # Errors
+    /// When there is none.
+    pub fn check_key(self, key: &str) -> Result<(), AttributeError> {
+        self.get(key).map(drop)
+    }
+
+    /// Checks that an attribute would have its effect.
+    ///
+    /// # Errors
+    /// When the key or the value is unknown, or the value would have no effect.
+    pub fn check(self, key: &str, value: &str) -> Result<(), AttributeError> {
+        let Attribute { key, values, only } = self.get(key)?;
+        if let Some(expected) = values.expected_instead_of(value) {
+            return Err(AttributeError::Value { key, value: value.to_owned(), expected });
+        }
+        match only {
+            Some((default, instead)) if !value.eq_ignore_ascii_case(default) => {
+                Err(AttributeError::NoEffect { key, value: value.to_owned(), instead })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn get(self, key: &str) -> Result<Attribute, AttributeError> {
+        self.0.iter().find(|known| known.key == key).copied().ok_or_else(|| {
+            let known = Vec::from_iter(self.0.iter().map(|known| known.key)).join(", ");
+            AttributeError::Unknown { key: key.to_owned(), known }
+        })
+    }
+}
+
+impl Values {
+    /// What is expected, if `value` is not one of these.
+    fn expected_instead_of(self, value: &str) -> Option<String> {
+        match self {
+            Values::Text => None,
+            Values::Flag => {
+                (!matches!(value, "true" | "false")).then(|| "true or false".to_owned())
+            }
+            Values::OneOf(words) => {
+                let is_known = words.iter().any(|word| word.eq_ignore_ascii_case(value));
+                (!is_known).then(|| format!("one of {}", words.join(", ")))
+            }
+            Values::Between(least, most) => {
+                let fits = value.parse().is_ok_and(|number: i64| (least..=most).contains(&number));
+                (!fits).then(|| format!("a whole number from {least} to {most}"))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn verdict(attributes: Attributes, pair: &str) -> &'static str {
+        let (key, value) = pair.split_once('=').expect("a pair");
+        match attributes.check(key, value) {
+            Ok(()) => "works",
+            Err(AttributeError::Unknown { .. }) => "unknown",
+            Err(AttributeError::Value { .. }) => "value",
+            Err(AttributeError::NoEffect { .. }) => "no effect",
+        }
+    }
+
+    #[test]
+    fn an_attribute_works_or_is_refused() {
+        for (attributes, pair, expected) in [
+            (OF_TOPICS, "message.type=FIFO", "works"),
+            (OF_TOPICS, "message.type=fifo", "works"),
+            (OF_TOPICS, "message.type=FIFOO", "value"),
+            (OF_TOPICS, "dedupe=true", "unknown"),
+            (OF_TOPICS, "dedup=TRUE", "value"),
+            (OF_TOPICS, "reserve.time=-1", "works"),
+            (OF_TOPICS, "reserve.time=soon", "value"),
+            (OF_TOPICS, "reserve.time=720", "no effect"),
+            (OF_TOPICS, "cleanup.policy=DELETE", "works"),
+            (OF_TOPICS, "cleanup.policy=COMPACTION", "no effect"),
+            (OF_TOPICS, "queue.type=BatchCQ", "no effect"),
+            (OF_TOPICS, "priority.factor=1", "unknown"),
+            (OF_GROUPS, "priority.factor=0", "works"),
+            (OF_GROUPS, "priority.factor=101", "value"),
+            (OF_GROUPS, "lite.sub.wildcard=true", "no effect"),
+        ] {
+            assert_eq!(verdict(attributes, pair), expected, "{pair}");
+        }
+    }
+}
