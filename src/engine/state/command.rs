@@ -7,6 +7,7 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
 
 use super::audit::AuditRecord;
+use super::subscriptions::KeptSubscription;
 
 /// All commands of one entry, with the time the leader gave it.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -25,7 +26,7 @@ pub struct Command {
     /// Absent only when a newer version wrote a kind that this one does not know.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62"
     )]
     pub kind: Option<Kind>,
 }
@@ -126,6 +127,9 @@ pub enum Kind {
     /// Moves a mirror's progress on, behind the copies that this entry holds.
     #[prost(message, tag = "61")]
     AdvanceMirror(AdvanceMirror),
+    /// Says what a consumer group subscribes to in a topic.
+    #[prost(message, tag = "62")]
+    SetSubscription(SetSubscription),
 }
 
 /// A topic's settings in the JSON that the admin protocol uses: one codec wherever they are kept.
@@ -502,6 +506,20 @@ pub struct SetRequestMode {
     /// Set if the group pops: with how many other consumers one shares its queues.
     #[prost(int32, optional, tag = "3")]
     pub pops_sharing: Option<i32>,
+}
+
+/// See [`Kind::SetSubscription`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SetSubscription {
+    /// The consumer group.
+    #[prost(string, tag = "1")]
+    pub group: String,
+    /// The topic.
+    #[prost(string, tag = "2")]
+    pub topic: String,
+    /// It replaces the group's subscription to the topic.
+    #[prost(message, required, tag = "3")]
+    pub subscription: KeptSubscription,
 }
 
 /// See [`Kind::SetAccount`].

@@ -3,11 +3,12 @@
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
 
+use super::KeptSubscription;
 use super::command::{
     AckMessages, AckedBatch, AdvanceSchedule, CheckTransactions, Command, CommitOffsets,
     CommittedOffset, DeleteGroup, DeleteTopic, EndTransaction, EnterLightQueues, ForgetLightQueues,
     ForgetTopics, KeepTransaction, Kind, LockQueues, OpenTransaction, QueueName, RaiseLevel,
-    ReleaseLocks, Retain, SetAccount, group_settings, topic_settings,
+    ReleaseLocks, Retain, SetAccount, SetSubscription, group_settings, topic_settings,
 };
 use super::level;
 use crate::access::Account;
@@ -107,6 +108,12 @@ impl Command {
         Kind::SetAccount(SetAccount { changes, user: user.to_owned(), account_json }).into()
     }
 
+    /// Says what a group subscribes to in a topic.
+    pub fn set_subscription(group: &str, topic: &str, subscription: KeptSubscription) -> Command {
+        let (group, topic) = (group.to_owned(), topic.to_owned());
+        Kind::SetSubscription(SetSubscription { group, topic, subscription }).into()
+    }
+
     /// Whether it creates the topic if that does not exist.
     pub fn creates(&self, topic: &str) -> bool {
         match &self.kind {
@@ -139,6 +146,7 @@ impl Command {
             Some(Kind::SetAccount(_)) => level::ACCOUNTS,
             Some(Kind::NoteChange(_)) => level::AUDIT,
             Some(Kind::BeginQueue(_) | Kind::AdvanceMirror(_)) => level::OWN_MIRROR_COMMANDS,
+            Some(Kind::SetSubscription(_)) => level::SUBSCRIPTIONS,
             _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
             _ => 0,
         }

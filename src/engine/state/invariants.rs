@@ -41,6 +41,11 @@ impl State {
                 "only a group that exists has consume modes",
             ),
             Key::Offsets(group, topic) => self.check_offsets(group, topic),
+            Key::Subscription(group, topic) => holds(
+                self.subscriptions.get(group, topic).is_none()
+                    || (self.groups.get(group).is_some() && self.topics.get(topic).is_some()),
+                "a subscription has a group and a topic",
+            ),
             Key::Locks(group) => self.check_locks(group),
             Key::Popped(queue) => {
                 let Some(in_flight) = self.popped.queue(&queue.group, &queue.topic, queue.queue_id)

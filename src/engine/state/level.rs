@@ -15,12 +15,13 @@
 //! | 6 | members change by the log; queues that begin at any offset; mirrors |
 //! | 7 | every group has a history id; deletions cover all lite topics, and spare the messages in flight of a group |
 //! | 8 | the begin of a queue and the progress of a mirror are commands of their own |
+//! | 9 | the state holds the subscriptions that a member needs before a heartbeat |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 8;
+pub const LEVEL: u32 = 9;
 
 /// From this level on, a topic that is created again goes on with its queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -70,3 +71,6 @@ pub const WHOLE_DELETIONS: u32 = 7;
 
 /// From this level on, the begin of a queue and the progress of a mirror are commands of their own.
 pub const OWN_MIRROR_COMMANDS: u32 = 8;
+
+/// From this level on, the state holds subscriptions.
+pub const SUBSCRIPTIONS: u32 = 9;

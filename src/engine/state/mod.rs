@@ -25,6 +25,7 @@ mod queues;
 mod request_modes;
 mod schedule;
 mod snapshot;
+mod subscriptions;
 mod timers;
 mod topics;
 mod transaction_pieces;
@@ -65,6 +66,7 @@ pub use self::queues::QueueOffsets;
 pub use self::request_modes::RequestModes;
 pub use self::schedule::Schedule;
 pub use self::snapshot::{Change, SnapshotError};
+pub use self::subscriptions::{KeptSubscription, Subscriptions};
 pub use self::timers::{TimerPlace, TimerProgress, Timers};
 pub use self::topics::{Topic, Topics};
 pub use self::transactions::{Transaction, Transactions};
@@ -107,6 +109,7 @@ pub struct State {
     light_queues: LightQueues,
     popped: Popped,
     request_modes: RequestModes,
+    subscriptions: Subscriptions,
     accounts: Arc<Accounts>,
     audit: Audit,
     min_position: Position,
@@ -261,6 +264,7 @@ impl State {
             Some(Kind::AckMessages(ack)) => self.ack_messages(&ack.batches),
             Some(Kind::ChangeInvisibleTime(change)) => self.change_invisible_time(change),
             Some(Kind::SetRequestMode(command)) => self.set_request_mode(command),
+            Some(Kind::SetSubscription(command)) => self.set_subscription(command),
             Some(Kind::SetAccount(command)) => self.set_account(command),
             Some(Kind::NoteChange(record)) => self.note_change(record),
             None => panic!("{}", Misfit::Unknown),
@@ -318,6 +322,7 @@ impl State {
         self.remove_locks_of_topic(topic);
         self.end_popped_where(|queue| *queue.topic == *topic);
         self.forget_request_modes(|_, named| *named == *topic);
+        self.forget_subscriptions_to(&name);
         bump(&mut self.topics.version, self.last_store_timestamp_ms);
         self.changed.insert(Key::Topic(Arc::clone(&name)));
         effects.topics_changed.push(name);
@@ -381,6 +386,7 @@ impl State {
             self.end_popped_in_order(&name);
         }
         self.forget_request_modes(|group, _| *group == *name);
+        self.forget_subscriptions_of(&name);
         if delete.clean_offset {
             for topic in self.offsets.remove_group(&name) {
                 self.changed.insert(Key::Offsets(Arc::clone(&name), topic));

@@ -37,6 +37,7 @@ pub(super) enum Key {
     RecalledTimers,
     Popped(GroupQueue),
     RequestModes(Arc<str>),
+    Subscription(Arc<str>, Arc<str>),
     LightQueue(Arc<str>),
     LightQueuesBegin,
     Account(Arc<str>),
@@ -180,6 +181,9 @@ impl Key {
             Key::Timers => vec![12],
             Key::RecalledTimers => vec![13],
             Key::RequestModes(group) => [&[21], group.as_bytes()].concat(),
+            Key::Subscription(group, topic) => {
+                [&[22], group.as_bytes(), &[0], topic.as_bytes()].concat()
+            }
             Key::Popped(queue) => [&[20], queue.piece_name().as_bytes()].concat(),
             Key::LightQueue(name) => [&[40], name.as_bytes()].concat(),
             Key::LightQueuesBegin => vec![41],
@@ -256,7 +260,7 @@ impl State {
         let popped = self.popped.queues().map(|(queue, _)| Key::Popped(queue));
         let keys = keys.chain(locks).chain(ended).chain(transactions).chain(last).chain(popped);
         let modes = self.request_modes.groups().map(|group| Key::RequestModes(Arc::clone(group)));
-        let keys = keys.chain(modes);
+        let keys = keys.chain(modes).chain(self.subscriptions.keys());
         let light = self.light_queues.names().map(|name| Key::LightQueue(Arc::clone(name)));
         let keys = keys.chain(light).chain([Key::LightQueuesBegin]);
         let accounts = self.accounts.iter().map(|(user, _)| Key::Account(Arc::clone(user)));
@@ -329,6 +333,7 @@ impl State {
             Key::RecalledTimers => self.timers.encode_recalled(),
             Key::Popped(queue) => self.popped.encode_piece(queue),
             Key::RequestModes(group) => self.request_modes.encode_group(group),
+            Key::Subscription(group, topic) => self.subscriptions.encode(group, topic),
             Key::LightQueue(name) => self.light_queues.encode(name),
             Key::LightQueuesBegin => self.light_queues.encode_begin(),
             Key::Account(user) => self.accounts.get(user).map(|account| account.encode(user)),
@@ -427,6 +432,12 @@ impl State {
             13 => self.timers.read_recalled(value).map_err(decode_error)?,
             20 => self.popped.read_piece(name, value)?,
             21 => self.request_modes.read_group(name, value).map_err(decode_error)?,
+            22 => {
+                let (group, topic) = name.split_once('\0').ok_or_else(|| {
+                    SnapshotError::Decode("subscription without topic".to_owned())
+                })?;
+                self.subscriptions.read(group, topic, value).map_err(decode_error)?;
+            }
             40 => self.light_queues.read(name, value).map_err(decode_error)?,
             41 => self.light_queues.read_begin(value).map_err(decode_error)?,
             50 => self.read_account(name, value).map_err(decode_error)?,

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::future::try_join_all;
 use raftmq_engine::state::Command;
 use raftmq_net::remoting::header::UnregisterClientHeader;
 use raftmq_net::remoting::{Connection, RemotingCommand, Request, Responder};
@@ -20,6 +21,7 @@ use raftmq_protocol::heartbeat::{HeartbeatData, SubscriptionData};
 use raftmq_protocol::names;
 use raftmq_protocol::topic::{TopicConfig, permission};
 
+use super::kept_subscriptions;
 use super::manager::{GroupDescription, Member};
 use crate::broker::answer::{Failure, Outcome, refuse, success, success_json, success_with};
 use crate::broker::consume::queue_locks;
@@ -29,6 +31,8 @@ use crate::broker::long_names;
 
 /// Enough for thousands of subscriptions. Parsing a body takes many times its size in memory.
 const HEARTBEAT_BYTES_MAX: usize = 1 << 20;
+/// The commands of a heartbeat that are proposed together, and so share an entry.
+const COMMANDS_AT_ONCE: usize = 64;
 
 /// Notes a client and its subscriptions.
 pub fn heartbeat(core: &Arc<Core>, request: Request) {
@@ -64,7 +68,9 @@ pub fn heartbeat(core: &Arc<Core>, request: Request) {
     answer.ext_fields.insert("IS_SUPPORT_HEART_BEAT_V2", true);
     answer.ext_fields.insert("IS_SUB_CHANGE", wants_full);
     let groups = data.consumer_data_set.iter().map(|consumer| consumer.group_name.as_str());
-    create_missing(core, groups, request.responder, answer);
+    let mut commands = missing_groups(core, groups);
+    commands.extend(kept_subscriptions::changes(core, &data, command.language));
+    answer_after(core, commands, request.responder, answer);
 }
 
 /// Notes the clients of a front end for another protocol.
@@ -82,25 +88,26 @@ pub fn front_end(core: &Arc<Core>, request: Request) {
     };
     let groups: Vec<String> = clients.consumers.keys().cloned().collect();
     core.front_ends.told(request.connection.id(), clients);
-    create_missing(core, groups.iter().map(String::as_str), request.responder, success());
+    let missing = missing_groups(core, groups.iter().map(String::as_str));
+    answer_after(core, missing, request.responder, success());
 }
 
-/// Creates those of the consumer groups that are missing, and answers then.
-fn create_missing<'a>(
+/// Stores what a heartbeat has brought, and answers then.
+fn answer_after(
     core: &Arc<Core>,
-    groups: impl Iterator<Item = &'a str>,
+    commands: Vec<Command>,
     responder: Responder,
     answer: RemotingCommand,
 ) {
-    let missing = missing_groups(core, groups);
-    if missing.is_empty() || !core.serving() {
+    if commands.is_empty() || !core.serving() {
         return responder.respond(answer);
     }
     let core = core.clone();
     tokio::spawn(async move {
-        for command in missing {
-            if let Err(refusal) = core.propose(command).await {
-                tracing::debug!(%refusal, "groups of a heartbeat wait for the next one");
+        for some in commands.chunks(COMMANDS_AT_ONCE) {
+            let proposed = Vec::from_iter(some.iter().map(|command| core.propose(command.clone())));
+            if let Err(refusal) = try_join_all(proposed).await {
+                tracing::debug!(%refusal, "what a heartbeat has brought waits for the next one");
                 break;
             }
         }

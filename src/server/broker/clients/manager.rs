@@ -380,6 +380,13 @@ impl<C: ClientChannel> ClientManager<C> {
         }
     }
 
+    /// All subscriptions of a group.
+    pub fn subscriptions_of(&self, group: &str) -> Vec<Arc<Subscription>> {
+        let tables = self.tables.lock();
+        let known = tables.consumers.get(group).and_then(|group| group.subscriptions.as_ref());
+        known.into_iter().flat_map(BTreeMap::values).cloned().collect()
+    }
+
     /// Consumer groups with at least one member.
     #[cfg(not(madsim))]
     pub fn consumer_groups(&self) -> Vec<String> {

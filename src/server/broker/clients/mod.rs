@@ -4,6 +4,7 @@ pub mod asked;
 pub mod front_ends;
 pub mod heartbeat;
 pub mod ids;
+pub mod kept_subscriptions;
 pub mod known_lists;
 pub mod manager;
 #[cfg(test)]

@@ -28,6 +28,7 @@ pub(super) mod paced_fetch;
 pub mod parked_pull;
 pub mod pop;
 pub mod pull;
+mod pull_filter;
 pub mod queue_locks;
 pub mod reset_notices;
 pub mod retry_owner;

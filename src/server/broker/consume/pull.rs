@@ -13,24 +13,22 @@ use std::sync::Arc;
 
 use raftmq_engine::traffic::GroupTraffic;
 use raftmq_engine::{FetchLimits, FetchResult, FetchStatus};
-use raftmq_net::remoting::Request;
 use raftmq_net::remoting::header::PullHeader;
+use raftmq_net::remoting::{Language, Request};
 use raftmq_protocol::code::response;
-use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
 use raftmq_protocol::light_queue;
 use raftmq_protocol::topic::permission;
 use tokio::time::{Duration, Instant, sleep_until};
 
 use super::catch_up::Reader;
 use super::commits::OffsetKey;
-use super::filter::{Filter, check_allowed};
+use super::filter::Filter;
 use super::long_polling::{Parked, Reason, Woken};
 use super::offsets::{self, check_queue};
 use super::paced_fetch;
 use super::parked_pull::Pull;
-use super::retry_owner;
+use super::pull_filter;
 use crate::broker::answer::{Failure, refuse, respond};
-use crate::broker::clients::manager::SubscriptionLookup;
 use crate::broker::core::Core;
 use crate::broker::forward::{forward_pull, no_leader};
 use crate::broker::{long_names, repair_wait};
@@ -45,13 +43,11 @@ const EXAMINED_MAX: usize = 3_200;
 
 const FLAG_COMMIT_OFFSET: i32 = 1;
 const FLAG_SUSPEND: i32 = 2;
-const FLAG_SUBSCRIPTION: i32 = 4;
 
 /// The values of `forbiddenType`: which setting forbids a pull.
 const FORBIDDEN_BY_BROKER: i32 = 1;
 const FORBIDDEN_BY_GROUP: i32 = 2;
 const FORBIDDEN_BY_TOPIC: i32 = 3;
-const FORBIDDEN_BROADCAST: i32 = 4;
 
 /// What to do with a pull after its queue was searched.
 enum Verdict {
@@ -68,7 +64,7 @@ enum Verdict {
 /// Handles a pull request.
 pub fn handle(core: &Arc<Core>, request: Request) {
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
-    match header.and_then(|header| check(core, &header)) {
+    match header.and_then(|header| check(core, &header, request.command.language)) {
         // Only the leader notes that the group has learned of its reset.
         Ok(Checked { reset: Some(_), .. }) if !core.serving() => {
             refused(core, request, no_leader());
@@ -200,7 +196,7 @@ fn forbidden(by: i32, remark: String) -> Failure {
     Failure { forbidden_type: Some(by), ..Failure::new(response::NO_PERMISSION, remark) }
 }
 
-fn check(core: &Core, header: &PullHeader<'_>) -> Result<Checked, Failure> {
+fn check(core: &Core, header: &PullHeader<'_>, language: Language) -> Result<Checked, Failure> {
     let PullHeader { consumer_group: group, topic, queue_id, sys_flag, .. } = *header;
     if !permission::is_readable(core.live.broker_permission()) {
         let remark =
@@ -220,13 +216,7 @@ fn check(core: &Core, header: &PullHeader<'_>) -> Result<Checked, Failure> {
         return Err(forbidden(FORBIDDEN_BY_TOPIC, remark));
     }
     check_queue(queue_id, topic_config.read_queue_nums, topic)?;
-    let broadcast_enable = group_config.consume_broadcast_enable;
-    let filter = match filter(core, header, broadcast_enable)? {
-        Filter::All if retry_owner::may_be_shared(group, topic) => {
-            retry_owner::own_copies(group).unwrap_or(Filter::All)
-        }
-        filter => filter,
-    };
+    let filter = pull_filter::of(core, header, language, group_config.consume_broadcast_enable)?;
     let commits = sys_flag & FLAG_COMMIT_OFFSET != 0 && header.commit_offset >= 0;
     let key = || OffsetKey { group: group.to_owned(), topic: topic.to_owned(), queue_id };
     // There may be very many light queues, so they share their counters.
@@ -267,45 +257,6 @@ fn hold(core: &Core, header: &PullHeader<'_>) -> Option<Duration> {
     } else {
         Duration::from_millis(core.config.short_polling_time_ms)
     })
-}
-
-fn filter(core: &Core, header: &PullHeader<'_>, broadcast_enable: bool) -> Result<Filter, Failure> {
-    let PullHeader { consumer_group: group, topic, expression_type, .. } = *header;
-    if header.sys_flag & FLAG_SUBSCRIPTION != 0 {
-        check_allowed(&core.config, expression_type)?;
-        let expression = header.subscription.unwrap_or(SUBSCRIBE_ALL);
-        return Ok(Filter::parse(expression_type, expression)?);
-    }
-    // After its start or election, a member may not know the group's clients yet, and any member may lack their
-    // newest subscription. RocketMQ would answer SUBSCRIPTION_NOT_LATEST until the next heartbeat, which may take
-    // half a minute. Clients check tags themselves, so they can get all messages meanwhile. They do not check
-    // properties.
-    let by_tag = expression_type == EXPRESSION_TAG;
-    match core.clients.subscription(group, topic) {
-        SubscriptionLookup::Found { subscription, broadcasting } => {
-            if broadcasting && !broadcast_enable {
-                let remark =
-                    format!("the consumer group[{group}] can not consume by broadcast way");
-                return Err(forbidden(FORBIDDEN_BROADCAST, remark));
-            }
-            check_allowed(&core.config, &subscription.data.expression_type)?;
-            let is_latest = subscription.data.sub_version >= header.sub_version;
-            match is_latest {
-                true => Ok(subscription.filter.clone()?),
-                false if by_tag => Ok(Filter::All),
-                false => {
-                    let remark =
-                        format!("the consumer's subscription not latest: {group} to {topic}");
-                    Err(Failure::new(response::SUBSCRIPTION_NOT_LATEST, remark))
-                }
-            }
-        }
-        SubscriptionLookup::Unknown if by_tag => Ok(Filter::All),
-        SubscriptionLookup::Unknown | SubscriptionLookup::NotSubscribed => {
-            let remark = format!("the consumer's subscription not exist: {group} to {topic}");
-            Err(Failure::new(response::SUBSCRIPTION_NOT_EXIST, remark))
-        }
-    }
 }
 
 /// Searches for messages of up to `bytes_max` bytes, but returns at least one message.

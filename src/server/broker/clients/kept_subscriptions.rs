@@ -1,0 +1,61 @@
+//! Keeps subscriptions in the replicated state, for members that have had no heartbeat of the group yet.
+//!
+//! Consumers compare tags themselves, so such a member may hand them all messages. They do not check an SQL92
+//! expression again. So SQL92 subscriptions are kept. Go's push consumer calls every pull `TAG`, so of its groups it
+//! is also kept that they subscribe by tags.
+//!
+//! Invariant: the leader answers a heartbeat after it has tried to store the subscriptions in it.
+
+use raftmq_engine::state::{Command, KeptSubscription, level};
+use raftmq_net::remoting::Language;
+use raftmq_protocol::heartbeat::{EXPRESSION_SQL92, HeartbeatData, SubscriptionData};
+use raftmq_protocol::names;
+
+use super::manager::Subscription;
+use crate::broker::core::Core;
+
+/// Whether a client's pulls say `TAG` only if it subscribes by tags.
+pub fn names_its_filter(language: Language) -> bool {
+    language != Language::GO
+}
+
+/// The kept subscription of a group to a topic.
+pub fn kept(core: &Core, group: &str, topic: &str) -> Option<KeptSubscription> {
+    core.view.with_state(|state| state.subscriptions().get(group, topic).cloned())
+}
+
+/// The commands that bring the state up to the subscriptions that this member knows after a heartbeat.
+pub(super) fn changes(core: &Core, heartbeat: &HeartbeatData, language: Language) -> Vec<Command> {
+    if !core.serving() || core.view.level() < level::SUBSCRIPTIONS {
+        return Vec::new();
+    }
+    let mut commands = Vec::new();
+    for group in heartbeat.consumer_data_set.iter().map(|consumer| &*consumer.group_name) {
+        for subscription in core.clients.subscriptions_of(group) {
+            let topic = &subscription.data.topic;
+            if names::is_retry_topic(topic) || core.view.topic(topic).is_none() {
+                continue;
+            }
+            let change = change(&subscription, kept(core, group, topic), language);
+            commands.extend(change.map(|new| Command::set_subscription(group, topic, new)));
+        }
+    }
+    commands
+}
+
+/// What has to replace the kept subscription.
+fn change(
+    Subscription { data, filter }: &Subscription,
+    kept: Option<KeptSubscription>,
+    language: Language,
+) -> Option<KeptSubscription> {
+    let SubscriptionData { expression_type, sub_string, sub_version, .. } = data;
+    let new = match expression_type == EXPRESSION_SQL92 {
+        // Only an expression that was parsed has a bounded length.
+        true if filter.is_err() => return None,
+        true => KeptSubscription { expression: Some(sub_string.clone()), version: *sub_version },
+        false if kept.is_none() && names_its_filter(language) => return None,
+        false => KeptSubscription::default(),
+    };
+    (kept.as_ref() != Some(&new)).then_some(new)
+}
