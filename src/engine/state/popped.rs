@@ -137,6 +137,11 @@ impl Popped {
         self.queue(group, topic, queue_id).map_or(0, QueueInFlight::count)
     }
 
+    /// How many of those the group's offset has passed: all that were not popped in order.
+    pub fn passed_count(&self, group: &str, topic: &str, queue_id: i32) -> usize {
+        self.queue(group, topic, queue_id).map_or(0, |queue| queue.message_count)
+    }
+
     /// Whether all of these messages are in flight.
     pub fn are_in_flight(&self, named: &AckedBatch) -> bool {
         let batch = self.batch(&named.group, &named.topic, named.queue_id, named.id());

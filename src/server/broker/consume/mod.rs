@@ -7,6 +7,7 @@ use raftmq_replication::machine::Refusal;
 use tokio::sync::Semaphore;
 use tokio::time::{Duration, Instant};
 
+use self::backlog::Pulled;
 use self::catch_up::CatchUp;
 use self::commits::OffsetCommits;
 use self::long_polling::LongPolling;
@@ -18,6 +19,7 @@ use self::reset_notices::ResetNotices;
 use crate::config::BrokerConfig;
 
 pub mod assignment;
+pub mod backlog;
 pub mod catch_up;
 pub mod commits;
 pub mod filter;
@@ -52,6 +54,8 @@ pub struct Consuming {
     pub popping: Popping,
     /// Which consumers know of an operator's resets.
     pub reset_notices: ResetNotices,
+    /// How far groups have pulled.
+    pub pulled: Pulled,
     /// Limits the reads of consumers that are far behind.
     catch_up: CatchUp,
     /// Permits for backward commits, which wait for a moment.
@@ -79,6 +83,7 @@ impl Consuming {
             commits: OffsetCommits::new(period, COMMITS_MAX),
             popping: Popping::new(waiting_pops, lite),
             reset_notices: ResetNotices::default(),
+            pulled: Pulled::default(),
             catch_up: CatchUp::new(catch_up_bytes_per_second, Instant::now()),
             commits_back: Arc::new(Semaphore::new(COMMITS_BACK_MAX)),
             memory_reach_bytes: host.memory_bytes() / 100 * MEMORY_REACH_PERCENT,
@@ -90,6 +95,7 @@ impl Consuming {
     pub fn leads_no_more(&self, refusal: &Refusal) {
         self.commits.abandon(refusal);
         self.reset_notices.clear();
+        self.pulled.clear();
         self.release_waiting();
     }
 

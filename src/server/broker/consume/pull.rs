@@ -486,6 +486,9 @@ fn answer(core: &Core, pull: Pull, code: i32, fetched: &FetchResult) {
         stats.get_found.count(1, 0);
         let (messages, bytes) = (fetched.message_count, fetched.records.len());
         core.view.traffic().handed_out(&pull.traffic, messages, bytes);
+        if core.serving() {
+            core.consuming.pulled.note(&pull.traffic, pull.queue_id, fetched.next_begin_offset);
+        }
         records = long_names::retried(&pull.topic, &fetched.records);
         std::slice::from_ref(&records)
     } else {

@@ -1,9 +1,10 @@
 //! Consumer groups: create, change, delete and list them, and report their progress.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use raftmq_engine::state::{Command, State, level};
+use raftmq_engine::state::{Command, level};
 use raftmq_net::remoting::header::{ConsumeStatsHeader, DeleteGroupHeader, GroupInTopicHeader};
 use raftmq_protocol::attributes::OF_GROUPS;
 use raftmq_protocol::body::{
@@ -19,6 +20,7 @@ use super::attributes;
 use super::topic::{self, LIST_MAX};
 use crate::broker::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::broker::clients::manager::SubscriptionLookup;
+use crate::broker::consume::backlog::{self, Progress};
 use crate::broker::core::Core;
 use crate::broker::fields::named;
 
@@ -81,6 +83,7 @@ pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
     if !deleted.is_empty() {
         core.registrar.tell_topics_now(&deleted).await;
     }
+    core.consuming.pulled.forget(group);
     tracing::info!(group, clean_offset, "group removed");
     Ok(success())
 }
@@ -117,18 +120,18 @@ pub async fn consume_stats(core: &Core, asked: &ConsumeStatsHeader) -> Outcome {
     let group = named("consumerGroup", &asked.consumer_group)?;
     core.consuming.commits.settled(None).await;
     core.read_barrier().await?;
-    let mut topics: BTreeSet<String> = BTreeSet::new();
+    let mut topics: BTreeSet<Arc<str>> = BTreeSet::new();
     for listed in [&asked.topic, &asked.topic_list].into_iter().flatten() {
-        topics.extend(listed.split(';').filter(|topic| !topic.is_empty()).map(str::to_owned));
+        topics.extend(listed.split(';').filter(|topic| !topic.is_empty()).map(Arc::from));
     }
-    if topics.is_empty() {
-        topics.extend(core.view.topics_of_group(group).iter().map(ToString::to_string));
-        let retry_topic = names::kept_topic(names::retry_topic(group));
-        if core.view.topic(&retry_topic).is_some() {
-            topics.insert(retry_topic);
+    let more = core.view.with_state(|state| match topics.is_empty() {
+        true => backlog::topics_of(state, group),
+        false => {
+            topics.iter().filter_map(|it| backlog::pop_retry_topic(state, group, it)).collect()
         }
-    }
-    let stats = stats_of(core, group, topics.iter().map(String::as_str))?;
+    });
+    topics.extend(more);
+    let stats = stats_of(core, group, topics.iter().map(|topic| &**topic))?;
     if topics.is_empty() && core.view.group(group).is_none() {
         return Err(Failure::no_group(group));
     }
@@ -181,7 +184,7 @@ pub async fn all_consume_stats(core: &Core, in_order: bool) -> Outcome {
     let (groups, _) = core.view.groups();
     for (group, _) in groups {
         let mut of_group = Vec::new();
-        for topic in core.view.topics_of_group(&group) {
+        for topic in core.view.with_state(|state| backlog::topics_of(state, &group)) {
             let Some(known) = core.view.topic(&topic) else { continue };
             if in_order && !known.config.order {
                 continue;
@@ -207,21 +210,22 @@ fn stats_of<'a>(
         let Some(known) = core.view.topic(topic) else { continue };
         stats.consume_tps += core.get_tps(group, topic);
         for queue_id in 0..known.config.read_queue_nums {
-            // Offsets below the first one belong to a deleted topic of this name, and are no lag.
-            let first = core.view.first_offset(topic, queue_id);
-            let consumer_offset = core.view.offset(group, topic, queue_id).unwrap_or(first).max(0);
-            let last_timestamp = match consumer_offset {
+            let bounds =
+                (core.view.first_offset(topic, queue_id), core.view.max_offset(topic, queue_id));
+            let progress = core
+                .view
+                .with_state(|state| Progress::in_queue(state, group, (topic, queue_id), bounds));
+            let last_timestamp = match progress.consumed {
                 0 => 0,
                 offset => core.store_time_ms(topic, queue_id, offset - 1)?.unwrap_or(0),
             };
-            let popped = |state: &State| state.popped().message_count(group, topic, queue_id);
-            let in_flight = i64::try_from(core.view.with_state(popped)).unwrap_or(i64::MAX);
+            let in_flight = core.consuming.pulled.in_flight((group, topic), queue_id, progress);
             let wrapper = OffsetWrapper {
-                broker_offset: core.view.max_offset(topic, queue_id),
-                consumer_offset,
+                broker_offset: progress.end,
+                consumer_offset: progress.consumed,
                 last_timestamp,
                 // Tools show the difference as messages in flight.
-                pull_offset: consumer_offset.saturating_add(in_flight),
+                pull_offset: progress.consumed.saturating_add(in_flight),
             };
             stats.offset_table.0.insert(core.queue(topic, queue_id), wrapper);
         }

@@ -77,6 +77,7 @@ pub async fn reset(core: &Core, asked: &ResetOffsetHeader) -> Outcome {
             core.consuming.reset_notices.withdraw(&backwards);
         }
         outcome?;
+        core.consuming.pulled.forget(group);
         core.consuming.reset_notices.begin(backwards, Instant::now());
         core.consuming.release_waiting();
         tracing::info!(group, topic, timestamp_ms, queues = count, "a group's offsets were reset");
@@ -106,6 +107,7 @@ pub async fn clone_offsets(core: &Core, asked: &CloneOffsetsHeader) -> Outcome {
     let offsets: Vec<CommittedOffset> = topics.into_iter().flat_map(of_topic).collect();
     let count = offsets.len();
     core.propose(Command::reset_offsets(offsets)).await?;
+    core.consuming.pulled.forget(to);
     core.consuming.release_waiting();
     tracing::info!(from, to, queues = count, "a group's offsets were given to another");
     Ok(success())

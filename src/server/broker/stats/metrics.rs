@@ -19,6 +19,7 @@ use raftmq_protocol::{names, version};
 use raftmq_replication::{MemberName, ReplicaStatus, Role};
 
 use crate::broker::clients::manager::Member;
+use crate::broker::consume::backlog::{self, Progress};
 use crate::broker::core::Core;
 
 const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
@@ -36,7 +37,6 @@ pub fn page(core: &Core) -> String {
     handed_out(core, &mut page);
     connections(core, &mut page);
     lag(core, &mut page);
-    in_flight(core, &mut page);
     transactions(core, &mut page);
     timers(core, &mut page);
     broker(core, &mut page);
@@ -190,6 +190,8 @@ struct Lag {
     group: Arc<str>,
     topic: Arc<str>,
     messages: i64,
+    /// Those of them that a consumer has.
+    in_flight: i64,
     /// The age of the oldest message that the group has not consumed.
     latency_ms: i64,
 }
@@ -207,50 +209,62 @@ fn lag(core: &Core, page: &mut Page) {
     for lag in &lags {
         family.sample(&group_labels(core, &lag.group, &lag.topic), lag.latency_ms);
     }
-}
-
-/// Popped messages that are not acknowledged.
-fn in_flight(core: &Core, page: &mut Page) {
-    let mut in_flight: BTreeMap<(Arc<str>, Arc<str>), usize> = BTreeMap::new();
-    if core.serving() {
-        core.view.with_state(|state| {
-            for (queue, count) in state.popped().queues() {
-                *in_flight.entry((queue.group, queue.topic)).or_default() += count;
-            }
-        });
-    }
-    let help = "Popped messages that a group has not acknowledged (leader only).";
-    let mut family = page.family("rocketmq_consumer_inflight_messages", Gauge, help, &[]);
-    for ((group, topic), count) in &in_flight {
-        family.sample(&group_labels(core, group, topic), *count);
-    }
+    in_flight(core, page, &lags);
 }
 
 fn lags(core: &Core) -> Vec<Lag> {
-    let now_ms = core.replica.now_ms();
+    let groups = core.view.with_state(|state| {
+        let with_offsets = state.offsets().iter().map(|(group, ..)| Arc::clone(group));
+        BTreeSet::from_iter(with_offsets)
+    });
     let mut lags = Vec::new();
-    for (group, topic, progress) in core.view.offsets().0 {
-        let Some(known) = core.view.topic(&topic) else { continue };
+    for group in groups {
+        let topics = core.view.with_state(|state| backlog::topics_of(state, &group));
         // One series for each client of an MQTT proxy would be too many.
-        if core.view.is_light_queue(&topic) {
-            continue;
-        }
-        let (mut messages, mut oldest_ms) = (0, now_ms);
-        for queue_id in 0..known.config.read_queue_nums {
-            // As in `consumerProgress`, a queue without a committed offset counts as not consumed.
-            let consumed = progress.get(&queue_id).copied().unwrap_or(0).max(0);
-            let behind = core.view.max_offset(&topic, queue_id) - consumed;
-            if behind <= 0 {
-                continue;
-            }
-            messages += behind;
-            if let Ok(Some(stored_ms)) = core.view.store_time(&topic, queue_id, consumed) {
-                oldest_ms = oldest_ms.min(stored_ms);
-            }
-        }
-        lags.push(Lag { group, topic, messages, latency_ms: now_ms - oldest_ms });
+        let topics = topics.into_iter().filter(|topic| !core.view.is_light_queue(topic));
+        lags.extend(topics.map(|topic| lag_in(core, Arc::clone(&group), topic)));
     }
     lags
+}
+
+fn lag_in(core: &Core, group: Arc<str>, topic: Arc<str>) -> Lag {
+    let queues =
+        core.view.with_state(|state| Vec::from_iter(Progress::in_topic(state, &group, &topic)));
+    let now_ms = core.replica.now_ms();
+    let (mut messages, mut in_flight, mut oldest_ms) = (0, 0, now_ms);
+    for (queue_id, progress) in queues.into_iter().filter(|(_, progress)| progress.lag() > 0) {
+        messages += progress.lag();
+        in_flight += core.consuming.pulled.in_flight((&group, &topic), queue_id, progress);
+        if let Ok(Some(stored_ms)) = core.view.store_time(&topic, queue_id, progress.consumed) {
+            oldest_ms = oldest_ms.min(stored_ms);
+        }
+    }
+    Lag { group, topic, messages, in_flight, latency_ms: now_ms - oldest_ms }
+}
+
+/// Messages that a group has got and not finished. Lite topics have no lag, but have messages in flight.
+fn in_flight(core: &Core, page: &mut Page, lags: &[Lag]) {
+    let mut family = page.family(
+        "rocketmq_consumer_inflight_messages",
+        Gauge,
+        "Messages that a group has popped or pulled, and not acknowledged or committed (leader only).",
+        &[],
+    );
+    let counted = lags.iter().filter(|lag| lag.in_flight > 0);
+    let mut counts: BTreeMap<_, _> = counted
+        .map(|lag| ((Arc::clone(&lag.group), Arc::clone(&lag.topic)), lag.in_flight))
+        .collect();
+    if core.serving() {
+        let popped = core.view.with_state(|state| Vec::from_iter(state.popped().queues()));
+        for (queue, count) in
+            popped.into_iter().filter(|(it, _)| core.view.is_light_queue(&it.topic))
+        {
+            counts.insert((queue.group, queue.topic), i64::try_from(count).unwrap_or(i64::MAX));
+        }
+    }
+    for ((group, topic), count) in &counts {
+        family.sample(&group_labels(core, group, topic), *count);
+    }
 }
 
 fn transactions(core: &Core, page: &mut Page) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::timeline::{POINTS_PER_LAGS, Reading};
+use crate::broker::consume::backlog::{self, Progress};
 use crate::broker::core::Core;
 
 impl Core {
@@ -30,16 +31,9 @@ impl Core {
     /// applied in between.
     pub(super) fn lag_of(&self, group: &str) -> i64 {
         self.view.with_state(|state| {
-            let in_topic = |name: &Arc<str>| {
-                let topic = state.topics().get(name)?;
-                let progress = state.offsets().progress(group, name)?;
-                let in_queue = |queue_id| {
-                    let consumed = progress.get(&queue_id).copied().unwrap_or(0).max(0);
-                    (topic.queues.next(queue_id) - consumed).max(0)
-                };
-                Some((0..topic.config.read_queue_nums).map(in_queue).fold(0, i64::saturating_add))
-            };
-            state.offsets().topics_of(group).filter_map(in_topic).fold(0, i64::saturating_add)
+            let topics = backlog::topics_of(state, group);
+            let queues = topics.iter().flat_map(|topic| Progress::in_topic(state, group, topic));
+            queues.map(|(_, progress)| progress.lag()).fold(0, i64::saturating_add)
         })
     }
 }
