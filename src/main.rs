@@ -18,7 +18,7 @@ use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use raftmq_base::{contained, open_files, output};
 use raftmq_server::broker::BrokerError;
 use raftmq_server::config::{
-    self, BrokerConfig, ConfigError, Configuration, NamesrvConfig, ProxyConfig,
+    self, BrokerConfig, BrokerSettings, ConfigError, Configuration, NamesrvConfig, ProxyConfig,
 };
 use raftmq_server::daemon::logging::Logging;
 use raftmq_server::daemon::stop::StopRequest;
@@ -332,7 +332,7 @@ fn proxy(arguments: &ProxyArgs, logging: &Logging) -> ExitCode {
 
 fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     if arguments.config.is_empty() && (arguments.print || arguments.print_important) {
-        return print(config::reference("Every key of a broker", BrokerConfig::KEYS));
+        return print(config::reference("Every key of a broker", BrokerSettings::keys()));
     }
     let brokers = match load_brokers(arguments) {
         Ok(brokers) => brokers,
@@ -350,18 +350,19 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
         return print(text);
     }
     let settings: Vec<_> = brokers.into_iter().map(|(_, settings)| settings).collect();
-    if let Some(first) = settings.iter().find(|settings| !settings.log_dir.as_os_str().is_empty()) {
+    let configs = Vec::from_iter(settings.iter().map(|settings| settings.config.clone()));
+    if let Some(first) = configs.iter().find(|config| !config.log_dir.as_os_str().is_empty()) {
         let name = format!("broker-{:05}", first.listen_port);
         if let Err(code) = write_log(logging, &first.log_dir, &name, first.log_files_max) {
             return code;
         }
     }
     open_files::raise_limit();
-    watch_over(&settings);
+    watch_over(&configs);
     let owned = arguments.owner.owned;
     let brokers = async move {
         let stop = StopRequest::listen(owned);
-        raftmq_server::broker::run(settings, stop.received()).await
+        raftmq_server::broker::run_with(settings, stop.received()).await
     };
     run(brokers, BrokerError::exit_code)
 }
@@ -375,23 +376,25 @@ fn watch_over(settings: &[BrokerConfig]) {
     }
 }
 
-fn load_brokers(arguments: &BrokerArgs) -> Result<Vec<(String, BrokerConfig)>, ConfigError> {
+fn load_brokers(arguments: &BrokerArgs) -> Result<Vec<(String, BrokerSettings)>, ConfigError> {
     let addresses = arguments.namesrv_addr.as_deref();
     let overrides: Vec<(&str, &str)> =
         addresses.map(|addresses| ("namesrvAddr", addresses)).into_iter().collect();
     if arguments.config.is_empty() {
-        let settings = BrokerConfig::without_file(&overrides)?;
+        let settings = BrokerSettings::without_file(&overrides)?;
         return Ok(vec![("command line".to_owned(), settings)]);
     }
     let mut brokers = Vec::with_capacity(arguments.config.len());
     for path in &arguments.config {
-        let settings = BrokerConfig::load(path, &overrides)?;
+        let settings = BrokerSettings::load(path, &overrides)?;
         if !arguments.print && !arguments.print_important {
             announce(path);
         }
         brokers.push((path.display().to_string(), settings));
     }
-    config::check_together(&brokers)?;
+    let config =
+        |(origin, settings): &(String, BrokerSettings)| (origin.clone(), settings.config.clone());
+    config::check_together(&Vec::from_iter(brokers.iter().map(config)))?;
     Ok(brokers)
 }
 

@@ -13,7 +13,7 @@ use raft_log::RealDisk;
 use raftmq_base::{open_files, output};
 use raftmq_engine::host::ThisMachine;
 use raftmq_replication::MemberName;
-use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
+use raftmq_server::config::{BrokerConfig, BrokerSettings, ConfigError, Configuration as _};
 use raftmq_server::survivor::{RecoverError, Survivor, declare_new};
 
 const EXIT_CONFIGURATION: u8 = 78;
@@ -94,7 +94,7 @@ fn finish(outcome: Result<(), Error>) -> ExitCode {
 }
 
 fn load(path: &Path) -> Result<BrokerConfig, Error> {
-    Ok(BrokerConfig::load(path, &[])?)
+    Ok(BrokerSettings::load(path, &[])?.config)
 }
 
 async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raftmq_replication::{Listen, ReplicaStatus};
 use raftmq_server::broker::Broker;
-use raftmq_server::config::{BrokerConfig, Configuration};
+use raftmq_server::config::{BrokerSettings, Configuration};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -107,7 +107,7 @@ impl Cluster {
 
     async fn start_node(&self, n: usize) -> Node {
         assert!(self.directories[n].path().exists());
-        let config = BrokerConfig::from_text(&self.configs[n]).unwrap();
+        let settings = BrokerSettings::from_text(&self.configs[n]).unwrap();
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -115,8 +115,8 @@ impl Cluster {
             .unwrap();
         let machine = self.machines[n];
         let started = runtime.spawn(async move {
-            let listen = Listen::Address(config.own_peer().address());
-            Broker::start_on(&machine, config, listen).await.unwrap()
+            let listen = Listen::Address(settings.config.own_peer().address());
+            Broker::start_as_set(&machine, settings, listen).await.unwrap()
         });
         let broker = started.await.unwrap();
         Node { runtime, address: broker.address().to_string(), status: broker.status(), broker }

@@ -36,3 +36,27 @@ async fn a_group_makes_room_for_the_followers_that_it_needs() {
     };
     timeout(LIMIT, gone).await.expect("the oldest segment is given up");
 }
+
+#[tokio::test]
+async fn without_forced_cleaning_a_full_disk_costs_no_message() {
+    let machine = Machine { used_percent: 86, ..Machine::default() };
+    let lines = "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\n";
+    let forcing = Cluster::start_on(machine, 1, "", lines).await;
+    let keeping =
+        Cluster::start_on(machine, 1, "", &format!("{lines}cleanFileForciblyEnable=false")).await;
+    let (ask, filler) = (Ask::new(), "-".repeat(100_000));
+    let [keeping_at, forcing_at] = [&keeping, &forcing].map(|cluster| &*cluster.node(0).address);
+    // The member that deletes by force shows that the other one has had the time to do so, three times.
+    for topic in ["First", "Second", "Third"] {
+        ask.send_in_the_end(keeping_at, topic, "kept").await;
+        ask.send_in_the_end(forcing_at, topic, "deleted").await;
+        let gone = async {
+            while ask.pull(forcing_at, topic, 0, 0).await.code == 0 {
+                ask.send_in_the_end(keeping_at, "Filler", &filler).await;
+                ask.send_in_the_end(forcing_at, "Filler", &filler).await;
+            }
+        };
+        timeout(LIMIT, gone).await.expect("the oldest segment is given up");
+    }
+    assert_eq!(ask.bodies(keeping_at, "First").await, ["kept"]);
+}

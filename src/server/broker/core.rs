@@ -35,7 +35,7 @@ use super::live::LiveSettings;
 use super::produce::Producing;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::stats::counters::BrokerStats;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, Extras};
 
 /// The addresses and the start time of a broker.
 pub struct Identity {
@@ -55,6 +55,8 @@ pub struct Identity {
 pub struct Core {
     /// The settings from the configuration file.
     pub config: BrokerConfig,
+    /// What that file says beside them.
+    pub extras: Extras,
     /// The present values of the settings that can be changed at run time.
     pub live: LiveSettings,
     /// Checks who sends requests.

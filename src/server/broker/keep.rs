@@ -9,7 +9,7 @@ use tokio::time::{Duration, sleep};
 
 use super::lead::agreement::Distrust;
 use super::lifecycle::Broker;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, BrokerSettings};
 
 /// The pause before a failed restart is repeated.
 const STARTED_AGAIN_AFTER: Duration = Duration::from_secs(5);
@@ -30,9 +30,11 @@ pub async fn keep<H: Host>(
             distrusted = select_all(distrusted) => distrusted,
             () = &mut stop_requested => return,
         };
+        let settings =
+            BrokerSettings { config: configs[number].clone(), extras: brokers[number].extras() };
         brokers.remove(number).shutdown().await;
         let broker = loop {
-            match Broker::start_among(host, configs, &configs[number], Some(distrust)).await {
+            match Broker::start_among(host, configs, settings.clone(), Some(distrust)).await {
                 Ok(broker) => break broker,
                 Err(error) => {
                     let broker = &configs[number].broker_name;

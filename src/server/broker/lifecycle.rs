@@ -55,7 +55,7 @@ use super::secured::Secured;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::stats::counters::BrokerStats;
 use super::{auth, disk_reserve};
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, BrokerSettings, Extras};
 
 #[cfg(not(madsim))]
 use super::grpc_port;
@@ -139,19 +139,29 @@ impl Broker {
         config: BrokerConfig,
         listen: Listen,
     ) -> Result<Broker, BrokerError> {
-        Self::start_from(host, config, listen, None, 1).await
+        Self::start_as_set(host, config.into(), listen).await
+    }
+
+    /// As [`Broker::start_on`], with all keys that a file may have.
+    #[doc(hidden)]
+    pub async fn start_as_set<H: Host>(
+        host: &H,
+        settings: BrokerSettings,
+        listen: Listen,
+    ) -> Result<Broker, BrokerError> {
+        Self::start_from(host, settings, listen, None, 1).await
     }
 
     /// Starts one of several brokers of a process, or starts it again after its state was distrusted.
     pub(super) async fn start_among<H: Host>(
         host: &H,
         all: &[BrokerConfig],
-        one: &BrokerConfig,
+        one: BrokerSettings,
         distrust: Option<Distrust>,
     ) -> Result<Broker, BrokerError> {
-        let listen = Listen::Address(one.own_peer().address());
-        let members_on_disk = disk_reserve::members_on_disk(host, all, one);
-        Self::start_from(host, one.clone(), listen, distrust, members_on_disk).await
+        let listen = Listen::Address(one.config.own_peer().address());
+        let members_on_disk = disk_reserve::members_on_disk(host, all, &one.config);
+        Self::start_from(host, one, listen, distrust, members_on_disk).await
     }
 
     /// Starts a broker again after its state was distrusted and it was shut down. Rebuilds its state from the log.
@@ -163,12 +173,12 @@ impl Broker {
         config: BrokerConfig,
         distrust: Distrust,
     ) -> Result<Broker, BrokerError> {
-        Self::start_among(host, &[], &config, Some(distrust)).await
+        Self::start_among(host, &[], config.into(), Some(distrust)).await
     }
 
     async fn start_from<H: Host>(
         host: &H,
-        config: BrokerConfig,
+        BrokerSettings { config, extras }: BrokerSettings,
         listen: Listen,
         distrust: Option<Distrust>,
         members_on_disk: u64,
@@ -285,6 +295,7 @@ impl Broker {
             stats: BrokerStats::new(raftmq_base::clock::now_ms()),
             stopping: watch::channel(false).0,
             config,
+            extras,
         });
         if handler.dispatcher.set(Dispatcher::new(core.clone())).is_err() {
             unreachable!("the dispatcher is set once, here");
@@ -333,6 +344,11 @@ impl Broker {
             #[cfg(not(madsim))]
             grpc,
         })
+    }
+
+    /// What this broker's file says beside its [`BrokerConfig`].
+    pub(super) fn extras(&self) -> Extras {
+        self.core.extras.clone()
     }
 
     /// The address for clients.

@@ -8,7 +8,9 @@
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering::Relaxed};
 
 use super::answer::Failure;
-use crate::config::{BrokerConfig, KeySpec, Problem, Properties, Setting};
+use crate::config::{
+    BrokerConfig, BrokerSettings, Configuration as _, KeySpec, Problem, Properties, Setting,
+};
 
 /// The settings that can be changed at run time; see the module.
 pub struct LiveSettings {
@@ -112,7 +114,7 @@ impl LiveSettings {
 }
 
 fn change(key: &str, properties: &Properties) -> Result<Change, Failure> {
-    let spec = BrokerConfig::KEYS.iter().find(|spec| spec.names().any(|name| name == key));
+    let spec = BrokerSettings::keys().iter().find(|spec| spec.names().any(|name| name == key));
     let Some(spec) = spec else {
         return Err(Failure::invalid(format!("{key} is not a key of this broker")));
     };
@@ -136,7 +138,6 @@ fn read<T: Setting>(spec: &KeySpec, properties: &Properties) -> Result<T, Failur
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::config::Configuration as _;
 
     fn settings() -> LiveSettings {
         let text = "dLegerGroup=g\nbrokerName=g\ndLegerPeers=n0-h:1\ndLegerSelfId=n0";

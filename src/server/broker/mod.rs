@@ -16,22 +16,22 @@
 mod answer;
 mod audit;
 mod audit_record;
+mod auth;
 mod clients;
 // A simulation starts no processes.
-mod auth;
 #[cfg(not(madsim))]
 mod console;
 mod consume;
 mod core;
 mod disk;
+mod disk_reserve;
 mod dispatch;
 mod error;
 mod fields;
 mod follower_read;
 mod forward;
 mod stats;
-// Simulated clients speak remoting.
-mod disk_reserve;
+// The simulation calls the gRPC front end without a port.
 #[cfg(not(madsim))]
 mod grpc_port;
 mod keep;
@@ -56,6 +56,6 @@ pub use self::keep::keep;
 pub use self::lead::agreement::Distrust;
 pub use self::lifecycle::Broker;
 #[cfg(not(madsim))]
-pub use self::run::run;
+pub use self::run::{run, run_with};
 pub use raftmq_engine as group;
 pub use raftmq_engine::host::{DiskSpace, Host, ThisMachine};

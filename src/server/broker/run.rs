@@ -7,7 +7,7 @@ use super::console;
 use super::error::BrokerError;
 use super::keep::keep;
 use super::lifecycle::Broker;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, BrokerSettings};
 
 /// Runs the brokers until a stop is requested.
 ///
@@ -17,9 +17,21 @@ pub async fn run(
     configs: Vec<BrokerConfig>,
     stop_requested: impl Future<Output = ()>,
 ) -> Result<(), BrokerError> {
+    run_with(configs.into_iter().map(Into::into).collect(), stop_requested).await
+}
+
+/// As [`run`], with all keys that a file may have.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_with(
+    settings: Vec<BrokerSettings>,
+    stop_requested: impl Future<Output = ()>,
+) -> Result<(), BrokerError> {
+    let configs = Vec::from_iter(settings.iter().map(|one| one.config.clone()));
     let mut brokers = Vec::new();
-    for config in &configs {
-        match Broker::start_among(&ThisMachine, &configs, config, None).await {
+    for one in settings {
+        match Broker::start_among(&ThisMachine, &configs, one, None).await {
             Ok(broker) => {
                 output::announce(broker.boot_line());
                 brokers.push(broker);

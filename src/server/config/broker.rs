@@ -455,25 +455,25 @@ impl BrokerConfig {
         properties: &Properties,
         environment: &Environment,
     ) -> Result<(BrokerConfig, Vec<Finding>), Problem> {
-        let (config, remarks) = Self::with_remarks(properties, environment)?;
-        let finding = |remark| match remark {
-            Remark::Finding(finding) => Some(finding),
-            _ => None,
-        };
-        Ok((config, remarks.into_iter().filter_map(finding).collect()))
+        let (config, remarks) = Self::read_among(Self::KEYS, properties, environment)?;
+        Ok((config, remarks.into_iter().filter_map(Remark::into_finding).collect()))
     }
 
-    pub(super) fn with_remarks(
+    /// Reads this table's keys from a file that may have all keys of `known`.
+    pub(super) fn read_among(
+        known: &'static [super::KeySpec],
         properties: &Properties,
         environment: &Environment,
     ) -> Result<(BrokerConfig, Vec<Remark>), Problem> {
-        let findings = Finding::of_keys(properties, Self::KEYS, super::ignored::BROKER_KEYS);
+        let findings = Finding::of_keys(properties, known, super::ignored::BROKER_KEYS);
         let mut remarks: Vec<Remark> = findings.into_iter().map(Remark::from).collect();
         let mut config = Self::read(properties)?;
         if alone::complete(&mut config, properties, &environment.host_name)? {
             remarks.push(Remark::Alone);
         }
         broker_rules::complete(&mut config, properties, environment);
+        broker_rules::one_log_directory(&mut config, &mut remarks);
+        super::ignored::weigh(&config, properties, &mut remarks);
         access::complete(
             config.authentication_enabled,
             &config.init_authentication_user,

@@ -92,6 +92,22 @@ pub fn complete(config: &mut BrokerConfig, properties: &Properties, environment:
     complete_disk_ratios(config, given);
 }
 
+/// RocketMQ takes a list of directories for its log. Here the first one is used. Earlier releases took the whole text
+/// for one name, and a log that they have put there stays in use.
+pub fn one_log_directory(config: &mut BrokerConfig, remarks: &mut Vec<Remark>) {
+    let directory = &mut config.store_path_dledger_commit_log;
+    if directory.starts_with(&config.store_path_root_dir)
+        && config.store_path_root_dir.to_string_lossy().contains(',')
+    {
+        return;
+    }
+    let Some((first, _)) = directory.to_str().and_then(|text| text.split_once(',')) else { return };
+    if !directory.exists() {
+        *directory = first.trim().into();
+    }
+    remarks.push(Remark::OneDirectory { used: directory.display().to_string() });
+}
+
 /// Adjusts the ratios that are not configured to the configured ones, upwards before downwards. Where forced
 /// deletion reaches the refusal of sends, the refusal moves up and keeps its margin.
 fn complete_disk_ratios(config: &mut BrokerConfig, given: impl Fn(&str) -> bool) {

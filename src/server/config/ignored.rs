@@ -1,6 +1,10 @@
 //! RocketMQ's keys that have no effect here, with the reason. So they are not mistaken for typing errors.
 //!
-//! Invariant: no key is both here and in a table of effective keys. A test checks this.
+//! Invariant: no key is both here and in the table of its configuration. A test checks this.
+
+use std::path::Path;
+
+use super::{BrokerConfig, Finding, Properties, Remark};
 
 /// Keys that have no effect for the same reason.
 #[derive(Debug, Clone, Copy)]
@@ -28,10 +32,68 @@ const TLS_FILE: IgnoredKeys = IgnoredKeys {
 /// Keys of proxy files.
 pub const PROXY_KEYS: &[IgnoredKeys] = &[TLS_ALWAYS_SO, TLS_FILE];
 
+/// If one of these keys is lost or mistyped, messages are not where, or not kept as, the operator expects.
+pub const COSTLY_KEYS: &[&str] = &[
+    "cleanFileForciblyEnable",
+    "diskSpaceCleanForciblyRatio",
+    "enableCompaction",
+    "fileReservedTime",
+    "flushDiskType",
+    "messageStorePlugIn",
+    "readOnlyCommitLogStorePaths",
+    "storePathCommitLog",
+    "storePathDLedgerCommitLog",
+    "storePathRootDir",
+];
+
+/// Switches that are always on here.
+const ALWAYS_ON: &[&str] = &[
+    "brokerTopicEnable",
+    "clusterTopicEnable",
+    "litePullMessageEnable",
+    "messageIndexEnable",
+    "notifyConsumerIdsChangedEnable",
+    "realTimeNotifyConsumerChange",
+    "traceOn",
+    "useServerSideResetOffset",
+    "validateSystemTopicWhenUpdateTopic",
+];
+
+/// Decides by their values whether the effect of some keys of a broker is missed.
+pub(super) fn weigh(config: &BrokerConfig, properties: &Properties, remarks: &mut [Remark]) {
+    for remark in remarks {
+        let Remark::Finding(Finding::NoEffect { key, missed, .. }) = remark else { continue };
+        let value = properties.get(key).unwrap_or_default();
+        let is_off = !value.eq_ignore_ascii_case("true");
+        match &**key {
+            _ if value.is_empty() => *missed = false,
+            // RocketMQ's own examples name a directory below the root, where the log is here too.
+            "storePathCommitLog" => {
+                *missed = value.contains(',')
+                    || !Path::new(value).starts_with(&config.store_path_root_dir);
+            }
+            "cleanFileForciblyEnable" => *missed = is_off,
+            "enableCompaction" => *missed = !is_off,
+            key if ALWAYS_ON.contains(&key) => *missed = is_off,
+            _ => {}
+        }
+    }
+}
+
 /// Keys of broker files.
 pub const BROKER_KEYS: &[IgnoredKeys] = &[
     TLS_ALWAYS_SO,
     TLS_FILE,
+    IgnoredKeys {
+        reason: "the whole log lies in storePathDLedgerCommitLog, by default below storePathRootDir",
+        missed: true,
+        keys: &["storePathCommitLog", "readOnlyCommitLogStorePaths"],
+    },
+    IgnoredKeys {
+        reason: "only `raftmq broker` reads it, and not a program that starts a broker from a BrokerConfig",
+        missed: true,
+        keys: &["cleanFileForciblyEnable"],
+    },
     IgnoredKeys {
         reason: "the elected leader is the master, roles are not configured",
         missed: false,
@@ -134,12 +196,10 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
         reason: "the replicated log has storage rules of its own",
         missed: false,
         keys: &[
-            "storePathCommitLog",
             "storePathConsumeQueue",
             "storePathIndex",
             "storeCheckpoint",
             "abortFile",
-            "readOnlyCommitLogStorePaths",
             "storeType",
             "mappedFileSizeConsumeQueue",
             "mapedFileSizeConsumeQueue",
@@ -166,7 +226,6 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
             "fastFailIfNoBufferInStorePool",
             "warmMapedFileEnable",
             "flushLeastPagesWhenWarmMapedFile",
-            "cleanFileForciblyEnable",
             "deleteCommitLogFilesInterval",
             "deleteConsumeQueueFilesInterval",
             "deleteFileBatchMax",

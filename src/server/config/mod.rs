@@ -1,6 +1,6 @@
 //! Reads RocketMQ's properties files into typed settings.
 //!
-//! Every key is one row of a table (`broker.rs`, `namesrv.rs`). The row defines the typed field, the range check and
+//! Every key is one row of a table (`broker.rs`, `settings.rs`, `namesrv.rs`). The row defines the typed field, the range check and
 //! the entry in the reference under `conf/`, and makes the key known, so that unknown keys get a warning. Files of
 //! RocketMQ users work unchanged: keys that have no effect here are logged and skipped. Only a key that would be
 //! unsafe to skip is refused.
@@ -28,6 +28,7 @@ mod proxy;
 mod reference;
 mod remark;
 mod setting;
+mod settings;
 mod table;
 mod tls;
 mod tolerated;
@@ -46,6 +47,7 @@ pub use remark::Remark;
 pub use setting::{
     FlushDiskType, Hours, MemberIds, MetricsExporterType, PeerAddress, Setting, split_host_port,
 };
+pub use settings::{AddedConfig, BrokerSettings, Extras};
 pub use table::{Allowed, KeySpec};
 
 pub use raftmq_net::tls_settings::{
@@ -110,7 +112,7 @@ impl Configuration for BrokerConfig {
         properties: &Properties,
         environment: &Environment,
     ) -> Result<(Self, Vec<Remark>), Problem> {
-        BrokerConfig::with_remarks(properties, environment)
+        BrokerConfig::read_among(Self::KEYS, properties, environment)
     }
 }
 

@@ -35,9 +35,22 @@ pub enum Remark {
         /// `maxMessageSize`.
         max_message_size: usize,
     },
+    /// `storePathDLedgerCommitLog` lists several directories.
+    OneDirectory {
+        /// The one that holds the log.
+        used: String,
+    },
 }
 
 impl Remark {
+    /// The finding, if this is one.
+    pub(super) fn into_finding(self) -> Option<Finding> {
+        match self {
+            Remark::Finding(finding) => Some(finding),
+            _ => None,
+        }
+    }
+
     /// Writes the remark to the log.
     pub fn log(&self, origin: &str) {
         match self {
@@ -66,6 +79,12 @@ impl Remark {
                 max_message_size,
                 "the largest messages are refused all the same, because memoryBudgetBytes has no room for them: \
                  make it eight times maxMessageSize, or remove the key"
+            ),
+            Remark::OneDirectory { used } => warn!(
+                origin,
+                used,
+                "storePathDLedgerCommitLog lists several directories, but the whole log lies in one: see that \
+                 its disk is large enough, or messages are deleted early"
             ),
         }
     }

@@ -413,12 +413,12 @@ fn no_key_is_both_effective_and_without_effect() {
 #[test]
 fn every_documented_key_is_read_by_code() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let tables = ["config/broker.rs", "config/namesrv.rs", "config/tests.rs"];
+    let tables = ["config/broker.rs", "config/settings.rs", "config/namesrv.rs", "config/tests.rs"];
     let files = files_below(&source);
     let code = files.iter().filter(|path| !tables.iter().any(|table| path.ends_with(table)));
     let code: String = code.map(|path| std::fs::read_to_string(path).unwrap()).collect();
     let ends = |rest: &str| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    for spec in BrokerConfig::KEYS.iter().chain(NamesrvConfig::KEYS) {
+    for spec in BrokerSettings::keys().iter().chain(NamesrvConfig::KEYS) {
         let access = format!(".{}", spec.field);
         let read = code.match_indices(&access).any(|(at, _)| ends(&code[at + access.len()..]));
         assert!(read, "{} is documented, but nothing reads {}", spec.key, spec.field);
@@ -507,7 +507,7 @@ fn three_nodes_times_three_groups_fit_together() {
 #[test]
 fn the_reference_files_are_what_the_table_says() {
     let cases = [
-        ("broker-reference.conf", reference("Every key of a broker", BrokerConfig::KEYS)),
+        ("broker-reference.conf", reference("Every key of a broker", BrokerSettings::keys())),
         ("namesrv-reference.conf", reference("Every key of a name server", NamesrvConfig::KEYS)),
         ("proxy-reference.conf", reference("Every key of a proxy", ProxyConfig::KEYS)),
     ];

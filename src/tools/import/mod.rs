@@ -24,7 +24,7 @@ use std::sync::mpsc::sync_channel;
 
 use clap::Args;
 use raftmq_base::{open_files, output};
-use raftmq_server::config::{BrokerConfig, Configuration as _};
+use raftmq_server::config::{BrokerConfig, BrokerSettings, Configuration as _};
 
 use self::convert::{Bookmark, Converter};
 use self::entries::Step;
@@ -96,7 +96,7 @@ fn with_progress(arguments: ImportArgs) -> Result<(), ImportError> {
 /// Returns the text for the operator.
 fn import(arguments: &ImportArgs, percent: &AtomicU8) -> Result<String, ImportError> {
     let config = match &arguments.config {
-        Some(path) => BrokerConfig::load(path, &[])?,
+        Some(path) => BrokerSettings::load(path, &[])?.config,
         None => BrokerConfig::without_file(&[])?,
     };
     let source = Source::open(arguments)?;

@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Args, ValueEnum};
 use raft_log::{Depth, LogError, LogIndex, RealDisk, StoppedLog, is_log_in_use};
 use raftmq_base::output::{self, Unwritten};
-use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
+use raftmq_server::config::{BrokerSettings, ConfigError, Configuration as _};
 
 use self::replay::Replay;
 use self::terminal::{Terminal, escaped};
@@ -115,7 +115,7 @@ pub fn run(arguments: &InspectArgs) -> ExitCode {
 fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError> {
     let directory = match (&arguments.directory, &arguments.config) {
         (Some(directory), _) => log_directory(directory)?,
-        (None, Some(file)) => BrokerConfig::load(file, &[])?.store_path_dledger_commit_log,
+        (None, Some(file)) => BrokerSettings::load(file, &[])?.config.store_path_dledger_commit_log,
         (None, None) => unreachable!("the command line requires one of them"),
     };
     let is_in_use = is_log_in_use(&directory);

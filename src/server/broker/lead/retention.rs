@@ -35,6 +35,8 @@ const SEGMENTS_AT_ONCE: usize = 10;
 /// How many bytes of a segment's beginning are searched for a timestamp. In a simulation it is less, because
 /// simulated disks copy the data that is read.
 const TIME_SEARCH_BYTES: usize = if cfg!(madsim) { 4 << 10 } else { 64 << 10 };
+/// No disk is so full.
+const NEVER_PERCENT: u8 = u8::MAX;
 const HOUR_MS: i64 = 3_600_000;
 /// The disk is checked again when the log has grown by this part of the free space. Indexes grow along with the log,
 /// and other members may use the same disk.
@@ -252,7 +254,10 @@ fn choose<D: Disk>(
     let settings = RetentionSettings {
         reserved_ms: reserved_hours.saturating_mul(HOUR_MS),
         max_used_percent: core.config.disk_max_used_space_ratio,
-        forced_percent: core.config.disk_space_clean_forcibly_ratio,
+        forced_percent: match core.extras.added.clean_file_forcibly_enable {
+            true => core.config.disk_space_clean_forcibly_ratio,
+            false => NEVER_PERCENT,
+        },
         segments_max: segments_at_once(&core.config, used_percent, disk_bytes),
     };
     if !disk.is_time && used_percent < settings.max_used_percent {

@@ -5,6 +5,7 @@ use raftmq_base::open_files::OpenFiles;
 use raftmq_engine::state::LEVEL;
 use raftmq_net::remoting::header::TransferLeaderHeader;
 use raftmq_net::tls;
+use raftmq_protocol::attributes::OF_TOPICS;
 use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus};
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::names;
@@ -22,9 +23,12 @@ use crate::config::BrokerConfig;
 /// The version of the broker that tools show: the RocketMQ release whose protocol it speaks.
 const VERSION_DESCRIPTION: &str = "V5_3_3";
 
+/// The most attributes without effect that are named.
+const IGNORED_ATTRIBUTES_MAX: usize = 10;
+
 /// The settings in effect, one per line.
 pub fn config(core: &Core) -> Outcome {
-    let mut values = core.config.effective();
+    let mut values = [core.config.effective(), core.extras.added.effective()].concat();
     for (spec, value) in &mut values {
         if let Some(now) = core.live.value(spec.key) {
             *value = now;
@@ -170,6 +174,8 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     schedule_stats(core, &mut put);
     timer_stats(core, &mut put);
     log_stats(core, &mut put);
+    put("costlyIgnoredKeys", core.extras.costly_keys.join(","));
+    put("ignoredTopicAttributes", ignored_attributes(core));
     put("certificatesEndMs", certificates);
     let unseen = match core.guard.authenticates() {
         true => core.seen_users.missing(&core.accounts()).join(","),
@@ -177,6 +183,18 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     };
     put("usersNeverSeen", unseen);
     Ok(success_with(KvTable { table }.encode()))
+}
+
+/// The first attributes without effect that topics got from an earlier release or an import, as `topic:key`.
+fn ignored_attributes(core: &Core) -> String {
+    core.view.with_state(|state| {
+        let ignored = state.topics().iter().flat_map(|(name, topic)| {
+            let attributes = topic.config.attributes.iter();
+            let ignored = attributes.filter(|(key, value)| OF_TOPICS.check(key, value).is_err());
+            ignored.map(move |(key, _)| format!("{name}:{key}"))
+        });
+        Vec::from_iter(ignored.take(IGNORED_ATTRIBUTES_MAX)).join(",")
+    })
 }
 
 /// The keys under which certificates are configured, and when these end.

@@ -115,6 +115,7 @@ pub(super) fn examine(facts: &Facts) -> Vec<Finding> {
         group.access(&mut findings);
         group.copies(&mut findings);
         group.configurations(&mut findings);
+        group.ignored(&mut findings);
         group.versions(&mut findings);
     }
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));

@@ -7,6 +7,7 @@
 mod access;
 mod examine;
 mod history;
+mod ignored;
 mod members;
 pub(super) mod status;
 

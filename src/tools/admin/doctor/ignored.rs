@@ -1,0 +1,49 @@
+//! Findings about settings that have no effect, so that messages are not kept as the operator expects.
+
+use super::Said;
+use super::examine::{Finding, Group, warning};
+
+impl Group<'_> {
+    pub(super) fn ignored(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            if let Some(keys) = listed(said, "costlyIgnoredKeys") {
+                let what = format!(
+                    "its file has keys about storing messages that are not in force: {keys}"
+                );
+                let advice = "its log says why at each start: correct or remove the keys, and see that its disk holds \
+                              the messages of fileReservedTime";
+                findings.push(warning(self.place(*member), what, advice));
+            }
+        }
+        let mut members = self.said.values();
+        if let Some(attributes) =
+            members.find_map(|(_, said)| listed(said, "ignoredTopicAttributes"))
+        {
+            let what = format!("topics have attributes without effect: {attributes}");
+            let advice = "all messages are kept for fileReservedTime; remove an attribute with raftmq admin \
+                          updateTopic -a -KEY";
+            findings.push(warning(self.name, what, advice));
+        }
+    }
+}
+
+fn listed<'a>(said: &'a Said, key: &str) -> Option<&'a str> {
+    said.runtime.get(key).map(String::as_str).filter(|list| !list.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::examine::Severity;
+    use super::super::examine::tests::with;
+
+    #[test]
+    fn keys_and_attributes_without_effect_are_warned_of() {
+        for (key, list) in [
+            ("costlyIgnoredKeys", "storePathCommitLog"),
+            ("ignoredTopicAttributes", "T:reserve.time"),
+        ] {
+            let finding = with(|said| drop(said.runtime.insert(key.into(), list.into())));
+            assert!(finding.severity == Severity::Warning && finding.what.ends_with(list));
+        }
+    }
+}
