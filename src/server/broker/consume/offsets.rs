@@ -84,9 +84,11 @@ fn commit_back(
         drop(timeout(ABANDONED_WITHIN, request.connection.closing()).await);
         let is_abandoned = request.connection.is_abandoned() && !core.is_stopping();
         let has_advanced = newest(&core, &key).is_some_and(|newest| from < newest);
-        match is_abandoned || has_advanced {
-            true => request.responder.respond(success()),
-            false => take(&core, request, key, offset, began),
+        match (is_abandoned, has_advanced) {
+            (true, _) => request.responder.respond(success()),
+            // The higher offset may never be committed, if this member is cut off.
+            (false, true) => take_late(&core, request, began),
+            (false, false) => take(&core, request, key, offset, began),
         }
     });
 }

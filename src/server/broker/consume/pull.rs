@@ -30,7 +30,7 @@ use super::parked_pull::Pull;
 use super::pull_filter;
 use crate::broker::answer::{Failure, refuse, respond};
 use crate::broker::core::Core;
-use crate::broker::forward::{forward_pull, no_leader};
+use crate::broker::forward::{forward_pull, is_forwarded, no_leader};
 use crate::broker::{long_names, repair_wait};
 
 /// The longest time for which a pull is held, whatever its client asks. The client's own time limit is thirty
@@ -121,7 +121,11 @@ fn refused(core: &Arc<Core>, request: Request, failure: Failure) {
             | response::INVALID_PARAMETER
             | response::SERVICE_NOT_AVAILABLE
     );
-    if !core.serving() && unknown_here && !crate::broker::forward::is_forwarded(&request.command) {
+    if !core.serving() && unknown_here {
+        if is_forwarded(&request.command) {
+            // A member that was just elected may not have applied its log yet.
+            return refuse(request.responder, &no_leader());
+        }
         let core = core.clone();
         // The request may be held for long, so it must not keep the connection's read buffer.
         let request = Request { command: request.command.detached(), ..request };

@@ -34,7 +34,16 @@ pub struct NamedMessage<'a> {
 
 impl NamedMessage<'_> {
     /// Checks the names, and returns the message's place among those in flight.
-    pub fn place(&self, core: &Core) -> Result<AckedBatch, Failure> {
+    pub async fn place(&self, core: &Core) -> Result<AckedBatch, Failure> {
+        if let Ok(place) = self.known_place(core) {
+            return Ok(place);
+        }
+        // A former leader does not know the messages that its successor has handed out.
+        core.read_barrier().await?;
+        self.known_place(core)
+    }
+
+    fn known_place(&self, core: &Core) -> Result<AckedBatch, Failure> {
         let NamedMessage { group, topic, queue_id, offset, extra_info } = *self;
         let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
         let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
@@ -77,7 +86,7 @@ pub async fn one(core: &Core, asked: &AckHeader) -> Outcome {
         offset: asked.offset,
         extra_info: &asked.extra_info,
     };
-    acknowledge(core, vec![named.place(core)?]).await?;
+    acknowledge(core, vec![named.place(core).await?]).await?;
     let is_late = ReceiptHandle::parse(&asked.extra_info).is_ok_and(|handle| {
         handle.pop_time_ms.saturating_add(handle.invisible_ms) <= core.replica.now_ms()
     });
@@ -95,7 +104,13 @@ pub async fn many(core: &Core, body: &BatchAckBody) -> Result<(), Failure> {
         let remark = format!("the request has {count} acks, but at most {BATCHES_MAX} are allowed");
         return Err(Failure::invalid(remark));
     }
-    let batches = body.acks.iter().map(|ack| place(core, ack)).collect::<Result<Vec<_>, _>>()?;
+    let places = || body.acks.iter().map(|ack| place(core, ack)).collect::<Result<Vec<_>, _>>();
+    let mut batches = places()?;
+    if batches.iter().any(Option::is_none) {
+        // A former leader does not know the topics that its successor has created.
+        core.read_barrier().await?;
+        batches = places()?;
+    }
     acknowledge(core, batches.into_iter().flatten().collect()).await
 }
 

@@ -33,7 +33,7 @@ pub async fn change(core: &Core, asked: &ChangeInvisibleTimeHeader) -> Result<Ch
     }
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let (offset, extra_info) = (asked.offset, &*asked.extra_info);
-    let message = NamedMessage { group, topic, queue_id, offset, extra_info }.place(core)?;
+    let message = NamedMessage { group, topic, queue_id, offset, extra_info }.place(core).await?;
     let (id, now_ms, invisible_ms) = (message.id(), core.replica.now_ms(), asked.invisible_ms);
     // A later time than the last one, so that no two batches of the queue have the same name.
     let pop_time_ms = now_ms.max(id.pop_time_ms.saturating_add(1));
