@@ -70,9 +70,11 @@ pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
     // Commits that are still collected would bring offsets back.
     core.consuming.commits.settled(None).await;
     let (mut commands, mut retry_topics) = (Vec::new(), Vec::new());
+    let mut topics = Vec::new();
     if clean_offset {
-        let topics = core.view.topics_of_group(group).into_iter();
-        retry_topics.extend(topics.filter_map(|topic| topic::pop_retry_topic(core, group, &topic)));
+        topics = core.view.topics_of_group(group);
+        retry_topics
+            .extend(topics.iter().filter_map(|topic| topic::pop_retry_topic(core, group, topic)));
     } else if core.view.level() < level::WHOLE_DELETIONS {
         // The deletion ends all flights. So the group goes back to the first message that it has not acknowledged.
         let first = core.view.with_state(|state| state.popped().first_in_flight(group));
@@ -80,6 +82,7 @@ pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
     }
     commands.push(Command::delete_group(group, clean_offset));
     let deleted = topic::delete_with_retries(core, commands, &retry_topics).await?;
+    topic::skip_shared_retries(core, topics.iter().map(|topic| (group, &**topic))).await?;
     if !deleted.is_empty() {
         core.registrar.tell_topics_now(&deleted).await;
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use raftmq_engine::state::{Command, level};
+use raftmq_engine::state::{Command, CommittedOffset, level};
 use raftmq_engine::{DEDUP_ATTRIBUTE, may_deduplicate};
 use raftmq_net::remoting::header::CreateTopicHeader;
 use raftmq_protocol::attributes::OF_TOPICS;
@@ -21,6 +21,7 @@ use raftmq_protocol::topic::{TopicConfig, TopicFilterType, permission};
 
 use super::attributes::{self, Attributes};
 use crate::broker::answer::{Failure, Outcome, success, success_json, success_with};
+use crate::broker::consume::backlog;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 
@@ -163,11 +164,12 @@ pub async fn delete(core: &Core, topic: &str) -> Outcome {
     refuse_light_queue(core, topic)?;
     // Commits that are still collected would count for the next topic of this name.
     core.consuming.commits.settled(None).await;
-    let groups = core.view.groups_of_topic(topic).into_iter();
+    let groups = core.view.groups_of_topic(topic);
     let retry_topics: Vec<_> =
-        groups.filter_map(|group| pop_retry_topic(core, &group, topic)).collect();
+        groups.iter().filter_map(|group| pop_retry_topic(core, group, topic)).collect();
     let mut topics =
         delete_with_retries(core, vec![Command::delete_topic(topic)], &retry_topics).await?;
+    skip_shared_retries(core, groups.iter().map(|group| (&**group, topic))).await?;
     topics.push(topic.into());
     tracing::info!(topic, "topic removed");
     core.registrar.tell_topics_now(&topics).await;
@@ -204,6 +206,29 @@ pub(super) async fn delete_with_retries(
         deleted.extend(existing);
     }
     Ok(deleted)
+}
+
+/// Moves groups behind the copies of a topic's messages in retry topics that had to stay for other groups.
+pub(super) async fn skip_shared_retries<'a>(
+    core: &Core,
+    popped: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Result<(), Failure> {
+    let mut ends = Vec::new();
+    for (group, topic) in popped {
+        let shared = core.view.with_state(|state| backlog::pop_retry_topic(state, group, topic));
+        let Some(shared) = shared.and_then(|name| core.view.topic(&name)) else { continue };
+        ends.extend((0..shared.config.queue_nums()).map(|queue_id| CommittedOffset {
+            group: group.to_owned(),
+            topic: shared.name.to_string(),
+            queue_id,
+            offset: core.view.max_offset(&shared.name, queue_id),
+        }));
+    }
+    if !ends.is_empty() {
+        // A reset also ends the flight of copies that the group has popped.
+        core.propose(Command::reset_offsets(ends)).await?;
+    }
+    Ok(())
 }
 
 /// The first and the next offset of each queue of a topic.

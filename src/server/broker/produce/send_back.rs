@@ -52,6 +52,10 @@ pub async fn take(
     if !record.body_is_intact() {
         return Err(not_there(header.offset));
     }
+    if core.view.topic(record.topic).is_none_or(|topic| position < topic.created_position.0) {
+        // Its topic was deleted, and perhaps created again.
+        return Err(not_there(header.offset));
+    }
     let origin_topic = record.property(RETRY_TOPIC).unwrap_or(record.topic);
     let named = header.origin_topic.as_deref().filter(|topic| !topic.is_empty());
     if named.is_some_and(|topic| topic != record.topic && topic != origin_topic) {
