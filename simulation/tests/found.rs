@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// (seed, what it found)
-const FOUND: [(u64, &str); 58] = [
+const FOUND: [(u64, &str); 60] = [
     (212, "the only voter of a group led before its term was durable"),
     (264, "a commit that came by a detour took a newer one back"),
     (698, "a durable file of members was read with the length of its successor"),
@@ -87,6 +87,8 @@ const FOUND: [(u64, &str); 58] = [
     ),
     (1_000_149, "raft did not start with a tail in memory that was smaller than an append"),
     (1_000_328, "a check took every lite topic to begin at zero, also after others were deleted"),
+    (1_000_989, "emptied members founded a group before the running one had reached a new name server"),
+    (1_001_056, "a send had no answer, because a follower filled up while it was catching up"),
 ];
 
 #[test]

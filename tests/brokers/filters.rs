@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raftmq_net::remoting::RemotingCommand;
+use raftmq_net::remoting::{Language, RemotingCommand};
 use raftmq_protocol::body::CheckClientBody;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -130,4 +130,31 @@ async fn expressions_are_refused_where_the_settings_say_so() {
         );
     }
     assert_eq!(ask.pull(at, "Orders", 0, 0).await.code, 0, "tags go on");
+}
+
+#[tokio::test]
+async fn a_restarted_member_filters_before_the_next_heartbeat_whatever_the_pull_says() {
+    let (mut cluster, ask) = (Cluster::start(1, "").await, Ask::new());
+    let by_go = |mut command: RemotingCommand| {
+        command.language = Language::GO;
+        command.ext_fields.insert("expressionType", "TAG");
+        command
+    };
+    let at = cluster.node(cluster.leader().await).address.clone();
+    for size in ["1", "2"] {
+        let command = send_command("Orders", 0, size, &format!("size\u{1}{size}"));
+        assert_eq!(ask.request(&at, command).await.code, 0);
+    }
+    let unknown = ask.request(&at, by_go(pull(None, 0, 0, 0))).await;
+    assert_eq!(unknown.code, response::SUBSCRIPTION_NOT_EXIST);
+    let by_tags = SubscriptionData::from_tags("Orders", "*", 6).unwrap();
+    for (subscription, expected) in [(sql("size = 2", 5), &["2"][..]), (by_tags, &["1", "2"])] {
+        let beat = ask.request(&cluster.node(0).address, by_go(heartbeat(subscription))).await;
+        assert_eq!(beat.code, 0);
+        cluster.kill(0);
+        cluster.restart(0).await;
+        let at = &cluster.node(cluster.leader().await).address;
+        let answer = ask.request(at, by_go(pull(None, 0, 0, 0))).await;
+        assert_eq!(bodies_of(&answer.body), expected, "{answer:?}");
+    }
 }

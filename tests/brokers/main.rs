@@ -27,5 +27,6 @@ mod steady;
 mod timers;
 mod traces;
 mod transactions;
+mod true_answers;
 mod upkeep;
 mod young_queues;

@@ -1,7 +1,9 @@
-//! A new group reaches the highest feature level however its first minutes go.
+//! A new group reaches the highest feature level however its first minutes go, and is not founded too early.
 
 use raftmq_protocol::code::response;
-use tokio::time::timeout;
+use raftmq_server::config::{Configuration as _, NamesrvConfig};
+use raftmq_server::namesrv::NameServer;
+use tokio::time::{Duration, Instant, timeout};
 
 use super::ask::{Ask, send_command};
 use super::cluster::{Cluster, LIMIT};
@@ -22,4 +24,19 @@ async fn sends_and_restarts_before_the_last_member_arrives_do_not_keep_the_level
     let taken =
         async { while ask.request(address, timer.clone()).await.code != response::SUCCESS {} };
     timeout(LIMIT, taken).await.expect("timers are taken");
+}
+
+#[tokio::test]
+async fn no_group_is_founded_while_a_new_name_server_expects_running_brokers() {
+    let (directory, started) = (tempfile::tempdir().unwrap(), Instant::now());
+    let kept = directory.path().join("kvConfig.json");
+    let text = format!(
+        "listenPort=0\nbindAddress=127.0.0.1\nrouteSettleMillis=4000\nkvConfigPath={}",
+        kept.display()
+    );
+    let server = NameServer::start(NamesrvConfig::from_text(&text).unwrap(), None).await.unwrap();
+    let cluster = Cluster::start(3, &server.local_addr().to_string()).await;
+    cluster.leader().await;
+    // The name server counts whole milliseconds.
+    assert!(started.elapsed() >= Duration::from_millis(3_998), "{:?}", started.elapsed());
 }

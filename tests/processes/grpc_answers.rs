@@ -29,7 +29,7 @@ struct Session {
     runtime: Runtime,
     channel: Channel,
     leader: Wire,
-    _cluster: Cluster,
+    cluster: Cluster,
 }
 
 fn named(name: &str) -> Option<Resource> {
@@ -47,7 +47,7 @@ impl Session {
         let runtime = Runtime::new().unwrap();
         let channel =
             runtime.block_on(Channel::connect(cluster.grpc_addresses()[(leader + 1) % 3]));
-        Session { runtime, channel, leader: cluster.connect(leader), _cluster: cluster }
+        Session { runtime, channel, leader: cluster.connect(leader), cluster }
     }
 
     fn call<R: prost::Message + Default>(
@@ -201,4 +201,31 @@ fn an_acknowledgement_after_the_invisible_time_fails() {
     assert_eq!((&*first.message_id, &*again.message_id), ("slow", "slow"));
     assert_eq!(session.acknowledge(&again), OK);
     assert_eq!(session.acknowledge(&first), INVALID_RECEIPT_HANDLE);
+}
+
+#[test]
+fn a_message_in_order_becomes_a_dead_letter_after_its_attempts_and_the_next_one_comes() {
+    let mut session = Session::start("", "FIFO");
+    session.cluster.admin(&[
+        "updateSubGroup",
+        "-c",
+        "RaftCluster",
+        "-g",
+        GROUP,
+        "-o",
+        "true",
+        "-r",
+        "0",
+    ]);
+    let in_order = || SystemProperties {
+        message_type: MessageType::Fifo.into(),
+        message_group: Some("account".to_owned()),
+        ..SystemProperties::default()
+    };
+    session.send("bad", in_order());
+    assert_eq!(session.await_messages("*")[0].message_id, "bad");
+    session.send("good", in_order());
+    let next = session.await_messages("*").into_iter().map(|message| message.message_id);
+    assert_eq!(Vec::from_iter(next), ["good"]);
+    assert_eq!(session.leader.max_offset(&format!("%DLQ%{GROUP}"), 0).unwrap(), 1);
 }

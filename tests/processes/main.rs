@@ -47,6 +47,7 @@ mod official_v5;
 mod paused;
 mod pop;
 mod pop_failovers;
+mod pop_retries;
 mod queue_locks;
 mod quickstart;
 mod rolling_upgrade;

@@ -290,7 +290,10 @@ pub fn shared_with_name_server(settings: &str) -> String {
 fn write_files(root: &Path, name_server: u16, [clients, peers, grpc]: [&[u16]; 3], settings: &str) {
     let kept = root.join("kvConfig.json");
     let shared = shared_with_name_server(settings);
-    let own = format!("listenPort={name_server}\nkvConfigPath={}\n{shared}\n", kept.display());
+    let own = format!(
+        "listenPort={name_server}\nkvConfigPath={}\nrouteSettleMillis=500\n{shared}\n",
+        kept.display()
+    );
     std::fs::write(root.join("namesrv.conf"), own).unwrap();
     let mut group = String::new();
     for (member, port) in peers.iter().enumerate() {

@@ -147,6 +147,15 @@ impl PopGroup<'_> {
 
     /// The messages of the topic that are in flight, as tools show them.
     pub fn in_flight(&self, wire: &mut Wire) -> i64 {
+        self.ahead_of_consumers(wire, "\"pullOffset\":")
+    }
+
+    /// The messages of the topic that are not acknowledged, as tools show them.
+    pub fn backlog(&self, wire: &mut Wire) -> i64 {
+        self.ahead_of_consumers(wire, "\"brokerOffset\":")
+    }
+
+    fn ahead_of_consumers(&self, wire: &mut Wire, field: &str) -> i64 {
         let ext = json!({"consumerGroup": self.group, "topic": self.topic});
         let answer = wire.call(GET_CONSUME_STATS, ext, b"").unwrap().succeeded().unwrap();
         // The table's keys are objects, which strict JSON does not have.
@@ -157,7 +166,7 @@ impl PopGroup<'_> {
                 .map(|value| value.split([',', '}']).next().unwrap().parse::<i64>().unwrap())
                 .sum()
         };
-        sum("\"pullOffset\":") - sum("\"consumerOffset\":")
+        sum(field) - sum("\"consumerOffset\":")
     }
 
     /// Says whether the group pulls or pops.
