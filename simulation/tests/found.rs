@@ -87,7 +87,10 @@ const FOUND: [(u64, &str); 60] = [
     ),
     (1_000_149, "raft did not start with a tail in memory that was smaller than an append"),
     (1_000_328, "a check took every lite topic to begin at zero, also after others were deleted"),
-    (1_000_989, "emptied members founded a group before the running one had reached a new name server"),
+    (
+        1_000_989,
+        "emptied members founded a group before the running one had reached a new name server",
+    ),
     (1_001_056, "a send had no answer, because a follower filled up while it was catching up"),
 ];
 
