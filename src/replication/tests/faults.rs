@@ -118,6 +118,22 @@ async fn while_both_followers_are_full_nobody_waits_and_one_with_room_is_enough(
     assert!(cluster.fatal.lock().is_empty());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entries_in_flight_that_no_follower_has_room_for_are_answered() {
+    let settings =
+        Settings { segment_bytes: 64 << 10, entry_bytes_target: 4 << 10, ..Settings::default() };
+    let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
+    cluster.start_all().await;
+    let leader = cluster.leader().await;
+    cluster.handle(leader).read_index().await.unwrap();
+    (1..=3).filter(|id| *id != leader).for_each(|id| cluster.disk(id).set_capacity_bytes(Some(0)));
+    // Each fills a segment, and the followers have no reserve.
+    let appends = (0..16).map(|value| cluster.append(leader, value, 50_000));
+    let answers = within("all answers", futures_util::future::join_all(appends)).await;
+    assert!(answers.iter().any(Result::is_err));
+    assert!(cluster.handle(leader).status().borrow().serving);
+}
+
 /// The member that waits cannot even acknowledge what it has, so the leader must not count on its disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_waits_for_a_member_that_found_no_room_while_it_caught_up() {
