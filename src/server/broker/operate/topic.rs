@@ -215,7 +215,11 @@ pub(super) async fn skip_shared_retries<'a>(
 ) -> Result<(), Failure> {
     let mut ends = Vec::new();
     for (group, topic) in popped {
-        let shared = core.view.with_state(|state| backlog::pop_retry_topic(state, group, topic));
+        // After an earlier deletion, the group has an offset in the retry topic only.
+        let shared = match topic.starts_with(&names::pop_retry_topic(group, "")) {
+            true => Some(topic.into()),
+            false => core.view.with_state(|state| backlog::pop_retry_topic(state, group, topic)),
+        };
         let Some(shared) = shared.and_then(|name| core.view.topic(&name)) else { continue };
         ends.extend((0..shared.config.queue_nums()).map(|queue_id| CommittedOffset {
             group: group.to_owned(),
