@@ -263,7 +263,7 @@ async fn a_groups_attributes_are_changed_one_by_one() {
             r#"{"-lite.bind.topic":"","+priority.factor":"3"}"#,
             r#""attributes":{"priority.factor":"3"}"#,
         ),
-        ("{}", r#""attributes":{"b":"3"}"#),
+        ("{}", r#""attributes":{"priority.factor":"3"}"#),
     ];
     for (change, expected) in changes {
         let body = format!(r#"{{"groupName":"g1","attributes":{change}}}"#);

@@ -1,9 +1,9 @@
 //! Reads RocketMQ's properties files into typed settings.
 //!
-//! Every key is one row of a table (`broker.rs`, `settings.rs`, `namesrv.rs`). The row defines the typed field, the range check and
-//! the entry in the reference under `conf/`, and makes the key known, so that unknown keys get a warning. Files of
-//! RocketMQ users work unchanged: keys that have no effect here are logged and skipped. Only a key that would be
-//! unsafe to skip is refused.
+//! Every key is one row of a table (`broker.rs`, `settings.rs`, `namesrv.rs`). The row defines the typed field, the
+//! range check and the entry in the reference under `conf/`, and makes the key known, so that unknown keys get a
+//! warning. Files of RocketMQ users work unchanged: keys that have no effect here are logged and skipped. Only a key
+//! that would be unsafe to skip is refused.
 //!
 //! Invariant: a configuration that was read satisfies every rule between its keys.
 

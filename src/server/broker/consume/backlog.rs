@@ -1,6 +1,6 @@
 //! What a consumer group has not consumed. `consumerProgress`, the metrics and the console all count it here.
 //!
-//! Invariant: a message counts until it is acknowledged or committed, whether it is in flight or waits in a retry topic.
+//! Invariant: a message counts until it is acknowledged or committed, also in flight and in a retry topic.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
