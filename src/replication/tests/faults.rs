@@ -123,14 +123,18 @@ async fn entries_in_flight_that_no_follower_has_room_for_are_answered() {
     let settings =
         Settings { segment_bytes: 64 << 10, entry_bytes_target: 4 << 10, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
-    cluster.start_all().await;
+    for id in 1..=3 {
+        let (log, options) = cluster.mended_log(id).await.unwrap();
+        log.set_reserve_bytes(RESERVE_BYTES);
+        cluster.start_on(id, Shared::default(), log, options).await;
+    }
     let leader = cluster.leader().await;
     cluster.handle(leader).read_index().await.unwrap();
     (1..=3).filter(|id| *id != leader).for_each(|id| cluster.disk(id).set_capacity_bytes(Some(0)));
-    // Each fills a segment, and the followers have no reserve.
+    // They are proposed before the leader knows of the disks, and are more than the followers' reserves hold.
     let appends = (0..16).map(|value| cluster.append(leader, value, 50_000));
     let answers = within("all answers", futures_util::future::join_all(appends)).await;
-    assert!(answers.iter().any(Result::is_err));
+    assert!(answers.iter().any(Result::is_err), "{answers:?}");
     assert!(cluster.handle(leader).status().borrow().serving);
 }
 
