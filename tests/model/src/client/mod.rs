@@ -1,0 +1,254 @@
+//! A client of both protocols. It finds the leader, and tells refusals from unknown outcomes.
+//!
+//! Invariant: when a call returns, none of its attempts can still have an effect. After an unknown outcome the client
+//! waits for [`Setup::linger_ms`] to make that so.
+
+mod grpc;
+mod remoting;
+
+use crate::model::{Judged, Outcome, Refusal, Span, violation};
+use crate::names::Names;
+use crate::wire::proto::Proto;
+use crate::wire::record::{Properties, Record};
+use crate::{Cluster, Frame, GrpcCall, Setup};
+
+pub use self::remoting::{TOOLS_GROUP, pull_request};
+
+const GET_BROKER_CLUSTER_INFO: i32 = 106;
+const GRPC_OK: i32 = 20_000;
+const MESSAGE_NOT_FOUND: i32 = 40_401;
+/// Codes after which a client tries again: busy, not replicated in time, no leader, flow control.
+const UNKNOWN_CODES: [i32; 11] = [2, 10, 11, 12, 14, 215, 42_900, 50_002, 50_400, 50_401, 50_402];
+/// Codes of any other failure. They are refusals, unless a fault explains them.
+const INTERNAL_CODES: [i32; 2] = [1, 50_001];
+
+const TIMEOUT_MS: i64 = 10_000;
+/// A front end sends a request again that has no answer after this time.
+const REPEATED_AFTER_MS: i64 = 2_000;
+/// The shortest long poll of gRPC, and how much longer a front end waits for the broker's answer.
+const POLL_MS: i64 = 5_000;
+const POLL_MARGIN_MS: i64 = 1_000;
+const RETRY_PAUSE_MS: i64 = 300;
+/// A cluster that leaves more calls of one sequence without an answer does not work.
+const UNKNOWN_MAX: u32 = 30;
+
+/// A popped message, and what acknowledges it.
+#[derive(Debug, Clone)]
+pub struct Delivery {
+    pub record: Record,
+    pub handle: String,
+}
+
+/// A message for either protocol. Its properties are those of remoting.
+pub struct Outgoing {
+    pub body: String,
+    pub properties: Properties,
+}
+
+pub struct Client<'a, C> {
+    pub cluster: &'a C,
+    pub setup: &'a Setup,
+    pub names: Names,
+    broker_name: String,
+    /// The members' addresses, the leader first.
+    members: Vec<String>,
+    found_ms: Option<i64>,
+    /// Chooses the member and the front end for calls that any of them takes.
+    turn: usize,
+    /// The calls whose outcome is unknown, and when the last doubt ended.
+    pub unknown: u32,
+    pub doubted_ms: i64,
+}
+
+impl<'a, C: Cluster> Client<'a, C> {
+    pub fn new(cluster: &'a C, setup: &'a Setup, names: Names, turn: usize) -> Client<'a, C> {
+        let (broker_name, members) = (String::new(), Vec::new());
+        Client {
+            cluster,
+            setup,
+            names,
+            broker_name,
+            members,
+            found_ms: None,
+            turn,
+            unknown: 0,
+            doubted_ms: 0,
+        }
+    }
+
+    pub fn since(&self, from_ms: i64) -> Span {
+        Span { from_ms, to_ms: self.cluster.now_ms() }
+    }
+
+    /// Asks the name server for the members, unless the last answer still holds.
+    async fn find_members(&mut self) -> Judged {
+        let began_ms = self.cluster.now_ms();
+        if self.found_ms.is_some_and(|at_ms| !self.cluster.was_disturbed_since(at_ms)) {
+            return Ok(());
+        }
+        loop {
+            let (request, asked_ms) = (Frame::new(GET_BROKER_CLUSTER_INFO), self.cluster.now_ms());
+            let answer = self.cluster.remoting(&self.setup.name_server, &request, TIMEOUT_MS).await;
+            let info = answer.unwrap_or_default().json();
+            let group = info["brokerAddrTable"].as_object().and_then(|all| all.iter().next());
+            if let Some((name, group)) =
+                group.filter(|(_, all)| all["brokerAddrs"]["0"].is_string())
+            {
+                let addresses = group["brokerAddrs"].as_object().into_iter().flatten();
+                self.members =
+                    addresses.filter_map(|(_, one)| Some(one.as_str()?.to_owned())).collect();
+                (self.broker_name, self.found_ms) = (name.clone(), Some(asked_ms));
+            }
+            if !self.members.is_empty() {
+                return Ok(());
+            }
+            if self.cluster.now_ms() > began_ms + self.setup.patience_ms {
+                return violation("no-route", "the name server names no leader");
+            }
+            self.cluster.sleep(RETRY_PAUSE_MS).await;
+        }
+    }
+
+    fn is_unknown(&self, code: i32, began_ms: i64) -> bool {
+        UNKNOWN_CODES.contains(&code)
+            || (INTERNAL_CODES.contains(&code) && self.cluster.was_disturbed_since(began_ms))
+    }
+
+    /// One attempt. Codes in `successes` count like 0.
+    async fn attempt(
+        &mut self,
+        request: &Frame,
+        member: usize,
+        successes: &[i32],
+    ) -> Judged<Outcome<Frame>> {
+        self.find_members().await?;
+        let (address, began_ms) =
+            (&self.members[member % self.members.len()], self.cluster.now_ms());
+        let answer = self.cluster.remoting(address, request, TIMEOUT_MS).await;
+        let answer = answer.filter(|answer| !self.is_unknown(answer.code, began_ms));
+        let answer = answer.map(|answer| match answer.code {
+            code if code == 0 || successes.contains(&code) => Ok(answer),
+            code => Err(Refusal { code, remark: answer.remark }),
+        });
+        if answer.is_none() {
+            self.found_ms = None;
+        }
+        Ok(Outcome { span: self.since(began_ms), doubt: None, answer })
+    }
+
+    /// Notes that the call may have had effects that its answer does not show.
+    async fn doubt<T>(&mut self, outcome: &mut Outcome<T>, lingers: bool) -> Judged {
+        if outcome.answer.is_none() {
+            (self.unknown, self.turn) = (self.unknown + 1, self.turn + 1);
+        }
+        if self.unknown > UNKNOWN_MAX {
+            return violation(
+                "no-answers",
+                format!("{} calls have an unknown outcome", self.unknown),
+            );
+        }
+        if lingers {
+            self.cluster.sleep(self.setup.linger_ms).await;
+        }
+        outcome.doubt = Some(self.since(outcome.span.from_ms));
+        self.doubted_ms = self.cluster.now_ms();
+        Ok(())
+    }
+
+    /// A request with an effect, to any member.
+    async fn write(&mut self, request: &Frame, successes: &[i32]) -> Judged<Outcome<Frame>> {
+        self.write_to(self.turn, request, successes).await
+    }
+
+    async fn write_to(
+        &mut self,
+        member: usize,
+        request: &Frame,
+        successes: &[i32],
+    ) -> Judged<Outcome<Frame>> {
+        let mut outcome = self.attempt(request, member, successes).await?;
+        if outcome.answer.is_none() {
+            self.doubt(&mut outcome, true).await?;
+        }
+        Ok(outcome)
+    }
+
+    /// A request without an effect, to the leader. It is repeated until it has an answer.
+    pub async fn read(&mut self, request: &Frame, successes: &[i32]) -> Judged<Outcome<Frame>> {
+        let began_ms = self.cluster.now_ms();
+        loop {
+            let outcome = self.attempt(request, 0, successes).await?;
+            if outcome.answer.is_some() {
+                return Ok(outcome);
+            }
+            if self.cluster.now_ms() > began_ms + TIMEOUT_MS + self.setup.patience_ms {
+                return violation("no-answers", format!("request {} gets none", request.code));
+            }
+            self.cluster.sleep(RETRY_PAUSE_MS).await;
+        }
+    }
+
+    /// An operator's request, to the leader. It is repeated until it has an answer.
+    pub async fn insist(&mut self, request: &Frame) -> Judged<Outcome<Frame>> {
+        let began_ms = self.cluster.now_ms();
+        let mut doubt = None;
+        loop {
+            let outcome = self.write_to(0, request, &[]).await?;
+            doubt = outcome.doubt.map(|_| self.since(began_ms)).or(doubt);
+            if outcome.answer.is_none() {
+                continue;
+            }
+            // The member that serves the next pull may be a former leader that has not applied the change yet.
+            if self.cluster.was_disturbed_since(outcome.span.from_ms) {
+                self.cluster.sleep(self.setup.linger_ms).await;
+            }
+            return Ok(Outcome { doubt, ..outcome });
+        }
+    }
+
+    async fn grpc_attempt(
+        &self,
+        client: &str,
+        method: &'static str,
+        request: Proto,
+    ) -> Option<Vec<Proto>> {
+        let timeout_ms = TIMEOUT_MS + POLL_MS;
+        let metadata = vec![
+            ("x-mq-client-id", client.to_owned()),
+            ("x-mq-language", "JAVA".to_owned()),
+            ("x-mq-client-version", "5.2.2".to_owned()),
+            ("grpc-timeout", format!("{timeout_ms}m")),
+        ];
+        let call = GrpcCall { method, metadata, request: request.0, timeout_ms };
+        let address = &self.setup.grpc[self.turn % self.setup.grpc.len()];
+        Some(self.cluster.grpc(address, call).await?.into_iter().map(Proto).collect())
+    }
+
+    /// A gRPC call of the client with this id. Each response has its status in field 1.
+    async fn call(
+        &mut self,
+        client: &str,
+        method: &'static str,
+        request: Proto,
+    ) -> Judged<Outcome<Vec<Proto>>> {
+        let began_ms = self.cluster.now_ms();
+        let responses = self.grpc_attempt(client, method, request).await;
+        let (span, is_receive) = (self.since(began_ms), method == "ReceiveMessage");
+        let answer = responses.and_then(|responses| {
+            let status = responses.iter().find_map(|response| response.all(1).next())?;
+            match status.number(1) as i32 {
+                code if self.is_unknown(code, began_ms) => None,
+                GRPC_OK => Some(Ok(responses)),
+                MESSAGE_NOT_FOUND if is_receive => Some(Ok(responses)),
+                code => Some(Err(Refusal { code, remark: status.text(2) })),
+            }
+        });
+        let usual_ms = if is_receive { POLL_MS + POLL_MARGIN_MS } else { REPEATED_AFTER_MS };
+        let lingers = answer.is_none() || span.to_ms - began_ms >= usual_ms;
+        let mut outcome = Outcome { span, doubt: None, answer };
+        if lingers || self.cluster.was_disturbed_since(began_ms) {
+            self.doubt(&mut outcome, lingers).await?;
+        }
+        Ok(outcome)
+    }
+}

@@ -1,0 +1,186 @@
+//! The reference: what a cluster may answer. It has no I/O and no clock.
+//!
+//! The model has two layers. [`queues`] says which messages may and must enter a topic's queues. The player reads these
+//! queues, so [`readers`] and [`leases`] can say what a group may and must get from their exact contents.
+//!
+//! Invariant: where timing or an unknown outcome leaves several possibilities, the model keeps all of them. So it
+//! accepts every answer of a correct cluster.
+
+mod leases;
+mod ordered;
+mod outcome;
+mod queues;
+mod readers;
+mod returns;
+#[cfg(test)]
+mod tests;
+mod waiting;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+pub use self::leases::LeaseId;
+pub use self::outcome::{Outcome, Refusal, Span};
+pub use self::queues::Stored;
+use self::queues::{Sent, TopicState};
+use self::readers::Reader;
+pub use self::readers::{Figures, Pulled};
+use self::returns::Return;
+use crate::call::{Attribute, Group, GroupSettings, Message, Topic};
+use crate::names::Names;
+
+/// The most attempts that one doubt may hide: a gRPC front end repeats a request until its deadline.
+const REPEATS_MAX: u32 = 16;
+
+/// An answer that the model does not allow.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Violation {
+    /// A short name of what went wrong, the same in all sequences.
+    pub rule: String,
+    /// What was seen.
+    pub text: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.rule, self.text)
+    }
+}
+
+/// After an error the model no longer knows the cluster's state, so the sequence ends.
+pub type Judged<T = ()> = Result<T, Violation>;
+
+pub fn violation<T>(rule: impl Into<String>, text: impl Into<String>) -> Judged<T> {
+    Err(Violation { rule: rule.into(), text: text.into() })
+}
+
+/// Whether a call may succeed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Allowed {
+    Yes,
+    No,
+    /// It must be refused with this code, on which clients act.
+    NoWith(i32),
+    /// Both answers are true. Two brokers can still be compared.
+    Either,
+    /// The answer depends on timing or on an unknown outcome.
+    Open,
+}
+
+/// A number that is only known to lie between two others.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Bounds {
+    least: u32,
+    most: u32,
+}
+
+impl Bounds {
+    fn exactly(number: u32) -> Bounds {
+        Bounds { least: number, most: number }
+    }
+
+    fn union(self, other: Bounds) -> Bounds {
+        Bounds { least: self.least.min(other.least), most: self.most.max(other.most) }
+    }
+
+    fn contains(self, number: u32) -> bool {
+        (self.least..=self.most).contains(&number)
+    }
+}
+
+pub struct Model {
+    names: Names,
+    topics: BTreeMap<Topic, TopicState>,
+    groups: BTreeMap<Group, GroupSettings>,
+    sent: BTreeMap<Message, Sent>,
+    readers: BTreeMap<(Group, Topic), Reader>,
+    returns: Vec<Return>,
+    /// Violations after which the sequence can go on.
+    pub noted: Vec<Violation>,
+    /// The code of each answer, 0 for success, with the case in which it was given.
+    pub answers: Vec<(String, i32)>,
+}
+
+impl Model {
+    pub fn new(names: Names) -> Model {
+        Model {
+            names,
+            topics: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            sent: BTreeMap::new(),
+            readers: BTreeMap::new(),
+            returns: Vec::new(),
+            noted: Vec::new(),
+            answers: Vec::new(),
+        }
+    }
+
+    pub fn note(&mut self, judged: Judged) {
+        self.noted.extend(judged.err());
+    }
+
+    /// Checks whether a call succeeded or was refused as it should in this case.
+    fn verdict<T>(&mut self, case: &str, allowed: Allowed, outcome: &Outcome<T>) -> Judged {
+        let Some(answer) = &outcome.answer else { return Ok(()) };
+        let refusal = answer.as_ref().err();
+        if allowed != Allowed::Open && outcome.doubt.is_none() {
+            self.answers.push((case.to_owned(), refusal.map_or(0, |refusal| refusal.code)));
+        }
+        match (allowed, refusal) {
+            (Allowed::No | Allowed::NoWith(_), None) => {
+                violation(format!("{case}-accepted"), "the answer is success")
+            }
+            (Allowed::Yes, Some(Refusal { code, remark })) => {
+                violation(format!("{case}-refused"), format!("code {code}: {remark}"))
+            }
+            (Allowed::NoWith(wanted), Some(Refusal { code, remark })) if *code != wanted => {
+                violation(format!("{case}-code"), format!("{code}, not {wanted}: {remark}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the answer to a call that has no reason to fail.
+    pub fn must_succeed<T>(&mut self, case: &str, outcome: &Outcome<T>) -> Judged {
+        self.verdict(case, Allowed::Yes, outcome)
+    }
+
+    pub fn group(&self, group: Group) -> Option<GroupSettings> {
+        self.groups.get(&group).copied()
+    }
+
+    pub fn set_group(&mut self, group: Group, settings: GroupSettings) {
+        self.groups.insert(group, settings);
+        for reader in self.readers_of(group) {
+            reader.allow_retries(settings.retries);
+        }
+    }
+
+    pub fn delete_group(&mut self, group: Group, with_offsets: bool, span: Span) {
+        self.groups.remove(&group);
+        for reader in self.readers_of(group) {
+            if with_offsets {
+                reader.forget("group-deletion", span);
+            } else if group == Group::Ordered {
+                reader.release_all();
+            }
+            // Without a group there is no limit.
+            reader.allow_retries(u32::MAX);
+        }
+    }
+
+    fn readers_of(&mut self, group: Group) -> impl Iterator<Item = &mut Reader> {
+        self.readers.iter_mut().filter(move |(key, _)| key.0 == group).map(|(_, reader)| reader)
+    }
+
+    /// `shown` is the attribute's value as the broker reports it afterwards.
+    pub fn attribute<T>(&mut self, wanted: Attribute, outcome: &Outcome<T>, shown: Option<&str>) {
+        let Attribute { key, value, has_effect, .. } = wanted;
+        let allowed = if has_effect { Allowed::Yes } else { Allowed::No };
+        let verdict = self.verdict(&format!("attribute-{key}={value}"), allowed, outcome);
+        self.note(verdict);
+        if shown != outcome.success().map(|_| value) {
+            self.note(violation("attribute-shown", format!("{key} is shown as {shown:?}")));
+        }
+    }
+}

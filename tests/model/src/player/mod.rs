@@ -1,0 +1,177 @@
+//! Plays a sequence against a cluster, and lets the model judge each answer.
+//!
+//! A broker may be late, so a consumer asks again until it has what the model says is due. That also makes a sequence
+//! play nearly the same on every broker.
+//!
+//! Invariant: a sequence without a violation has accounted for every acknowledged message.
+
+mod account;
+mod consume;
+mod look;
+mod operate;
+mod produce;
+
+use std::collections::BTreeMap;
+
+use crate::call::{Call, Group, Message, Pop, Send, Topic};
+use crate::client::{Client, Delivery};
+use crate::model::{Judged, LeaseId, Model, Stored};
+use crate::names::Names;
+use crate::wire::record::{Properties, Record};
+use crate::{Cluster, Setup, Violation};
+
+/// The pause before a consumer asks again for something that is due.
+const POLL_PAUSE_MS: i64 = 250;
+
+/// What a sequence has shown. Calls are counted from 0, and the final accounting counts as one more.
+#[derive(Debug, Clone, Default)]
+pub struct Report {
+    /// How many calls were made. A violation may end a sequence early.
+    pub played: usize,
+    /// Each violation with its call.
+    pub violations: Vec<(usize, Violation)>,
+    /// Each answer whose code does not depend on timing: the call, the model's case, and the code or 0.
+    pub answers: Vec<(usize, String, i32)>,
+    /// The properties of each message as applications have seen it, by who got it and how.
+    pub views: BTreeMap<String, Properties>,
+    /// How many requests had an unknown outcome.
+    pub unknown: u32,
+}
+
+/// A message that a consumer has popped.
+#[derive(Clone)]
+struct Holding {
+    pop: Pop,
+    message: Message,
+    lease: LeaseId,
+    delivery: Delivery,
+}
+
+struct Player<'a, C> {
+    client: Client<'a, C>,
+    model: Model,
+    names: Names,
+    report: Report,
+    /// The answers to sends, which transactions and recalls need, and the time of a timer.
+    receipts: BTreeMap<Message, (Send, Stored, i64)>,
+    holdings: Vec<Holding>,
+    /// The last record of each message that a group has pulled.
+    pulled: BTreeMap<(Group, Message), Record>,
+    /// Where a running consumer pulls next.
+    positions: BTreeMap<(Group, Topic, usize), i64>,
+    /// How far a group's retry topic (false) and its dead letters (true) have been read.
+    side_positions: BTreeMap<(Group, bool), i64>,
+    /// The groups that have received by gRPC, and until when a front end may go by their earlier settings.
+    grpc_groups: BTreeMap<Group, i64>,
+    /// The version of the last subscription.
+    version: i64,
+}
+
+/// Plays the calls under names that begin with `prefix`, and removes these names afterwards.
+///
+/// The prefix consists of letters and digits, ends with `-`, and must not have been used in the cluster before.
+pub async fn play<C: Cluster>(
+    cluster: &C,
+    setup: &Setup,
+    prefix: String,
+    calls: &[Call],
+) -> Report {
+    let names = Names { prefix };
+    let turn = (names.hash() >> 40) as usize;
+    let mut player = Player {
+        client: Client::new(cluster, setup, names.clone(), turn),
+        model: Model::new(names.clone()),
+        names,
+        report: Report::default(),
+        receipts: BTreeMap::new(),
+        holdings: Vec::new(),
+        pulled: BTreeMap::new(),
+        positions: BTreeMap::new(),
+        side_positions: BTreeMap::new(),
+        grpc_groups: BTreeMap::new(),
+        version: 0,
+    };
+    for index in 0..=calls.len() {
+        let judged = match calls.get(index) {
+            Some(call) => player.make(*call).await,
+            None => player.account().await,
+        };
+        let (Player { model, report, .. }, has_failed) = (&mut player, judged.is_err());
+        report.played = calls.len().min(index + 1);
+        report.answers.extend(model.answers.drain(..).map(|(case, code)| (index, case, code)));
+        report.violations.extend(model.noted.drain(..).chain(judged.err()).map(|one| (index, one)));
+        if has_failed {
+            break;
+        }
+        player.sleep(setup.pause_ms).await;
+    }
+    player.report.unknown = player.client.unknown;
+    let cleaned = player.clean_up(calls).await;
+    player.report.violations.extend(cleaned.err().map(|one| (calls.len(), one)));
+    player.report
+}
+
+impl<C: Cluster> Player<'_, C> {
+    async fn make(&mut self, call: Call) -> Judged {
+        match call {
+            Call::Topic(topic, settings) => self.set_topic(topic, settings).await,
+            Call::DeleteTopic(topic) => self.delete_topic(topic).await,
+            Call::Group(group, settings) => self.set_group(group, settings).await,
+            Call::DeleteGroup { group, with_offsets } => {
+                self.delete_group(group, with_offsets).await
+            }
+            Call::Attribute(attribute) => self.attribute(attribute).await,
+            Call::Send(send) => self.send(send, Properties::new()).await,
+            Call::Relay { held, copy, topic } => self.relay(held, copy, topic).await,
+            Call::End { message, commits } => self.end(message, commits).await,
+            Call::Recall(message) => self.recall(message).await,
+            Call::Pull(pull) => self.pull(pull).await,
+            Call::SendBack { group, message, level } => self.send_back(group, message, level).await,
+            Call::PullRetries(group) => self.await_returns(group).await,
+            Call::Pop(pop) => self.pop(pop).await,
+            Call::Ack(held) => self.ack(self.holding(held)).await,
+            Call::Change { held, invisible_ms } => self.change(held, invisible_ms).await,
+            Call::Bury(held) => self.bury(held).await,
+            Call::Reset { group, topic, target } => self.reset(group, topic, target).await,
+            Call::Progress { group, topic } => self.progress(group, topic).await,
+            Call::Wait { duration_ms } => {
+                self.sleep(duration_ms).await;
+                Ok(())
+            }
+        }
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.client.cluster.now_ms()
+    }
+
+    async fn sleep(&self, duration_ms: i64) {
+        if duration_ms > 0 {
+            self.client.cluster.sleep(duration_ms).await;
+        }
+    }
+
+    async fn sleep_until(&self, time_ms: i64) {
+        self.sleep(time_ms - self.now_ms()).await;
+    }
+
+    /// Whether to ask again because a check fails for something that is due since that time. It pauses first. When
+    /// the patience is over, the failure counts.
+    async fn asks_again(&self, check: Judged, due_ms: i64) -> Judged<bool> {
+        let Err(violation) = check else { return Ok(false) };
+        let late_ms = self.now_ms() - due_ms.max(self.client.doubted_ms);
+        if late_ms > self.client.setup.patience_ms {
+            return Err(violation);
+        }
+        self.sleep((late_ms.abs() / 2).clamp(POLL_PAUSE_MS, 8 * POLL_PAUSE_MS)).await;
+        Ok(true)
+    }
+
+    /// Notes how an application has seen a message.
+    fn view(&mut self, how: String, record: &Record) {
+        let mut properties = record.properties.clone();
+        properties.insert("attempt".to_owned(), record.attempt.to_string());
+        let message = record.body.strip_prefix(&self.names.prefix).unwrap_or_default();
+        self.report.views.entry(format!("{message} {how}")).or_insert(properties);
+    }
+}

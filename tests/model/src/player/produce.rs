@@ -1,0 +1,98 @@
+//! Producers' calls: sends, decisions about transactions, recalls.
+
+use super::Player;
+use crate::Cluster;
+use crate::call::{Front, Held, Kind, Message, Send, TIMER_MS, Topic};
+use crate::client::Outgoing;
+use crate::model::Judged;
+use crate::wire::record::Properties;
+
+/// Beyond the limits of brokers and proxies.
+const TOO_LATE_MS: i64 = 30 * 86_400_000;
+const NO_QUEUE: usize = 9;
+
+impl<C: Cluster> Player<'_, C> {
+    /// The message has the `inherited` properties, unless its own replace them.
+    pub(super) async fn send(&mut self, mut send: Send, inherited: Properties) -> Judged {
+        let queues = self.model.ends(send.topic).len().max(1);
+        send.queue = if send.kind == Kind::NoQueue { NO_QUEUE } else { send.queue % queues };
+        let began_ms = self.now_ms();
+        let mut special = Vec::new();
+        match send.kind {
+            Kind::Fifo => special.push(("__SHARDINGKEY", "key".to_owned())),
+            Kind::Level(level) => special.push(("DELAY", level.to_string())),
+            Kind::Timer => special.push(("TIMER_DELIVER_MS", (began_ms + TIMER_MS).to_string())),
+            Kind::TooLate => {
+                special.push(("TIMER_DELIVER_MS", (began_ms + TOO_LATE_MS).to_string()))
+            }
+            Kind::EmptyFields => {
+                special.extend(["TAGS", "KEYS", "color"].map(|name| (name, String::new())))
+            }
+            Kind::Cancel(timer) => {
+                let Some((_, _, due_ms)) = self.receipts.get(&timer) else { return Ok(()) };
+                // After that time it would be an ordinary message.
+                if *due_ms < began_ms + TIMER_MS / 2 {
+                    return Ok(());
+                }
+                special.push(("TIMER_DELIVER_MS", due_ms.to_string()));
+                special.push(("TIMER_DEL_UNIQKEY", self.names.unique_key(timer)));
+            }
+            _ => {}
+        }
+        let outgoing = |message| {
+            let body = self.names.body(message);
+            let usual = [
+                ("UNIQ_KEY", Some(self.names.unique_key(message))),
+                ("KEYS", Some(body.clone())),
+                ("WAIT", Some("true".to_owned())),
+                ("TAGS", send.labels.tag.map(str::to_owned)),
+                ("color", send.labels.color.map(str::to_owned)),
+            ];
+            let own = usual.into_iter().filter_map(|(name, value)| Some((name, value?)));
+            let mut properties = inherited.clone();
+            properties
+                .extend(own.chain(special.clone()).map(|(name, value)| (name.to_owned(), value)));
+            Outgoing {
+                body: if send.kind == Kind::NoBody { String::new() } else { body },
+                properties,
+            }
+        };
+        let messages = Vec::from_iter(send.messages().map(outgoing));
+        let outcome = match send.front {
+            Front::Remoting => self.client.send(&send, messages).await?,
+            Front::Grpc => self.client.grpc_send(&send, &messages[0]).await?,
+        };
+        if let Some(stored) = outcome.success() {
+            self.receipts.insert(send.message, (send, stored.clone(), began_ms + TIMER_MS));
+        }
+        self.model.send(send, began_ms, &outcome)
+    }
+
+    /// Only a remoting consumer has the properties, and can send the very object that it got.
+    pub(super) async fn relay(&mut self, held: Held, copy: Message, topic: Topic) -> Judged {
+        let holding = self.holding(held).filter(|holding| holding.pop.front == Front::Remoting);
+        let (Some(holding), Some((send, ..))) = (holding, self.receipts.get(&held.message)) else {
+            return Ok(());
+        };
+        let send = Send { message: copy, topic, front: Front::Remoting, ..*send };
+        self.send(send, holding.delivery.record.properties).await
+    }
+
+    pub(super) async fn end(&mut self, message: Message, commits: bool) -> Judged {
+        let Some((send, half, _)) = self.receipts.get(&message) else { return Ok(()) };
+        let outcome = match send.front {
+            Front::Remoting => self.client.end(send, half, commits).await?,
+            Front::Grpc => self.client.grpc_end(send, half, commits).await?,
+        };
+        self.model.end(message, commits, &outcome)
+    }
+
+    pub(super) async fn recall(&mut self, message: Message) -> Judged {
+        let Some((send, timer, _)) = self.receipts.get(&message) else { return Ok(()) };
+        let outcome = match send.front {
+            Front::Remoting => self.client.recall(send.topic, timer).await?,
+            Front::Grpc => self.client.grpc_recall(send.topic, timer).await?,
+        };
+        self.model.recall(message, &outcome)
+    }
+}

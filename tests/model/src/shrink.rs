@@ -1,0 +1,55 @@
+//! Reduces a failing sequence to the calls that it needs.
+//!
+//! A try takes real seconds, most of them waits. So each round makes all its tries at once.
+//!
+//! Invariant: the result has failed as it stands.
+
+use futures_util::future::join_all;
+
+/// Removes items from a list that fails, until no single one can go.
+pub async fn shrink<T, F>(mut kept: Vec<T>, fails: impl Fn(Vec<T>) -> F) -> Vec<T>
+where
+    T: Clone,
+    F: Future<Output = bool>,
+{
+    loop {
+        let without = |gone: &[usize]| {
+            let others = kept.iter().enumerate().filter(|(index, _)| !gone.contains(index));
+            Vec::from_iter(others.map(|(_, item)| item.clone()))
+        };
+        let failed = join_all((0..kept.len()).map(|index| fails(without(&[index])))).await;
+        let spare = Vec::from_iter((0..kept.len()).filter(|index| failed[*index]));
+        let Some(first) = spare.first() else { return kept };
+        // Each of these can go alone. Two may stand in for each other, so runs from both ends are tried together.
+        let runs =
+            (2..=spare.len()).flat_map(|count| [&spare[..count], &spare[spare.len() - count..]]);
+        let tries = Vec::from_iter(runs.map(without));
+        let failed = join_all(tries.iter().cloned().map(&fails)).await;
+        let shortest = tries.into_iter().zip(failed).rfind(|(_, has_failed)| *has_failed);
+        kept = shortest.map_or_else(|| without(&[*first]), |(items, _)| items);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn shrunk(fails: impl Fn(&[u32]) -> bool) -> Vec<u32> {
+        shrink((0..30).collect(), |items| ready(fails(&items))).now_or_never().unwrap()
+    }
+
+    #[test]
+    fn only_what_the_failure_needs_is_kept() {
+        assert_eq!(shrunk(|items| [3, 17, 29].iter().all(|one| items.contains(one))), [3, 17, 29]);
+    }
+
+    #[test]
+    fn one_of_several_that_stand_in_for_each_other_is_kept() {
+        let kept = shrunk(|items| items.contains(&20) && items.iter().any(|one| one % 7 == 1));
+        assert!(matches!(kept[..], [1 | 8 | 15, 20] | [20, 22 | 29]), "{kept:?}");
+    }
+}

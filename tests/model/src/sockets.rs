@@ -1,0 +1,169 @@
+//! A cluster of real processes, reached over TCP. All sequences share a few connections to each address.
+//!
+//! Invariant: a request is sent once. A connection that has failed is opened again for the next one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use h2::client::SendRequest;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedReadHalf;
+use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+use crate::{Cluster, Frame, GrpcCall};
+
+/// Servers limit the calls on one connection, and long polls take their time.
+const CHANNELS: usize = 8;
+const WINDOW_BYTES: u32 = 16 << 20;
+const QUEUED_FRAMES_MAX: usize = 1_024;
+const FRAME_BYTES_MAX: u32 = 64 << 20;
+
+/// Who waits for an answer, by `opaque`.
+type Waiting = Arc<Mutex<BTreeMap<i64, oneshot::Sender<Frame>>>>;
+
+/// A connection of the remoting protocol.
+#[derive(Clone)]
+struct Line {
+    frames: mpsc::Sender<Vec<u8>>,
+    waiting: Waiting,
+}
+
+/// It needs a Tokio runtime.
+#[derive(Default)]
+pub struct Sockets {
+    lines: Mutex<BTreeMap<String, Line>>,
+    channels: Mutex<BTreeMap<(String, usize), SendRequest<Bytes>>>,
+    opaque: AtomicI64,
+    calls: AtomicUsize,
+}
+
+fn duration(duration_ms: i64) -> Duration {
+    Duration::from_millis(duration_ms.try_into().unwrap_or(0))
+}
+
+async fn connect(address: &str) -> Option<TcpStream> {
+    let stream = TcpStream::connect(address).await.ok()?;
+    stream.set_nodelay(true).ok()?;
+    Some(stream)
+}
+
+/// Hands answers to those who wait for them, until the connection ends.
+async fn read_answers(reader: OwnedReadHalf, waiting: &Waiting) -> Option<()> {
+    let mut reader = BufReader::new(reader);
+    loop {
+        let length = reader.read_u32().await.ok().filter(|length| *length <= FRAME_BYTES_MAX)?;
+        let mut bytes = vec![0; length as usize];
+        reader.read_exact(&mut bytes).await.ok()?;
+        if let Some((opaque, answer)) = Frame::decode(&bytes)
+            && let Some(tell) = waiting.lock().await.remove(&opaque)
+        {
+            // The caller may have given up.
+            let _ = tell.send(answer);
+        }
+    }
+}
+
+impl Sockets {
+    async fn line(&self, address: &str) -> Option<Line> {
+        let mut lines = self.lines.lock().await;
+        if let Some(line) = lines.get(address).filter(|line| !line.frames.is_closed()) {
+            return Some(line.clone());
+        }
+        let (reader, mut writer) = connect(address).await?.into_split();
+        let (frames, mut queued) = mpsc::channel::<Vec<u8>>(QUEUED_FRAMES_MAX);
+        let line = Line { frames, waiting: Waiting::default() };
+        let waiting = Arc::clone(&line.waiting);
+        tokio::spawn(async move {
+            let write = async move {
+                let mut frames = Vec::new();
+                while queued.recv_many(&mut frames, QUEUED_FRAMES_MAX).await > 0 {
+                    writer.write_all(&std::mem::take(&mut frames).concat()).await.ok()?;
+                }
+                Some(())
+            };
+            tokio::select! {
+                _ = write => {}
+                _ = read_answers(reader, &waiting) => {}
+            }
+            waiting.lock().await.clear();
+        });
+        lines.insert(address.to_owned(), line.clone());
+        Some(line)
+    }
+
+    async fn channel(&self, address: &str) -> Option<SendRequest<Bytes>> {
+        let key = (address.to_owned(), self.calls.fetch_add(1, Ordering::Relaxed) % CHANNELS);
+        let mut channels = self.channels.lock().await;
+        if let Some(channel) = channels.get(&key)
+            && let Ok(ready) = channel.clone().ready().await
+        {
+            return Some(ready);
+        }
+        let mut builder = h2::client::Builder::new();
+        let handshake =
+            builder.initial_connection_window_size(WINDOW_BYTES).handshake(connect(address).await?);
+        let (channel, connection) = handshake.await.ok()?;
+        // Its calls report the end of a connection.
+        tokio::spawn(async move { connection.await.ok() });
+        channels.insert(key, channel.clone());
+        channel.ready().await.ok()
+    }
+
+    async fn call(&self, address: &str, call: GrpcCall) -> Option<Vec<Vec<u8>>> {
+        let uri = format!("http://{address}/apache.rocketmq.v2.MessagingService/{}", call.method);
+        let head = http::Request::post(uri)
+            .header("content-type", "application/grpc")
+            .header("te", "trailers");
+        let head =
+            call.metadata.into_iter().fold(head, |head, (name, value)| head.header(name, value));
+        let mut channel = self.channel(address).await?;
+        let (response, mut body) = channel.send_request(head.body(()).ok()?, false).ok()?;
+        // Each message begins with a byte that says whether it is compressed, and its length.
+        let length = (call.request.len() as u32).to_be_bytes();
+        body.send_data([&[0], &length[..], &call.request].concat().into(), true).ok()?;
+        let (mut response, mut bytes) = (response.await.ok()?.into_body(), Vec::new());
+        while let Some(part) = response.data().await {
+            let part = part.ok()?;
+            response.flow_control().release_capacity(part.len()).ok()?;
+            bytes.extend(part);
+        }
+        let (mut rest, mut messages) = (&bytes[..], Vec::new());
+        while let Some([_, length @ ..]) = rest.first_chunk::<5>() {
+            let framed = rest.split_off(..5 + u32::from_be_bytes(*length) as usize)?;
+            messages.push(framed[5..].to_vec());
+        }
+        Some(messages)
+    }
+}
+
+impl Cluster for Sockets {
+    async fn remoting(&self, address: &str, request: &Frame, timeout_ms: i64) -> Option<Frame> {
+        let opaque = self.opaque.fetch_add(1, Ordering::Relaxed) % i64::from(i32::MAX);
+        let ask = async {
+            let (line, (tell, told)) = (self.line(address).await?, oneshot::channel());
+            line.waiting.lock().await.insert(opaque, tell);
+            line.frames.send(request.encode(opaque)).await.ok()?;
+            told.await.ok()
+        };
+        timeout(duration(timeout_ms), ask).await.ok()?
+    }
+
+    async fn grpc(&self, address: &str, call: GrpcCall) -> Option<Vec<Vec<u8>>> {
+        timeout(duration(call.timeout_ms), self.call(address, call)).await.ok()?
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "real brokers go by the real clock")]
+    fn now_ms(&self) -> i64 {
+        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        since.map_or(0, |since| since.as_millis() as i64)
+    }
+
+    async fn sleep(&self, duration_ms: i64) {
+        sleep(duration(duration_ms)).await;
+    }
+}

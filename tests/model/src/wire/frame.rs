@@ -1,0 +1,127 @@
+//! Frames of the remoting protocol, with headers in JSON.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use serde_json::{Value, json};
+
+/// The ordinal of a 5.x client's version.
+const VERSION: i32 = 493;
+const FLAG_RESPONSE: i64 = 1;
+
+/// A request or an answer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Frame {
+    pub code: i32,
+    /// The header's `extFields`.
+    pub fields: BTreeMap<String, String>,
+    pub remark: String,
+    pub body: Vec<u8>,
+}
+
+impl Frame {
+    pub(crate) fn new(code: i32) -> Frame {
+        Frame { code, ..Frame::default() }
+    }
+
+    pub(crate) fn with(mut self, key: &str, value: impl ToString) -> Frame {
+        self.fields.insert(key.to_owned(), value.to_string());
+        self
+    }
+
+    pub(crate) fn with_body(self, body: impl Into<Vec<u8>>) -> Frame {
+        Frame { body: body.into(), ..self }
+    }
+
+    /// A field; empty if it is missing.
+    pub(crate) fn text(&self, key: &str) -> &str {
+        self.fields.get(key).map_or("", String::as_str)
+    }
+
+    pub(crate) fn number<T: FromStr>(&self, key: &str) -> Option<T> {
+        self.text(key).parse().ok()
+    }
+
+    /// The bytes of a request, with the length in front.
+    pub fn encode(&self, opaque: i64) -> Vec<u8> {
+        let header = json!({
+            "code": self.code, "language": "JAVA", "version": VERSION, "opaque": opaque, "flag": 0,
+            "serializeTypeCurrentRPC": "JSON", "extFields": self.fields,
+        });
+        let header = header.to_string().into_bytes();
+        let lengths = [4 + header.len() + self.body.len(), header.len()];
+        let [total, of_header] = lengths.map(|bytes| (bytes as u32).to_be_bytes());
+        [&total[..], &of_header, &header, &self.body].concat()
+    }
+
+    /// An answer and its `opaque`, from the bytes behind the length. `None` for a broker's own request.
+    pub fn decode(bytes: &[u8]) -> Option<(i64, Frame)> {
+        let (length, rest) = bytes.split_first_chunk()?;
+        let (header, body) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        let header: Value = serde_json::from_slice(header).ok()?;
+        if header["flag"].as_i64()? & FLAG_RESPONSE == 0 {
+            return None;
+        }
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let fields = header["extFields"].as_object().into_iter().flatten();
+        let frame = Frame {
+            code: header["code"].as_i64()?.try_into().ok()?,
+            fields: fields.map(|(key, value)| (key.clone(), text(value))).collect(),
+            remark: text(&header["remark"]),
+            body: body.to_vec(),
+        };
+        Some((header["opaque"].as_i64()?, frame))
+    }
+
+    /// The body as JSON. RocketMQ writes numbers and objects as keys; these become strings.
+    pub(crate) fn json(&self) -> Value {
+        let text = String::from_utf8_lossy(&self.body);
+        let (mut strict, mut open) = (String::new(), Vec::new());
+        // Where the last token or object begins in `strict`.
+        let (mut start, mut is_quoted, mut is_escaped) = (0, false, false);
+        for character in text.chars() {
+            match character {
+                '"' if !is_escaped => is_quoted = !is_quoted,
+                _ if is_quoted => {}
+                '{' => {
+                    open.push(strict.len());
+                    start = strict.len() + 1;
+                }
+                ',' => start = strict.len() + 1,
+                '}' => start = open.pop().unwrap_or(0),
+                ':' if !strict.ends_with('"') => {
+                    let key = Value::from(strict.split_off(start));
+                    strict.push_str(&key.to_string());
+                }
+                _ => {}
+            }
+            is_escaped = character == '\\' && !is_escaped;
+            strict.push(character);
+        }
+        serde_json::from_str(&strict).unwrap_or_default()
+    }
+
+    /// The rows of the body's `offsetTable`: topic, queue and value.
+    pub(crate) fn offset_table(&self) -> Vec<(String, usize, Value)> {
+        let row = |(key, value): (&String, &Value)| {
+            let queue: Value = serde_json::from_str(key).ok()?;
+            let (topic, id) = (queue["topic"].as_str()?, queue["queueId"].as_u64()?);
+            Some((topic.to_owned(), id as usize, value.clone()))
+        };
+        self.json()["offsetTable"].as_object().into_iter().flatten().filter_map(row).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_that_are_numbers_or_objects_are_read() {
+        let body = r#"{"a":{0:"x:1",1:"y"},"offsetTable":{{"queueId":0,"topic":"t"}:5,{"queueId":1,"topic":"t"}:{"b":6}}}"#;
+        let frame = Frame::new(0).with_body(body);
+        assert_eq!(frame.json()["a"]["0"], "x:1");
+        let rows = [("t".to_owned(), 0, json!(5)), ("t".to_owned(), 1, json!({"b": 6}))];
+        assert_eq!(frame.offset_table(), rows);
+    }
+}
