@@ -43,6 +43,8 @@ pub struct GrpcCall {
     pub metadata: Vec<(&'static str, String)>,
     /// The encoded request, without gRPC's framing.
     pub request: Vec<u8>,
+    /// Whether the server keeps the stream open. The client then closes its side after the first response.
+    pub is_stream: bool,
     /// When the client gives up.
     pub timeout_ms: i64,
 }

@@ -71,7 +71,8 @@ fn range(text: &str) -> Result<Range<u64>, String> {
 }
 
 fn transcript(Played { seed, calls, report }: &Played) -> Value {
-    let violations = report.violations.iter().map(|(call, one)| json!([call, one.rule, one.text]));
+    let violations =
+        report.violations.iter().map(|(call, one)| json!([call, one.rule, one.text, one.events]));
     json!({
         "seed": seed, "calls": Vec::from_iter(calls.iter().map(|(_, call)| call.to_string())),
         "played": report.played, "unknown": report.unknown, "answers": report.answers,

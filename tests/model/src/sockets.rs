@@ -125,11 +125,14 @@ impl Sockets {
         let (response, mut body) = channel.send_request(head.body(()).ok()?, false).ok()?;
         // Each message begins with a byte that says whether it is compressed, and its length.
         let length = (call.request.len() as u32).to_be_bytes();
-        body.send_data([&[0], &length[..], &call.request].concat().into(), true).ok()?;
+        body.send_data([&[0], &length[..], &call.request].concat().into(), !call.is_stream).ok()?;
         let (mut response, mut bytes) = (response.await.ok()?.into_body(), Vec::new());
         while let Some(part) = response.data().await {
             let part = part.ok()?;
             response.flow_control().release_capacity(part.len()).ok()?;
+            if call.is_stream && bytes.is_empty() {
+                body.send_data(Bytes::new(), true).ok()?;
+            }
             bytes.extend(part);
         }
         let (mut rest, mut messages) = (&bytes[..], Vec::new());

@@ -5,12 +5,16 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 
 use crate::call::Call;
 use crate::player::{Report, play};
 use crate::shrink::shrink;
 use crate::{Cluster, Setup, generate};
+
+/// How often a shrunk sequence is played for its report. One that depends on timing does not fail each time.
+const REPLAYS: usize = 4;
 
 /// Sequences against one cluster.
 pub struct Sweep<'a, C> {
@@ -97,8 +101,8 @@ impl<'a, C: Cluster> Sweep<'a, C> {
         let fails =
             |kept: Vec<usize>| async move { self.play(seed, Some(&kept)).await.violates(rule) };
         let kept = shrink(calls.map(|(index, _)| *index).collect(), fails).await;
-        let shrunk = self.play(seed, Some(&kept)).await;
-        if shrunk.violates(rule) {
+        let again = join_all((0..REPLAYS).map(|_| self.play(seed, Some(&kept)))).await;
+        if let Some(shrunk) = again.into_iter().find(|played| played.violates(rule)) {
             finding.example = shrunk;
         }
     }

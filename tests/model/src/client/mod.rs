@@ -219,7 +219,8 @@ impl<'a, C: Cluster> Client<'a, C> {
             ("x-mq-client-version", "5.2.2".to_owned()),
             ("grpc-timeout", format!("{timeout_ms}m")),
         ];
-        let call = GrpcCall { method, metadata, request: request.0, timeout_ms };
+        let is_stream = method == "Telemetry";
+        let call = GrpcCall { method, metadata, request: request.0, is_stream, timeout_ms };
         let address = &self.setup.grpc[self.turn % self.setup.grpc.len()];
         Some(self.cluster.grpc(address, call).await?.into_iter().map(Proto).collect())
     }

@@ -347,6 +347,13 @@ impl Model {
         allowed: Allowed,
         outcome: &Outcome<T>,
     ) -> Judged {
+        let (reader, _) = self.reader(id.group, id.topic);
+        let lease = &reader.leases[id.index];
+        let has_time =
+            lease.state == State::Running && outcome.span.plus(1_000).is_before(lease.visible);
+        if outcome.success().is_some() && lease.may_run() && !has_time {
+            reader.events.insert("last-second");
+        }
         let is_open = allowed == Allowed::Yes && self.group(id.group).is_none();
         self.verdict(case, if is_open { Allowed::Open } else { allowed }, outcome)
     }

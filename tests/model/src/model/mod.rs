@@ -16,7 +16,7 @@ mod returns;
 mod tests;
 mod waiting;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use self::leases::LeaseId;
@@ -39,6 +39,8 @@ pub struct Violation {
     pub rule: String,
     /// What was seen.
     pub text: String,
+    /// What has happened to the group concerned, such as `reset`. It tells the causes of one rule apart.
+    pub events: BTreeSet<&'static str>,
 }
 
 impl fmt::Display for Violation {
@@ -51,7 +53,7 @@ impl fmt::Display for Violation {
 pub type Judged<T = ()> = Result<T, Violation>;
 
 pub fn violation<T>(rule: impl Into<String>, text: impl Into<String>) -> Judged<T> {
-    Err(Violation { rule: rule.into(), text: text.into() })
+    Err(Violation { rule: rule.into(), text: text.into(), events: BTreeSet::new() })
 }
 
 /// Whether a call may succeed.
@@ -95,7 +97,9 @@ pub struct Model {
     sent: BTreeMap<Message, Sent>,
     readers: BTreeMap<(Group, Topic), Reader>,
     returns: Vec<Return>,
-    /// Violations after which the sequence can go on.
+    /// The group and topic that the present call was last about.
+    focus: Option<(Group, Topic)>,
+    /// The violations of the present call.
     pub noted: Vec<Violation>,
     /// The code of each answer, 0 for success, with the case in which it was given.
     pub answers: Vec<(String, i32)>,
@@ -110,13 +114,28 @@ impl Model {
             sent: BTreeMap::new(),
             readers: BTreeMap::new(),
             returns: Vec::new(),
+            focus: None,
             noted: Vec::new(),
             answers: Vec::new(),
         }
     }
 
+    pub fn begin_call(&mut self) {
+        self.focus = None;
+    }
+
     pub fn note(&mut self, judged: Judged) {
-        self.noted.extend(judged.err());
+        let Err(mut violation) = judged else { return };
+        if let Some(names) = self.focus {
+            violation.events.extend(self.readers.get(&names).iter().flat_map(|one| &one.events));
+            let sharing = [(Group::GX, Topic::T), (Group::G, Topic::XT)];
+            if sharing.contains(&names)
+                && sharing.iter().all(|one| self.groups.contains_key(&one.0))
+            {
+                violation.events.insert("shared-name");
+            }
+        }
+        self.noted.push(violation);
     }
 
     /// Checks whether a call succeeded or was refused as it should in this case.
@@ -164,6 +183,7 @@ impl Model {
             } else if group == Group::Ordered {
                 reader.release_all();
             }
+            reader.events.insert("group-deletion");
             // Without a group there is no limit.
             reader.allow_retries(u32::MAX);
         }

@@ -128,15 +128,17 @@ impl Reader {
             self.bury_worn(pop, id, queue, retries);
             let Some(first) = batch.first() else { continue };
             self.end_batch(id, "redelivery");
-            let before = self.cursors[id].tries.clone();
+            let (before, least) = (self.cursors[id].tries.clone(), self.cursors[id].least);
             // A broker may count attempts only for the last batch.
             self.cursors[id].tries.values_mut().for_each(|tries| tries.least = 0);
             for lease in &batch {
                 self.take_from_queue(pop, queue, lease, |at| is_worn(pop, &before, at, retries))?;
                 let attempt = lease.attempt.least;
                 let text = format!("{} comes for attempt {}", lease.message, attempt + 1);
-                if !before.get(&lease.offset).copied().unwrap_or_default().contains(attempt) {
-                    return violation("ordered-pop-attempt", text);
+                let tries = before.get(&lease.offset).copied().unwrap_or_default();
+                if !tries.contains(attempt) {
+                    let side = if attempt < tries.least { "low" } else { "high" };
+                    return violation(format!("{}-ordered-attempt-too-{side}", pop.front), text);
                 }
                 if pop.front == Front::Grpc && attempt > retries.most {
                     return violation("ordered-pop-after-last-attempt", text);
@@ -144,6 +146,10 @@ impl Reader {
                 self.cursors[id].tries.insert(lease.offset, Bounds::exactly(attempt + 1));
             }
             self.stands_at(id, first.offset);
+            // The offset may stay before unwanted messages that lead up to the batch.
+            let passed = queue.from(least).take_while(|entry| entry.0 < first.offset);
+            let buried = passed.filter(|entry| pop.filter.selects(entry.2)).last();
+            self.cursors[id].least = buried.map_or(least, |entry| entry.0 + 1);
         }
         Ok(())
     }

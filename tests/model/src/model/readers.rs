@@ -21,6 +21,8 @@ pub struct Reader {
     pub unsettled: BTreeMap<Message, Labels>,
     /// Dead letters that may exist without a lease that explains them.
     pub burials: Vec<Message>,
+    /// See [`super::Violation::events`].
+    pub events: BTreeSet<&'static str>,
 }
 
 /// A group in a queue.
@@ -72,6 +74,7 @@ impl Reader {
             }
             lease.state = State::Ended(why);
         }
+        self.events.insert(why);
         self.cursors.clear();
         self.unsettled.clear();
     }
@@ -80,6 +83,7 @@ impl Reader {
         let (least, most, untold_reset) = (offset, offset, Some(offset));
         self.cursors[queue] =
             Cursor { least, most, untold_reset, was_reset: true, ..Cursor::default() };
+        self.events.insert("reset");
         // A reset ends what is in flight from the queue. Copies in the retry topic stay.
         let is_hit = |lease: &&mut Lease| {
             lease.may_run()
@@ -99,6 +103,7 @@ impl Reader {
 impl Model {
     /// A group in a topic, and the topic's queues.
     pub(super) fn reader(&mut self, group: Group, topic: Topic) -> (&mut Reader, &[Queue]) {
+        self.focus = Some((group, topic));
         let queues = &self.topics.entry(topic).or_default().queues;
         let reader = self.readers.entry((group, topic)).or_default();
         // A group without an offset begins at the first message, because the queue is young.

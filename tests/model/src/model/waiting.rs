@@ -79,6 +79,9 @@ impl Model {
             ("late-recall", Allowed::No)
         } else if !outcome.span.is_before(sent.due) || sent.is_seen {
             ("recall", Allowed::Open)
+        } else if sent.is_owed && !outcome.span.plus(1_000).is_before(sent.due) {
+            // RocketMQ rounds a timer's time down to a second.
+            ("recall-in-last-second", Allowed::Yes)
         } else if sent.is_owed {
             ("recall", Allowed::Yes)
         } else {

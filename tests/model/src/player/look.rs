@@ -10,6 +10,8 @@ use crate::{Cluster, Frame};
 const GET_MAX_OFFSET: i32 = 30;
 pub const GET_MIN_OFFSET: i32 = 31;
 const TOPIC_NOT_EXIST: i32 = 17;
+/// A pull that returns fewer of these small messages has reached the end.
+const PULLED_AT_LEAST: usize = 8;
 
 impl<C: Cluster> Player<'_, C> {
     pub(super) async fn bound(&mut self, code: i32, topic: Topic, queue: usize) -> Judged<i64> {
@@ -32,8 +34,12 @@ impl<C: Cluster> Player<'_, C> {
             let next = all.last().map_or(from, |last| last.offset + 1);
             let request = pull_request(TOOLS_GROUP, topic, (queue, next), Filter::All);
             match self.client.pull(&request).await?.answer {
-                Some(Ok(Pulled::Messages { records, .. })) if !records.is_empty() => {
-                    all.extend(records)
+                Some(Ok(Pulled::Messages { records, .. })) => {
+                    let may_be_cut = records.len() >= PULLED_AT_LEAST;
+                    all.extend(records);
+                    if may_be_cut {
+                        continue;
+                    }
                 }
                 Some(Ok(Pulled::Moved { to })) => {
                     return violation(
@@ -44,8 +50,9 @@ impl<C: Cluster> Player<'_, C> {
                 Some(Err(Refusal { code, remark })) if code != TOPIC_NOT_EXIST => {
                     return violation("queue-unreadable", format!("code {code}: {remark}"));
                 }
-                _ => return Ok((all, self.client.since(began_ms))),
+                _ => {}
             }
+            return Ok((all, self.client.since(began_ms)));
         }
     }
 

@@ -63,7 +63,7 @@ struct Player<'a, C> {
     side_positions: BTreeMap<(Group, bool), i64>,
     /// The groups that have received by gRPC, and until when a front end may go by their earlier settings.
     grpc_groups: BTreeMap<Group, i64>,
-    /// The version of the last subscription.
+    /// The version of the last pull's subscription; 0 before the first pull.
     version: i64,
 }
 
@@ -92,14 +92,16 @@ pub async fn play<C: Cluster>(
         version: 0,
     };
     for index in 0..=calls.len() {
+        player.model.begin_call();
         let judged = match calls.get(index) {
             Some(call) => player.make(*call).await,
             None => player.account().await,
         };
         let (Player { model, report, .. }, has_failed) = (&mut player, judged.is_err());
+        model.note(judged);
         report.played = calls.len().min(index + 1);
         report.answers.extend(model.answers.drain(..).map(|(case, code)| (index, case, code)));
-        report.violations.extend(model.noted.drain(..).chain(judged.err()).map(|one| (index, one)));
+        report.violations.extend(model.noted.drain(..).map(|one| (index, one)));
         if has_failed {
             break;
         }

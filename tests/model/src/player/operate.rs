@@ -193,10 +193,16 @@ impl<C: Cluster> Player<'_, C> {
                 self.client.grpc_stop(group).await;
             }
             let name = self.names.group(group);
-            let leave = Frame::new(UNREGISTER_CLIENT).with("clientID", &self.names.prefix);
-            self.client.read(&leave.with("consumerGroup", &name), &[]).await?;
+            // A heartbeat creates the retry topic.
+            if self.version > 0 {
+                let leave = Frame::new(UNREGISTER_CLIENT).with("clientID", &self.names.prefix);
+                self.client.read(&leave.with("consumerGroup", &name), &[]).await?;
+                topics.insert(self.names.side_topic(group, false));
+            }
+            if self.side_positions.contains_key(&(group, true)) {
+                topics.insert(self.names.side_topic(group, true));
+            }
             self.operate("group-deletion", &group_deletion(&name, true)).await?;
-            topics.extend([false, true].map(|is_dead| self.names.side_topic(group, is_dead)));
         }
         for topic in topics {
             self.operate("topic-deletion", &topic_deletion(&topic)).await?;
