@@ -41,6 +41,7 @@ mod lost_disk;
 mod members;
 mod metrics;
 mod mirror;
+mod model;
 mod mqadmin;
 mod official;
 mod official_v5;

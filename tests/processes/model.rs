@@ -1,0 +1,33 @@
+//! A fixed set of the model's sequences against a group of three. See docs/internals/model.md.
+
+use std::ops::Range;
+
+use raftmq_model::sockets::Sockets;
+use raftmq_model::sweep::Sweep;
+use raftmq_model::{BROKER_SETTINGS, Setup};
+
+use crate::support::cluster::{Cluster, GRPC_PORT};
+
+const SEEDS: Range<u64> = 0..300;
+/// Slow enough for a debug build beside other tests. The longest sequence then waits for about a minute.
+const SPACING_MS: i64 = 150;
+/// The seeds meet more cases of the model than this, unless calls no longer get answers.
+const CASES_MIN: usize = 60;
+
+#[test]
+fn the_model_allows_every_answer() {
+    let cluster = Cluster::start_with(&format!("grpcServerPort={GRPC_PORT}\n{BROKER_SETTINGS}"));
+    let grpc = cluster.grpc_addresses().iter().map(ToString::to_string).collect();
+    let (sockets, setup) = (Sockets::default(), Setup::new(cluster.name_servers(), grpc));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let sweep = Sweep::new(&sockets, &setup);
+    let summary = runtime.block_on(sweep.run(SEEDS, SEEDS.count(), SPACING_MS, |_, _| {}));
+    println!("{summary}");
+    for finding in summary.findings.values() {
+        let seed = finding.example.seed;
+        println!("{finding}    shrink it: tests/model/play --seeds {seed}..{}", seed + 1);
+    }
+    assert_eq!(summary.failed, 0);
+    assert!(summary.cases.len() >= CASES_MIN, "{:?}", summary.cases);
+    assert!(summary.unknown * 20 < summary.calls, "too many outcomes are unknown");
+}
