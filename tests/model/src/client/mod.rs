@@ -19,8 +19,9 @@ const GRPC_OK: i32 = 20_000;
 const MESSAGE_NOT_FOUND: i32 = 40_401;
 /// Codes after which a client tries again: busy, not replicated in time, no leader, flow control.
 const UNKNOWN_CODES: [i32; 11] = [2, 10, 11, 12, 14, 215, 42_900, 50_002, 50_400, 50_401, 50_402];
-/// Codes of any other failure. They are refusals, unless a fault explains them.
-const INTERNAL_CODES: [i32; 2] = [1, 50_001];
+/// Refusals that say nothing if a fault explains them: internal errors, and a topic without a route. As in RocketMQ, a
+/// name server knows no route while all members are down.
+const FAULT_CODES: [i32; 3] = [1, 40_402, 50_001];
 
 const TIMEOUT_MS: i64 = 10_000;
 /// A front end sends a request again that has no answer after this time.
@@ -111,7 +112,7 @@ impl<'a, C: Cluster> Client<'a, C> {
 
     fn is_unknown(&self, code: i32, began_ms: i64) -> bool {
         UNKNOWN_CODES.contains(&code)
-            || (INTERNAL_CODES.contains(&code) && self.cluster.was_disturbed_since(began_ms))
+            || (FAULT_CODES.contains(&code) && self.cluster.was_disturbed_since(began_ms))
     }
 
     /// One attempt. Codes in `successes` count like 0.

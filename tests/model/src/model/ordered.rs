@@ -75,6 +75,8 @@ impl Reader {
             }
         }
         if may_have_buried {
+            // The buried messages may have been a batch of their own.
+            cursor.tries.values_mut().for_each(|tries| tries.least = 0);
             self.doubt_batch(id);
         }
     }
