@@ -142,6 +142,7 @@ impl<C: Cluster> Client<'_, C> {
         Ok(self.write(&request, &[]).await?.map(drop))
     }
 
+    /// As Go's push consumer sends it.
     pub async fn heartbeat(
         &mut self,
         group: Group,
@@ -163,7 +164,8 @@ impl<C: Cluster> Client<'_, C> {
             "subscriptionDataSet": [subscription],
         });
         let body = json!({"clientID": self.names.prefix, "producerDataSet": [], "consumerDataSet": [consumer]});
-        self.read(&Frame::new(HEART_BEAT).with_body(body.to_string()), &[]).await.map(drop)
+        let request = Frame { is_from_go: true, ..Frame::new(HEART_BEAT) };
+        self.read(&request.with_body(body.to_string()), &[]).await.map(drop)
     }
 
     fn about_queue(&self, code: i32, (group, topic): (Group, Topic), queue: usize) -> Frame {

@@ -90,6 +90,15 @@ impl Bounds {
     }
 }
 
+/// The group and topic whose POP retry topic has the same name.
+fn sharer(names: (Group, Topic)) -> Option<(Group, Topic)> {
+    match names {
+        (Group::GX, Topic::T) => Some((Group::G, Topic::XT)),
+        (Group::G, Topic::XT) => Some((Group::GX, Topic::T)),
+        _ => None,
+    }
+}
+
 pub struct Model {
     names: Names,
     topics: BTreeMap<Topic, TopicState>,
@@ -128,10 +137,7 @@ impl Model {
         let Err(mut violation) = judged else { return };
         if let Some(names) = self.focus {
             violation.events.extend(self.readers.get(&names).iter().flat_map(|one| &one.events));
-            let sharing = [(Group::GX, Topic::T), (Group::G, Topic::XT)];
-            if sharing.contains(&names)
-                && sharing.iter().all(|one| self.groups.contains_key(&one.0))
-            {
+            if sharer(names).is_some_and(|(other, _)| self.groups.contains_key(&other)) {
                 violation.events.insert("shared-name");
             }
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::leases::{Lease, State};
 use super::queues::Queue;
-use super::{Allowed, Bounds, Judged, Model, Outcome, Span, violation};
+use super::{Allowed, Bounds, Judged, Model, Outcome, Span, sharer, violation};
 use crate::call::{Filter, Front, Group, Labels, Message, Pull, Target, Told, Topic};
 use crate::wire::record::Record;
 
@@ -283,6 +283,11 @@ impl Model {
         figures: &Figures,
         span: Span,
     ) -> Judged {
+        // A backlog is a difference of offsets, so it includes another group's copies in a shared retry topic.
+        let other = sharer((group, topic)).and_then(|names| self.readers.get(&names));
+        let leases = other.into_iter().flat_map(|other| &other.leases);
+        let foreign: i64 =
+            leases.map(|one| 1 + i64::from(one.attempt.most - one.attempt.least)).sum();
         let (reader, queues) = self.reader(group, topic);
         let cursors = || reader.cursors.iter().zip(queues);
         let count =
@@ -295,9 +300,11 @@ impl Model {
         let in_flight =
             count(&|lease| lease.state == State::Running && span.is_before(lease.visible));
         let running = count(&Lease::may_run);
-        let unseen = if group == Group::Ordered { unread_most } else { 0 };
+        // Messages that were pulled and perhaps not committed are in flight too.
+        let uncommitted = cursors().map(|(at, _)| at.most - at.least).sum();
+        let unseen = if group == Group::Ordered { unread_most } else { uncommitted };
         let checks = [
-            ("backlog", figures.backlog, backlog, unread_most + running),
+            ("backlog", figures.backlog, backlog, unread_most + running + foreign),
             ("in-flight", figures.in_flight, in_flight, running + unseen),
         ];
         for (name, shown, least, most) in checks {

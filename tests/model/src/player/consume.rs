@@ -38,7 +38,7 @@ impl<C: Cluster> Player<'_, C> {
         }
         // Go's push consumer calls every subscription TAG.
         let request = request.with("subscription", "").with("expressionType", "TAG");
-        request.with("sysFlag", 0).with("subVersion", self.version)
+        Frame { is_from_go: true, ..request.with("sysFlag", 0).with("subVersion", self.version) }
     }
 
     /// Where the consumer begins in a queue.

@@ -13,6 +13,8 @@ const FLAG_RESPONSE: i64 = 1;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Frame {
     pub code: i32,
+    /// Whether a request's language is `GO`. Otherwise it is `JAVA`.
+    pub is_from_go: bool,
     /// The header's `extFields`.
     pub fields: BTreeMap<String, String>,
     pub remark: String,
@@ -44,8 +46,9 @@ impl Frame {
 
     /// The bytes of a request, with the length in front.
     pub fn encode(&self, opaque: i64) -> Vec<u8> {
+        let language = if self.is_from_go { "GO" } else { "JAVA" };
         let header = json!({
-            "code": self.code, "language": "JAVA", "version": VERSION, "opaque": opaque, "flag": 0,
+            "code": self.code, "language": language, "version": VERSION, "opaque": opaque, "flag": 0,
             "serializeTypeCurrentRPC": "JSON", "extFields": self.fields,
         });
         let header = header.to_string().into_bytes();
@@ -69,6 +72,7 @@ impl Frame {
             fields: fields.map(|(key, value)| (key.clone(), text(value))).collect(),
             remark: text(&header["remark"]),
             body: body.to_vec(),
+            ..Frame::default()
         };
         Some((header["opaque"].as_i64()?, frame))
     }
