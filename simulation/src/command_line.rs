@@ -28,6 +28,9 @@ struct Arguments {
     /// Play the seeds from A to B - 1, each in its own process.
     #[arg(long, value_name = "A..B", value_parser = range)]
     seeds: Option<Range<u64>>,
+    /// Play the model's sequences from A to B - 1, with faults.
+    #[arg(long, value_name = "A..B", value_parser = range, conflicts_with = "seeds")]
+    sequences: Option<Range<u64>>,
     /// Number of processes that run at the same time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
@@ -83,6 +86,9 @@ pub fn main() -> ExitCode {
         let why =
             |error: std::io::Error| print::failure(format_args!("the sweep cannot run: {error}"));
         return sweep.run().unwrap_or_else(why);
+    }
+    if let Some(sequences) = arguments.sequences.clone() {
+        return simulation::model::play(sequences, telling(&arguments, Telling::Silent));
     }
     if let Some(name) = &arguments.scenario {
         return tell(name, &arguments);

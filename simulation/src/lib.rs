@@ -41,6 +41,8 @@ pub mod machine;
 #[cfg(madsim)]
 pub mod memory;
 #[cfg(madsim)]
+pub mod model;
+#[cfg(madsim)]
 pub mod network;
 #[cfg(madsim)]
 pub mod oracle;

@@ -122,6 +122,8 @@ pub struct Parameters {
     pub safety_seconds: u64,
     /// What an operator does after the run has passed its checks.
     pub epilogue: Option<Kind>,
+    /// Further lines of each broker's file. They replace those with the same key.
+    pub more_settings: &'static str,
     /// A deliberate mistake.
     pub flaw: Option<Flaw>,
 }
@@ -265,6 +267,7 @@ impl Parameters {
             fault_pause_ms: dice.pick(&[500, 2_000, 5_000]),
             safety_seconds: shorter(dice.between(20, 60)),
             epilogue: None,
+            more_settings: "",
             flaw: None,
         };
         let begins_later =

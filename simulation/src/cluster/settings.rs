@@ -94,7 +94,7 @@ fn broker_settings(
          recallMessageEnable=true\nraftJoinsGroup={joins}\n\
          raftElectionTimeoutMs={}\nraftHeartbeatIntervalMs={}\nraftEntryBytesMax={}\n\
          defaultTopicQueueNums={}\nlogScrubIntervalMs=3000\nmessageDelayLevel={}\n\
-         queueLockReturnMs={LOCK_RETURN_MS}\n",
+         queueLockReturnMs={LOCK_RETURN_MS}\n{}",
         peers.join(";"),
         member_ip(number),
         parameters.register_period_ms,
@@ -105,5 +105,6 @@ fn broker_settings(
         parameters.entry_bytes_max,
         parameters.queues,
         levels.join(" "),
+        parameters.more_settings,
     )
 }

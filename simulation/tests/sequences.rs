@@ -1,0 +1,25 @@
+//! The model's sequences hold while faults strike, and play the same each time.
+
+#![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
+
+use std::process::Command;
+
+fn played(sequences: &str) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_simulation"));
+    let output = command.args(["--sequences", sequences]).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{text}");
+    text
+}
+
+#[test]
+fn the_model_allows_every_answer_of_a_group_under_faults() {
+    let text = played("0..200");
+    assert!(text.contains("\n200 sequences; 0 clusters failed"), "{text}");
+    assert!(text.contains("kill-leader=") && !text.contains(" 0 unknown outcomes"), "{text}");
+}
+
+#[test]
+fn sequences_twice_are_the_same_run() {
+    assert_eq!(played("200..220"), played("200..220"));
+}
