@@ -59,13 +59,13 @@ impl Reader {
     /// A gRPC receive may bury the messages that have had their last attempt, and pass over them.
     fn bury_worn(&mut self, pop: &Pop, id: usize, queue: &Queue, retries: Bounds) {
         let cursor = &mut self.cursors[id];
-        let mut may_have_buried = false;
+        let mut first_worn = None;
         for (offset, message, labels) in queue.from(cursor.least) {
             let is_wanted = pop.filter.selects(labels);
             let is_worn = is_wanted && is_worn(pop, &cursor.tries, offset, retries);
             if is_worn {
                 self.burials.push(message);
-                may_have_buried = true;
+                first_worn.get_or_insert(offset);
                 if offset >= cursor.most {
                     self.unsettled.insert(message, labels);
                 }
@@ -74,9 +74,9 @@ impl Reader {
                 cursor.most += 1;
             }
         }
-        if may_have_buried {
-            // The buried messages may have been a batch of their own.
-            cursor.tries.values_mut().for_each(|tries| tries.least = 0);
+        if let Some(first) = first_worn {
+            // A buried message may have been a batch of its own.
+            cursor.tries.range_mut(first + 1..).for_each(|(_, tries)| tries.least = 0);
             self.doubt_batch(id);
         }
     }

@@ -32,6 +32,10 @@ impl Model {
         let Some(settings) = self.group(group) else {
             return self.verdict("send-back-no-group", Allowed::No, outcome);
         };
+        // A copy in the retry topic outlives the message's own topic.
+        if record.attempt == 0 && !self.is_alive(&self.sent[&message]) {
+            return self.verdict("send-back-after-topic-deletion", Allowed::No, outcome);
+        }
         self.must_succeed("send-back", outcome)?;
         let is_dead = level < 0 || record.attempt >= settings.retries;
         let delay_ms = match level {
