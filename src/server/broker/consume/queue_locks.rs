@@ -11,6 +11,7 @@
 //! Invariant: a lock that was renewed after the judgement is not freed. A client holds no lock on the queues that an
 //! answer leaves out.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftmq_engine::state::{Command, LOCK_BELIEF_MS, QueueLock, QueueName};
@@ -25,6 +26,8 @@ use crate::broker::core::Core;
 
 /// The most queues in one request. Clients send the queues of one broker, at most ten thousand.
 const QUEUES_MAX: usize = 1 << 14;
+/// How often a request tries for a lock that was released while the request was handled.
+const LOCK_TRIES: usize = 4;
 /// How long an answer may be under way. A client relies on a lock from the arrival of the answer, which is later
 /// than the time in the entry.
 const ANSWER_ON_ITS_WAY_MS: i64 = 3_000;
@@ -33,20 +36,33 @@ const ANSWER_ON_ITS_WAY_MS: i64 = 3_000;
 pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchResponse, Failure> {
     check(&request)?;
     core.group_or_create(&request.consumer_group).await?;
-    let answer = try_lock(core, &request).await?;
-    if answer.locked.len() == request.mq_set.len() {
-        return Ok(answer);
-    }
-    // A grant goes through the log. A refusal does not, and a former leader would judge by old locks.
-    core.read_barrier().await?;
-    let is_free = |queue: &MessageQueue| {
-        let lock = core.view.queue_lock(&request.consumer_group, &queue.topic, queue.queue_id);
-        exists(core, queue) && !lock.is_some_and(|lock| lock.lasts(core.view.lease_time_ms()))
+    let is_denied = |queue: &MessageQueue| {
+        let lock = lock_of(core, &request, queue);
+        let is_others = |lock: QueueLock| {
+            *lock.client_id != *request.client_id && lock.lasts(core.view.lease_time_ms())
+        };
+        !exists(core, queue) || lock.is_some_and(is_others)
     };
-    match request.mq_set.iter().any(is_free) {
-        true => try_lock(core, &request).await,
-        false => Ok(answer),
+    for _ in 0..LOCK_TRIES {
+        let answer = try_lock(core, &request).await?;
+        let left_out = left_out(&request, &answer);
+        if !left_out.is_empty() {
+            // A grant goes through the log. A refusal does not, and a former leader would judge by old locks.
+            core.read_barrier().await?;
+        }
+        if left_out.into_iter().all(is_denied) {
+            return Ok(answer);
+        }
     }
+    Err(Failure::unavailable("the locks change while they are asked for: ask again"))
+}
+
+fn left_out<'a>(
+    request: &'a LockBatchRequest,
+    answer: &LockBatchResponse,
+) -> Vec<&'a MessageQueue> {
+    let granted: BTreeSet<&MessageQueue> = answer.locked.iter().collect();
+    request.mq_set.iter().filter(|queue| !granted.contains(queue)).collect()
 }
 
 async fn try_lock(core: &Core, request: &LockBatchRequest) -> Result<LockBatchResponse, Failure> {
@@ -58,7 +74,7 @@ async fn try_lock(core: &Core, request: &LockBatchRequest) -> Result<LockBatchRe
     for queue in &wanted {
         let name = name(queue);
         mistake!(LocksHeldQueues => { free.push(name); continue });
-        match core.view.queue_lock(group, &queue.topic, queue.queue_id) {
+        match lock_of(core, request, queue) {
             Some(lock)
                 if *lock.client_id != *client_id && lock.lasts(core.view.lease_time_ms()) =>
             {
@@ -146,17 +162,23 @@ fn is_gone(core: &Core, group: &str, lock: &QueueLock) -> bool {
 
 /// Whether the requesting client holds the queue's lock.
 fn holds(core: &Core, request: &LockBatchRequest, queue: &MessageQueue) -> bool {
-    let lock = core.view.queue_lock(&request.consumer_group, &queue.topic, queue.queue_id);
-    lock.is_some_and(|lock| *lock.client_id == *request.client_id)
+    lock_of(core, request, queue).is_some_and(|lock| *lock.client_id == *request.client_id)
+}
+
+fn lock_of(core: &Core, request: &LockBatchRequest, queue: &MessageQueue) -> Option<QueueLock> {
+    core.view.queue_lock(&request.consumer_group, &name(queue).topic, queue.queue_id)
 }
 
 fn name(queue: &MessageQueue) -> QueueName {
-    QueueName { topic: queue.topic.clone(), queue_id: queue.queue_id }
+    QueueName { topic: names::kept_topic(queue.topic.clone()), queue_id: queue.queue_id }
 }
 
+/// Whether there is such a queue that can be locked. A light queue cannot.
 fn exists(core: &Core, queue: &MessageQueue) -> bool {
-    let topic = core.view.topic(&names::kept_topic(queue.topic.clone()));
-    topic.is_some_and(|topic| (0..topic.config.queue_nums()).contains(&queue.queue_id))
+    let topic = name(queue).topic;
+    let queues =
+        core.view.with_state(|state| Some(state.topics().get(&topic)?.config.queue_nums()));
+    queues.is_some_and(|queues| (0..queues).contains(&queue.queue_id))
 }
 
 fn check(request: &LockBatchRequest) -> Result<(), Failure> {
