@@ -20,6 +20,8 @@ const (
 
 	// How long Porcupine may search for one object.
 	searchLimit = time.Minute
+	// How often a history that is too thin is replaced.
+	repeatsMax = 2
 )
 
 var (
@@ -57,6 +59,12 @@ func main() {
 			for number := range numbers {
 				history := record(cluster, number)
 				verdict, pages := judge(history, searchLimit, directory)
+				// On a busy machine a history may have too few answers to count.
+				for again := 1; verdict == tooThin && again <= repeatsMax; again++ {
+					fmt.Println(history.topic, "is too thin, and another one is recorded in its place")
+					history = record(cluster, number+again**historyCount)
+					verdict, pages = judge(history, searchLimit, directory)
+				}
 				totals.add(name, history, verdict, pages)
 			}
 		}(fmt.Sprintf("cluster%d", index))
