@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// (seed, what it found)
-const FOUND: [(u64, &str); 60] = [
+const FOUND: [(u64, &str); 61] = [
     (212, "the only voter of a group led before its term was durable"),
+    (263, "a connection whose end the simulation hid did not end by its silence either"),
     (264, "a commit that came by a detour took a newer one back"),
     (698, "a durable file of members was read with the length of its successor"),
     (10_695, "a disk that nobody had used was taken for a foreign one"),

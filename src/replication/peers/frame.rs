@@ -70,15 +70,20 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 return Ok(Some(frame));
             }
             let FrameReader { reader, buffer, alarm, .. } = self;
+            let silent = || io::Error::new(io::ErrorKind::TimedOut, "the peer fell silent");
+            let deadline = Instant::now() + silence;
             let read = tokio::select! {
                 biased;
                 read = reader.read_buf(buffer) => read?,
-                () = alarm.at(Instant::now() + silence) => {
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, "the peer fell silent"));
-                }
+                () = alarm.at(deadline) => return Err(silent()),
             };
             if read == 0 {
-                return ended(self.buffer.is_empty()).await;
+                // A simulation may hide the end of the connection. Then the silence has to show it.
+                return tokio::select! {
+                    biased;
+                    end = ended(buffer.is_empty()) => end,
+                    () = alarm.at(deadline) => Err(silent()),
+                };
             }
         }
     }
