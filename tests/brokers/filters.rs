@@ -156,5 +156,7 @@ async fn a_restarted_member_filters_before_the_next_heartbeat_whatever_the_pull_
         let at = &cluster.node(cluster.leader().await).address;
         let answer = ask.request(at, by_go(pull(None, 0, 0, 0))).await;
         assert_eq!(bodies_of(&answer.body), expected, "{answer:?}");
+        let newer = ask.request(at, by_go(pull(None, 0, 0, 7))).await;
+        assert_eq!(newer.code, response::SUBSCRIPTION_NOT_EXIST);
     }
 }

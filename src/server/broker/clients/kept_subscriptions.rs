@@ -55,7 +55,9 @@ fn change(
         true if filter.is_err() => return None,
         true => KeptSubscription { expression: Some(sub_string.clone()), version: *sub_version },
         false if kept.is_none() && names_its_filter(language) => return None,
-        false => KeptSubscription::default(),
+        // Other clients raise the version at each rebalance, and their pulls are believed anyway.
+        false if names_its_filter(language) => KeptSubscription::default(),
+        false => KeptSubscription { expression: None, version: *sub_version },
     };
     (kept.as_ref() != Some(&new)).then_some(new)
 }

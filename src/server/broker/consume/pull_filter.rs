@@ -87,7 +87,10 @@ fn without_heartbeat(
     let is_believed = names_its_filter(language) || names::is_retry_topic(header.topic);
     let kept = kept(core, header.consumer_group, header.topic);
     let by_tags = match &kept {
-        Some(kept) if kept.expression.is_none() => says_tags,
+        // A newer subscription may be one by SQL92.
+        Some(kept) if kept.expression.is_none() => {
+            says_tags && (is_believed || kept.version >= header.sub_version)
+        }
         Some(kept) if kept.version >= header.sub_version => {
             check_allowed(&core.config, EXPRESSION_SQL92)?;
             let expression = kept.expression.as_deref().unwrap_or_default();
