@@ -84,9 +84,8 @@ async fn a_full_disk_refuses_and_when_there_is_room_again_takes() {
     assert!(cluster.fatal.lock().is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn while_both_followers_are_full_nobody_waits_and_one_with_room_is_enough() {
-    let settings = Settings { segment_bytes: 128 << 10, ..Settings::default() };
+/// Starts three members on simulated disks, each with a reserve.
+async fn start_with_reserves(settings: Settings) -> Cluster<SimDisk> {
     let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
     for id in 1..=3 {
         let (log, options) = cluster.mended_log(id).await.unwrap();
@@ -94,6 +93,13 @@ async fn while_both_followers_are_full_nobody_waits_and_one_with_room_is_enough(
         assert!(log.has_reserve());
         cluster.start_on(id, Shared::default(), log, options).await;
     }
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn while_both_followers_are_full_nobody_waits_and_one_with_room_is_enough() {
+    let settings = Settings { segment_bytes: 128 << 10, ..Settings::default() };
+    let cluster = start_with_reserves(settings).await;
     let leader = cluster.leader().await;
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     cluster.handle(leader).read_index().await.unwrap();
@@ -122,12 +128,7 @@ async fn while_both_followers_are_full_nobody_waits_and_one_with_room_is_enough(
 async fn entries_in_flight_that_no_follower_has_room_for_are_answered() {
     let settings =
         Settings { segment_bytes: 64 << 10, entry_bytes_target: 4 << 10, ..Settings::default() };
-    let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
-    for id in 1..=3 {
-        let (log, options) = cluster.mended_log(id).await.unwrap();
-        log.set_reserve_bytes(RESERVE_BYTES);
-        cluster.start_on(id, Shared::default(), log, options).await;
-    }
+    let cluster = start_with_reserves(settings).await;
     let leader = cluster.leader().await;
     cluster.handle(leader).read_index().await.unwrap();
     (1..=3).filter(|id| *id != leader).for_each(|id| cluster.disk(id).set_capacity_bytes(Some(0)));
@@ -143,12 +144,7 @@ async fn entries_in_flight_that_no_follower_has_room_for_are_answered() {
 async fn nobody_waits_for_a_member_that_found_no_room_while_it_caught_up() {
     let settings =
         Settings { segment_bytes: 64 << 10, entry_bytes_target: 4 << 10, ..Settings::default() };
-    let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
-    for id in 1..=3 {
-        let (log, options) = cluster.mended_log(id).await.unwrap();
-        log.set_reserve_bytes(RESERVE_BYTES);
-        cluster.start_on(id, Shared::default(), log, options).await;
-    }
+    let mut cluster = start_with_reserves(settings).await;
     let leader = cluster.leader().await;
     let late = (1..=3).find(|&id| id != leader).unwrap();
     append_many(&cluster, leader, 0, 10, 100).await;
