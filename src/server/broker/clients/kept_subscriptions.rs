@@ -33,7 +33,9 @@ pub(super) fn changes(core: &Core, heartbeat: &HeartbeatData, language: Language
     for group in heartbeat.consumer_data_set.iter().map(|consumer| &*consumer.group_name) {
         for subscription in core.clients.subscriptions_of(group) {
             let topic = &subscription.data.topic;
-            if names::is_retry_topic(topic) || core.view.topic(topic).is_none() {
+            // The view shows light queues as topics too, but the state keeps no subscription to them.
+            let is_topic = core.view.with_state(|state| state.topics().get(topic).is_some());
+            if names::is_retry_topic(topic) || !is_topic {
                 continue;
             }
             let change = change(&subscription, kept(core, group, topic), language);
