@@ -10,6 +10,7 @@
 //! - `scrub/`: finding damaged entries in a log in use, and mending them.
 //! - `open/`: opening a directory: recovery of the log's end, and what is damaged before it.
 //! - `repair/`: making a damaged log whole with what other members give, before it is used.
+//! - `directories/`: [`SpreadDisk`], on which a log's segments lie in several directories.
 //! - `stopped/`: [`StoppedLog`], which reads a directory and changes nothing.
 //!
 //! Beside the folders stand the stored form of an entry ([`entry`]), options, errors and number types.
@@ -18,6 +19,7 @@
 //! and in order, or opening the log fails and says where; and what was taken back never returns.
 #![deny(missing_docs)]
 
+mod directories;
 mod disk;
 pub mod entry;
 mod error;
@@ -36,6 +38,7 @@ mod storage;
 mod types;
 mod write;
 
+pub use directories::{Directories, DiskGauge, SpreadDisk};
 pub use disk::{
     Disk, DiskFile, DiskMap, Lane, PAGE_BYTES, RealDisk, RealFile, WATCHED_MAPS_MAX,
     bytes_being_freed, fault, start_thread, touch_what_the_kernel_could_not_read,

@@ -71,13 +71,17 @@ impl<D: Disk> Log<D> {
 
 /// Opens, or at the first start creates, the log in `dir`.
 fn open<D: Disk>(disk: &D, dir: &Path, options: &LogOptions) -> Result<Opened<D>, LogError> {
+    open_locked(disk, dir, options, Arc::new(lock(disk, dir)?))
+}
+
+/// Creates the directory if it is missing, and takes its lock.
+pub(crate) fn lock<D: Disk>(disk: &D, dir: &Path) -> Result<D::Lock, LogError> {
     disk.create_dir_all(dir).during("create", dir)?;
     let lock_path = dir.join(files::LOCK);
-    let lock = disk.lock(&lock_path).map_err(|error| match error.kind() {
+    disk.lock(&lock_path).map_err(|error| match error.kind() {
         std::io::ErrorKind::WouldBlock => LogError::Locked { dir: dir.to_path_buf() },
         _ => LogError::io("lock", &lock_path, error),
-    })?;
-    open_locked(disk, dir, options, Arc::new(lock))
+    })
 }
 
 /// [`open`] for a caller that holds the directory's lock.
