@@ -251,7 +251,7 @@ pub struct StoredEntry {
 
 impl StoredEntry {
     /// Makes an entry of a verified header, which stands at the position that it names, and of its payload.
-    pub(crate) fn new(header: &EntryHeader, payload: Bytes) -> Self {
+    pub fn new(header: &EntryHeader, payload: Bytes) -> Self {
         Self {
             index: LogIndex(header.index),
             term: Term(header.term),
@@ -259,6 +259,22 @@ impl StoredEntry {
             position: Position(header.position),
             payload_position: Position(header.position + ENTRY_HEADER_BYTES),
             payload,
+        }
+    }
+
+    /// Its header, behind the entry with that header checksum.
+    ///
+    /// # Panics
+    /// When the payload is longer than a segment can be.
+    pub fn header(&self, previous_crc: u32) -> EntryHeader {
+        EntryHeader {
+            kind: self.kind,
+            payload_bytes: u32::try_from(self.payload.len()).expect("bounded by the segment size"),
+            term: self.term.0,
+            index: self.index.0,
+            position: self.position.0,
+            previous_crc,
+            payload_crc: crc32fast::hash(&self.payload),
         }
     }
 

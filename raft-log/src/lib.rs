@@ -46,6 +46,7 @@ pub use disk::{
 pub use entry::{ENTRY_HEADER_BYTES, EntryKind, StoredEntry};
 pub use error::LogError;
 pub use fatal::Fatal;
+pub use files::former_keys::FormerKeysFile;
 pub use files::hard_state::term_and_vote;
 pub use files::heard::{Claim, Heard, HeardOf, heard_claims};
 pub use files::history::{History, HistoryFile, HistoryRecord, HistoryState, Origin};

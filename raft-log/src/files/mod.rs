@@ -4,6 +4,7 @@
 //! the call has returned, the file has the new content.
 
 pub(crate) mod format;
+pub(crate) mod former_keys;
 pub(crate) mod group;
 pub(crate) mod hard_state;
 pub(crate) mod heard;

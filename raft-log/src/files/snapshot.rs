@@ -151,7 +151,8 @@ impl BoundarySnapshot {
         snapshot
     }
 
-    pub(crate) fn encoded(&self) -> &[u8] {
+    /// The stored form.
+    pub fn encoded(&self) -> &[u8] {
         &self.encoded
     }
 }

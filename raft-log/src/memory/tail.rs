@@ -9,6 +9,7 @@
 
 use std::collections::VecDeque;
 use std::mem::size_of;
+use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 use raft::eraftpb::Entry;
@@ -183,6 +184,15 @@ impl Tail {
             entry.copy_into(at, to, &mut out);
         }
         (out.len() as u64 == to - from).then(|| out.freeze())
+    }
+
+    /// Where the payload lies of the last entry that begins at or before a position.
+    pub(crate) fn payload_around(&self, position: u64) -> Option<Range<u64>> {
+        let nth =
+            self.entries.partition_point(|entry| entry.position <= position).checked_sub(1)?;
+        let entry = &self.entries[nth];
+        let begin = entry.position + ENTRY_HEADER_BYTES;
+        Some(begin..begin + entry.payload.len() as u64)
     }
 
     /// Drops the oldest entries while there are too many, as far as files hold them and the padding behind them.

@@ -77,6 +77,25 @@ impl<D: Disk> LogReader<D> {
         }
         Ok(copy.into())
     }
+
+    /// Where the payload lies that holds the byte at `position`.
+    ///
+    /// # Errors
+    /// As [`LogReader::read`]; `Unavailable` also when the byte belongs to no payload.
+    pub fn payload_around(&self, position: Position) -> Result<Range<Position>, LogError> {
+        let in_memory = self.shared.table().tail.payload_around(position.0);
+        let payload = match in_memory {
+            Some(payload) => payload,
+            None => match self.shared.source_of(&positions(position, 1)?)? {
+                Source::File(entry) => entry.checksums.payload(),
+                Source::Memory(_) => return Err(unavailable(position.0)),
+            },
+        };
+        match payload.contains(&position.0) {
+            true => Ok(Position(payload.start)..Position(payload.end)),
+            false => Err(unavailable(position.0)),
+        }
+    }
 }
 
 fn positions(position: Position, bytes: usize) -> Result<Range<u64>, LogError> {

@@ -151,6 +151,15 @@ impl<D: Disk> LogReader<D> {
         self.shared.locate(index.0).ok().map(|located| Position(located.position))
     }
 
+    /// The header checksum of entry `index`, which vouches for the whole log up to it. None unless the log holds that
+    /// entry or begins right behind it.
+    pub fn chain_crc_at(&self, index: LogIndex) -> Option<u32> {
+        match self.start() {
+            start if start.index == index => Some(start.chain_crc),
+            _ => self.shared.locate(index.0).ok().map(|located| located.record.header_crc),
+        }
+    }
+
     /// The log's first position.
     pub fn first_position(&self) -> Position {
         self.shared.table().start.position
