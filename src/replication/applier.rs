@@ -53,6 +53,8 @@ pub(super) enum ApplyError {
     Read(LogError),
     #[error("the snapshot at index {index} cannot be read: {reason}")]
     Restore { index: LogIndex, reason: String },
+    #[error("the log cannot be decrypted at index {index}: {reason}")]
+    Key { index: LogIndex, reason: String },
 }
 
 /// State that the applier shares with the owner, instead of a message for each batch.
@@ -316,6 +318,9 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
             let entry = Committed::from(entry);
             #[cfg(madsim)]
             crate::observe::applied(&self.group, &entry);
+            let index = entry.index;
+            let decrypted = self.machine.decrypt(entry);
+            let entry = decrypted.map_err(|reason| ApplyError::Key { index, reason })?;
             let ApplyOutcome { compact_to: asked } = self.machine.apply(entry, pending);
             compact_to = compact_to.max(asked);
         }
@@ -390,6 +395,9 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         log_start: Position,
         snapshot: &[u8],
     ) -> Result<(), ApplyError> {
+        if let Some(reason) = self.machine.lacks_key_for(snapshot) {
+            return Err(ApplyError::Key { index, reason });
+        }
         self.machine
             .restore(index, log_start, snapshot)
             .map_err(|reason| ApplyError::Restore { index, reason })?;

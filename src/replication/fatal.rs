@@ -33,6 +33,8 @@ impl MemberError {
             MemberError::Apply(ApplyError::Read(LogError::Corrupt { .. })) => {
                 return Fatal::PageUnreadable;
             }
+            // Nothing is damaged. As with a wrong name, the configuration does not fit the directory.
+            MemberError::Apply(ApplyError::Key { .. }) => return Fatal::WrongIdentity,
             MemberError::Log(error)
             | MemberError::Apply(ApplyError::Save(error) | ApplyError::Read(error)) => error,
             MemberError::Apply(ApplyError::Restore { .. }) | MemberError::Contradicted { .. } => {

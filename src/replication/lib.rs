@@ -164,7 +164,11 @@ impl Replica {
         });
         let source = LiveLog { reader: reader.clone(), status: status_seen.clone() };
         let (peers, events) = Peers::start(
-            Identity { level: machine.level(), ..identity_of(&options, Arc::clone(&roster)) },
+            Identity {
+                level: machine.level(),
+                former_keys: machine.former_keys(),
+                ..identity_of(&options, Arc::clone(&roster))
+            },
             listener,
             peer_bounds(&options),
             Arc::new(source),
@@ -316,6 +320,7 @@ fn identity_of(options: &ReplicaOptions, roster: Arc<Roster>) -> Identity {
         level: 0,
         tls: options.tls.clone(),
         roster,
+        former_keys: None,
     }
 }
 

@@ -9,6 +9,7 @@
 //! only on the committed payloads.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use raft_log::{LogIndex, Position, Term};
@@ -138,6 +139,16 @@ pub struct ApplyOutcome {
     pub compact_to: Option<Position>,
 }
 
+/// The keys that encrypted older entries, each wrapped by a later key. A new member needs them before its first entry,
+/// so members pass them on in their handshakes.
+pub trait FormerKeys: Send + Sync {
+    /// Those of this member.
+    fn wrapped(&self) -> Vec<u8>;
+
+    /// Takes those of a peer; durable on return.
+    fn hear(&self, wrapped: &[u8]);
+}
+
 /// The replicated state machine, with everything derived from the log.
 pub trait Machine: Send + 'static {
     /// The same type as [`Sequencer::Pending`].
@@ -152,6 +163,24 @@ pub trait Machine: Send + 'static {
     /// Index of the last entry that the state contains, zero for none. Called at the start, to
     /// decide where the replay begins.
     fn applied(&self) -> LogIndex;
+
+    /// The former keys, if the machine decrypts.
+    fn former_keys(&self) -> Option<Arc<dyn FormerKeys>> {
+        None
+    }
+
+    /// The next entry with its plain payload, for [`Machine::apply`].
+    ///
+    /// # Errors
+    /// A text for the operator when the payload cannot be decrypted. The member ends then.
+    fn decrypt(&mut self, entry: Committed) -> Result<Committed, String> {
+        Ok(entry)
+    }
+
+    /// Why the machine has no key for a snapshot, if that is so. The member ends then.
+    fn lacks_key_for(&self, _snapshot: &[u8]) -> Option<String> {
+        None
+    }
 
     /// Applies the next entry. `pending` is present when this process proposed the entry.
     fn apply(&mut self, entry: Committed, pending: Option<Self::Pending>) -> ApplyOutcome;

@@ -74,6 +74,9 @@ pub(super) struct Hello {
     /// Absent from programs that keep no history id.
     #[prost(message, optional, tag = "14")]
     pub history: Option<HistoryReport>,
+    /// See [`crate::machine::FormerKeys`].
+    #[prost(bytes = "vec", tag = "15")]
+    pub former_keys: Vec<u8>,
 }
 
 /// What a handshake says of its sender's history.

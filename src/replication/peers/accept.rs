@@ -105,6 +105,9 @@ impl Acceptor {
         }
         let (Ok(peer), Some(hello)) = (admitted, hello) else { return };
         peer.learn_client_addr(&hello.client_addr);
+        if let Some(keys) = &self.identity.former_keys {
+            keys.hear(&hello.former_keys);
+        }
         if hello.purpose == Purpose::Repair as i32 {
             if let Err(error) = repair::serve(&*self.source, &mut reader).await {
                 tracing::debug!(peer = %MemberName(peer.id), reason = %error, "a repair's connection ended");

@@ -7,6 +7,7 @@ use raftmq_base::clock;
 use raftmq_net::tls::Members;
 
 use super::roster::Roster;
+use crate::machine::FormerKeys;
 use crate::versions::{PROTOCOL_VERSION, SPOKEN};
 use crate::wire::{Hello, MAGIC, Purpose, Welcome};
 
@@ -25,6 +26,8 @@ pub(crate) struct Identity {
     /// How members connect to each other; none for plain text.
     pub tls: Option<Members>,
     pub roster: Arc<Roster>,
+    /// None without encryption, and while the log is being repaired.
+    pub former_keys: Option<Arc<dyn FormerKeys>>,
 }
 
 impl Identity {
@@ -44,6 +47,7 @@ impl Identity {
             level: self.level,
             members: self.roster.text(),
             history: Some(self.roster.lineage.report_to(to)),
+            former_keys: self.former_keys.as_ref().map(|keys| keys.wrapped()).unwrap_or_default(),
         }
     }
 
