@@ -17,7 +17,8 @@ pub enum Fatal {
     DiskFull = 4,
     /// The disk refused a read or a write.
     DiskFailed = 5,
-    /// The directory belongs to another member, group or cluster, or was created with other settings.
+    /// The directory belongs to another member, group or cluster, was created with other settings, or is encrypted with
+    /// another key.
     WrongIdentity = 6,
     /// Another process owns the directory.
     AlreadyRunning = 7,
@@ -49,7 +50,7 @@ impl Fatal {
                 "check the device and the kernel log, and replace the disk if it fails again"
             }
             Self::WrongIdentity => {
-                "point the configuration at the directory of this very member, or correct the member, group and cluster names"
+                "point the configuration at the directory of this very member, or correct the member, group and cluster names, or the key that the reason names"
             }
             Self::NewerFormat => {
                 "start the version that ran here last, or a newer one; nothing in the directory was changed"

@@ -19,10 +19,12 @@
 extern crate raftmq_base;
 
 pub mod access;
+mod archived;
 mod checkpointer;
 mod dedup;
 mod delivery;
 mod effects;
+mod encryption;
 mod fetch;
 mod former_lives;
 mod founding;
@@ -61,17 +63,21 @@ mod view;
 #[cfg(test)]
 mod tests;
 
+pub use self::archived::Reindexing;
 pub use self::dedup::{
     DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, KeyedProposal, MessageKey, deduplicates,
     may_deduplicate,
 };
 pub use self::effects::{Arrival, EffectsSink};
+pub use self::encryption::store_timestamp_ms;
 pub use self::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted};
 pub use self::lookup::{Boundary, KeyQuery, KeyQueryResult};
 pub use self::machine::GroupMachine;
 pub use self::marks::{Mark, Verdict};
 pub use self::old_timers::OldTimers;
-pub use self::open::{Group, GroupOptions, StateSnapshot, newest_snapshot, open};
+pub use self::open::{
+    Group, GroupOptions, StateSnapshot, StorageOptions, newest_snapshot, open, open_with,
+};
 pub use self::proposal::delivery::Copies;
 pub use self::proposal::delivery::Revival;
 pub use self::proposal::delivery::{

@@ -20,7 +20,6 @@ use super::view::{GroupView, QueueBounds};
 use crate::state::{Command, LIGHT_QUEUE_ID, level};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
-use crate::store::log::CommittedLog as _;
 
 /// The most light queues that one entry forgets. The others wait for the next removal of a segment.
 const FORGOTTEN_MAX: usize = 10_000;
@@ -203,16 +202,15 @@ impl GroupView {
             return Ok(None);
         }
         let key = QueueKey { topic: name, queue_id: LIGHT_QUEUE_ID, created: Position(0) };
-        let (known, begin, min_position) = {
+        let (known, begin, bound) = {
             let state = self.shared.state.read();
             let queues = state.light_queues();
-            (queues.get(name).copied(), queues.begin(), state.min_position())
+            (queues.get(name).copied(), queues.begin(), self.shared.kept_from(&state))
         };
         let Some(known) = known else {
             return Ok(Some((key, QueueBounds { min: begin, max: begin })));
         };
         let max = known.next;
-        let bound = min_position.max(self.shared.log.first_position());
         let min = if bound <= known.first_position {
             // Retention has removed none of its messages.
             known.first
@@ -220,7 +218,7 @@ impl GroupView {
             // It has removed all of them.
             max
         } else {
-            let first = self.shared.extents.first_offset(key, bound)?;
+            let first = self.shared.first_kept_offset(key, bound, known.first)?;
             first.map_or(max, |first| first.clamp(known.first, max))
         };
         Ok(Some((key, QueueBounds { min, max })))

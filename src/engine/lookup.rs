@@ -75,7 +75,9 @@ impl GroupView {
         let (mut low, mut high) = (min, max);
         while low < high {
             let middle = low + (high - low) / 2;
-            let Some(stored_ms) = self.store_time_of(queue, middle)? else { return Ok(low) };
+            let Some(stored_ms) = self.time_to_compare(queue, middle, timestamp_ms)? else {
+                return Ok(low);
+            };
             let before = match boundary {
                 Boundary::Lower => stored_ms < timestamp_ms,
                 Boundary::Upper => stored_ms <= timestamp_ms,
@@ -212,6 +214,26 @@ impl GroupView {
     /// Marks all indexes as unchecked, so that each is verified again at its next use.
     pub fn doubt_indexes(&self) {
         self.shared.extents.doubt();
+    }
+
+    /// The store time of a message, or another time on the same side of `timestamp_ms`. Each step of a search would
+    /// otherwise fetch a block from the archive.
+    fn time_to_compare(
+        &self,
+        queue: QueueKey<'_>,
+        offset: i64,
+        timestamp_ms: i64,
+    ) -> Result<Option<i64>, StoreError> {
+        if self.shared.tiered.reaches_below()
+            && let Some(unit) = self.shared.extents.unit(queue, offset)?
+            && unit.position < self.shared.log.first_position()
+            && let Some((first_ms, last_ms)) =
+                self.shared.extents.store_times_ms_around(unit.position)
+            && !(first_ms..=last_ms).contains(&timestamp_ms)
+        {
+            return Ok(Some(first_ms));
+        }
+        self.store_time_of(queue, offset)
     }
 
     fn store_time_of(&self, queue: QueueKey<'_>, offset: i64) -> Result<Option<i64>, StoreError> {

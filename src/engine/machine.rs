@@ -14,10 +14,11 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use raft_log::{LogIndex, Position};
 use raftmq_base::hash::FastMap;
+use raftmq_encryption::{Envelope, KeyError, Seal, is_encrypted};
 use raftmq_protocol::light_queue;
 use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::properties::{self, REAL_TOPIC};
-use raftmq_replication::machine::{ApplyOutcome, Committed, Machine, Refusal};
+use raftmq_replication::machine::{ApplyOutcome, Committed, FormerKeys, Machine, Refusal};
 
 use super::checkpointer::Checkpointer;
 use super::dedup::{KeyCollector, KeyWindow};
@@ -28,6 +29,7 @@ use super::shared::Shared;
 use crate::state::payload::{self, Payload, PayloadError};
 use crate::state::{CommandBatch, LEVEL, LIGHT_QUEUE_ID, Misfit, QueueRun, State};
 use crate::store::StoreError;
+use crate::store::decrypting::{decrypt_payload, decrypt_snapshot};
 use crate::store::extent::{RecordFacts, RecordSink};
 use crate::store::log::LogEntry;
 use crate::traffic::{Gathered, TopicTraffic, Traffic};
@@ -45,6 +47,9 @@ pub struct GroupMachine {
     arrivals: Vec<Arrival>,
     topics_changed: Vec<Arc<str>>,
     groups_changed: Vec<Arc<str>>,
+    former_keys: Option<Arc<dyn FormerKeys>>,
+    /// How the entry that is applied next was encrypted.
+    decrypted_with: Option<Seal>,
 }
 
 /// An entry under examination: its records go to the collector, and then the state checks whether they fit.
@@ -87,6 +92,7 @@ impl GroupMachine {
         shared: Arc<Shared>,
         checkpointer: Checkpointer,
         sink: Arc<dyn EffectsSink>,
+        former_keys: Option<Arc<dyn FormerKeys>>,
     ) -> GroupMachine {
         let runs = RunCollector::new(Arc::clone(&shared.traffic));
         let keys = KeyCollector::new(&shared);
@@ -99,6 +105,8 @@ impl GroupMachine {
             arrivals: Vec::new(),
             topics_changed: Vec::new(),
             groups_changed: Vec::new(),
+            former_keys,
+            decrypted_with: None,
         }
     }
 
@@ -127,8 +135,14 @@ impl GroupMachine {
     }
 
     fn fold_in(&mut self, entry: &LogEntry, payload: &Payload) -> ApplyOutcome {
-        let effects =
-            self.shared.state.write().apply_entry(entry.position, &payload.batch, &self.runs.runs);
+        let mut state = self.shared.state.write();
+        let was_local_from = state.local_position();
+        let effects = state.apply_entry(entry.position, &payload.batch, &self.runs.runs);
+        let compact_to = Some(state.local_position()).filter(|from| *from > was_local_from);
+        if compact_to.or(effects.retain).is_some() {
+            self.shared.tiered.follow(&state);
+        }
+        drop(state);
         if !effects.topics_changed.is_empty() {
             self.shared.publish_topics(&effects.topics_changed);
             self.runs.forget_gone(&effects.topics_changed, &self.shared);
@@ -138,6 +152,10 @@ impl GroupMachine {
         self.groups_changed.extend(effects.groups_changed);
         if let Some(position) = effects.retain {
             self.shared.extents.drop_below(position);
+            self.shared.log.forget_below(position);
+        }
+        if let Some(position) = compact_to {
+            // A start finds the keys again in the local log.
             self.shared.dedup.update(|window| window.forget_below(position));
         }
         self.keys.hand_over(&self.shared);
@@ -149,7 +167,7 @@ impl GroupMachine {
                 max_offset: run.first_offset + i64::from(run.count),
             });
         }
-        ApplyOutcome { compact_to: effects.retain }
+        ApplyOutcome { compact_to }
     }
 
     /// Leaves a void entry out, as every other member does.
@@ -186,6 +204,24 @@ impl Machine for GroupMachine {
         LogIndex(self.shared.applied.load(Ordering::Acquire))
     }
 
+    fn former_keys(&self) -> Option<Arc<dyn FormerKeys>> {
+        self.former_keys.clone()
+    }
+
+    fn decrypt(&mut self, mut entry: Committed) -> Result<Committed, String> {
+        let seal = Envelope::of(&entry.payload).ok().map(|envelope| envelope.seal);
+        let Committed { index, payload_position, payload, .. } = &mut entry;
+        decrypt_payload(&self.shared.keys, *index, payload_position, payload)
+            .map_err(|error| error.to_string())?;
+        self.decrypted_with = seal;
+        Ok(entry)
+    }
+
+    fn lacks_key_for(&self, snapshot: &[u8]) -> Option<String> {
+        let key = Envelope::of(snapshot).ok()?.seal.key;
+        (!self.shared.keys.known().contains(&key)).then(|| KeyError::Unknown(key).to_string())
+    }
+
     fn apply(&mut self, entry: Committed, pending: Option<GroupPending>) -> ApplyOutcome {
         let entry = LogEntry {
             index: entry.index,
@@ -196,6 +232,10 @@ impl Machine for GroupMachine {
         };
         debug_assert!(entry.index > self.applied(), "entries are applied once, in order");
         debug_assert!(entry.position >= self.applied_end(), "positions rise");
+        assert!(!is_encrypted(&entry.payload), "an entry is decrypted before it is applied");
+        if let Some(seal) = self.decrypted_with.take() {
+            self.shared.state.write().note_seal(seal);
+        }
         let level = payload::level(&entry.payload);
         assert!(
             level <= LEVEL,
@@ -259,7 +299,14 @@ impl Machine for GroupMachine {
     }
 
     fn snapshot(&mut self) -> Vec<u8> {
-        self.shared.state.read().snapshot()
+        let (snapshot, seal) = {
+            let state = self.shared.state.read();
+            (state.snapshot(), state.seal())
+        };
+        mistake!(SavesPlainSnapshots => let seal = None);
+        let Some(seal) = seal else { return snapshot };
+        let encrypted = self.shared.keys.encrypt(seal, self.applied().0, &snapshot);
+        encrypted.expect("this member has decrypted with the key of its state")
     }
 
     fn restore(
@@ -271,11 +318,17 @@ impl Machine for GroupMachine {
         let mut state = if index == LogIndex(0) && snapshot.is_empty() {
             State::default()
         } else {
-            State::restore(snapshot).map_err(|error| error.to_string())?
+            let plain =
+                decrypt_snapshot(&self.shared.keys, index, Bytes::copy_from_slice(snapshot));
+            let plain = plain.map_err(|error| error.to_string())?;
+            State::restore(&plain).map_err(|error| error.to_string())?
         };
         self.shared.log.clear();
         self.shared.marks.clear();
-        self.shared.extents.reset(log_start, index);
+        self.shared.tiered.follow(&state);
+        let kept_from = self.shared.kept_from(&state).min(log_start);
+        let archived = if self.shared.tiered.reaches_below() { kept_from } else { log_start };
+        self.shared.extents.reset_keeping(archived..log_start, index);
         self.checkpointer.replace(&mut state, index, log_start);
         *self.shared.state.write() = state;
         self.shared.publish_all_topics();

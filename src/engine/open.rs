@@ -5,11 +5,13 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use raft_log::{Disk, Log, LogError, LogIndex, Position, SnapshotStore};
+use raftmq_encryption::{Keys, Seal};
+use raftmq_replication::machine::FormerKeys;
 
 use super::checkpointer::{Checkpointer, sealed_whole};
 use super::dedup::{Dedup, DedupLimits, recall};
@@ -24,10 +26,12 @@ use super::view::GroupView;
 use crate::host::Host;
 use crate::state::{SnapshotError, State};
 use crate::store::StoreError;
-use crate::store::checkpoint::{Checkpoint, CheckpointStore, Tally, unseal};
+use crate::store::checkpoint::{Checkpoint, CheckpointStore, EncryptedCheckpoint, Tally, unseal};
+use crate::store::decrypting::{DecryptingLog, decrypt_snapshot, key_error};
 use crate::store::extent::{Extents, ExtentsOptions, forget_files};
 use crate::store::files::{DerivedFiles, DirectoryFiles};
 use crate::store::log::CommittedLog;
+use crate::store::tiered::{ArchivedLog, TieredLog};
 use crate::store::void::VoidingLog;
 use crate::store::worker::Worker;
 
@@ -76,6 +80,20 @@ impl GroupOptions {
         extent_bytes: u64,
         sink: Arc<dyn EffectsSink>,
     ) -> Result<GroupOptions, StoreError> {
+        GroupOptions::of_any_log(log, host, dir, extent_bytes, sink)
+    }
+
+    /// As [`GroupOptions::of_log`], for a log on another kind of disk than the host's.
+    ///
+    /// # Errors
+    /// As [`GroupOptions::of_log`].
+    pub fn of_any_log(
+        log: &Log<impl Disk>,
+        host: &impl Host,
+        dir: &Path,
+        extent_bytes: u64,
+        sink: Arc<dyn EffectsSink>,
+    ) -> Result<GroupOptions, StoreError> {
         let worker = host.start_worker().map_err(|error| StoreError::File {
             name: dir.display().to_string(),
             message: format!("no thread to write derived files: {error}"),
@@ -93,6 +111,19 @@ impl GroupOptions {
             sink,
         })
     }
+}
+
+/// What a group needs if its log is encrypted or has tiers.
+#[derive(Clone, Default)]
+pub struct StorageOptions {
+    /// The master keys that this member knows.
+    pub keys: Arc<Keys>,
+    /// Its configured key and cipher.
+    pub seal: Option<Seal>,
+    /// Passes former keys between members.
+    pub former_keys: Option<Arc<dyn FormerKeys>>,
+    /// The archive, if one is configured.
+    pub archive: Option<Arc<dyn ArchivedLog>>,
 }
 
 /// The newest snapshot from which the log goes on. Damaged snapshots are skipped.
@@ -138,8 +169,30 @@ pub struct Group {
 /// # Errors
 /// When the log or the derived files cannot be read, or when the log begins behind every snapshot and
 /// checkpoint.
-pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
+pub fn open(options: GroupOptions) -> Result<Group, StoreError> {
+    open_with(options, StorageOptions::default())
+}
+
+/// As [`open`], with keys and an archive.
+///
+/// # Errors
+/// As [`open`], and when a key is missing.
+pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<Group, StoreError> {
+    let StorageOptions { keys, seal, former_keys, archive } = storage;
+    let tiered = Arc::new(TieredLog::new(options.log, archive));
+    options.log = Arc::clone(&tiered) as Arc<dyn CommittedLog>;
+    if let Some(seal) = seal {
+        options.log = Arc::new(DecryptingLog::new(options.log, Arc::clone(&keys)));
+        let checkpoint = EncryptedCheckpoint::new(options.checkpoint, Arc::clone(&keys), seal);
+        options.checkpoint = Box::new(checkpoint);
+    }
+    if let Some(StateSnapshot { index, state }) = &mut options.snapshot {
+        let decrypted = decrypt_snapshot(&keys, *index, std::mem::take(state));
+        *state = decrypted.map_err(|error| key_error(tiered.first_position(), error))?;
+    }
     let (state, applied, tally) = initial_state(&mut options)?;
+    tiered.follow(&state);
+    let kept_from = if tiered.reaches_below() { state.min_position() } else { Position(u64::MAX) };
     let voids: Vec<Position> = state.void_entries().iter().map(|(_, position)| position).collect();
     let log = Arc::new(VoidingLog::new(Arc::clone(&options.log), voids.iter().copied())?);
     // An earlier process may have closed these extents before it knew that the entries are void.
@@ -150,7 +203,7 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
         files: options.files,
         worker: Arc::clone(&options.worker),
     };
-    let (extents, recovered) = Extents::recover(extents, applied)?;
+    let (extents, recovered) = Extents::recover_keeping(extents, applied, kept_from)?;
     let applied_end = end_of(&*log, applied)?;
     tracing::info!(
         %applied,
@@ -164,6 +217,11 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
         topics: RwLock::default(),
         extents,
         log,
+        tiered,
+        reads_archive: AtomicBool::new(false),
+        keys,
+        configured_seal: seal,
+        next_seal: Mutex::default(),
         traffic: Arc::default(),
         dedup: Dedup::new(options.dedup),
         verdicts: Verdicts::default(),
@@ -178,6 +236,7 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
     shared.publish_all_topics();
     let view = GroupView::new(Arc::clone(&shared));
     recall(&view)?;
+    shared.reads_archive.store(true, Ordering::Release);
     let checkpointer = Checkpointer::new(
         options.checkpoint,
         options.worker,
@@ -187,7 +246,7 @@ pub fn open(mut options: GroupOptions) -> Result<Group, StoreError> {
     );
     Ok(Group {
         sequencer: GroupSequencer::new(Arc::clone(&shared)),
-        machine: GroupMachine::new(shared, checkpointer, options.sink),
+        machine: GroupMachine::new(shared, checkpointer, options.sink, former_keys),
         view,
     })
 }

@@ -11,10 +11,12 @@ use bytes::BytesMut;
 use prost::Message as _;
 use raft_log::{Position, Term};
 use raftmq_base::hash::FastMap;
+use raftmq_encryption::ENVELOPE_BYTES;
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
 use super::dedup::KeysInFlight;
+use super::encryption::Encryptor;
 use super::in_flight::{CopiesInFlight, PoppedInFlight};
 use super::light_overlay::{Ahead, NUMBER_BYTES_MAX, renumber};
 use super::overlay::Overlay;
@@ -41,6 +43,7 @@ pub struct GroupSequencer {
     last_store_timestamp_ms: i64,
     /// The next entry is the first one with a payload in the group's log.
     founds_group: bool,
+    encryptor: Encryptor,
     /// Ordinal of each queue in the entry under construction, in order of appearance.
     ordinals: FastMap<u64, u32>,
 }
@@ -114,6 +117,7 @@ impl GroupSequencer {
             copies_in_flight: CopiesInFlight::new(),
             last_store_timestamp_ms: 0,
             founds_group: false,
+            encryptor: Encryptor::default(),
             ordinals: FastMap::default(),
         }
     }
@@ -349,6 +353,9 @@ impl Sequencer for GroupSequencer {
         let state = self.shared.state.read();
         self.last_store_timestamp_ms = state.last_store_timestamp_ms();
         self.founds_group = state.is_untouched();
+        let first_seal = self.shared.configured_seal.filter(|_| self.founds_group);
+        self.encryptor = Encryptor::new(state.seal().or(first_seal));
+        *self.shared.next_seal.lock() = None;
         self.shared.lease_clock.begin(state.locks().lease_time_ms());
     }
 
@@ -369,6 +376,13 @@ impl Sequencer for GroupSequencer {
         slot: &Slot<'_>,
         payload: &mut BytesMut,
     ) -> Option<GroupPending> {
+        self.encryptor.seal = self.shared.next_seal.lock().take().or(self.encryptor.seal);
+        let envelope_bytes = if self.encryptor.seal.is_some() { ENVELOPE_BYTES } else { 0 };
+        let slot = &Slot {
+            payload_bytes_target: slot.payload_bytes_target.saturating_sub(envelope_bytes),
+            payload_bytes_limit: slot.payload_bytes_limit.saturating_sub(envelope_bytes),
+            ..*slot
+        };
         let mut plan = Plan::new(queue.len());
         self.ordinals.clear();
         while let Some(proposal) = queue.pop_front() {
@@ -383,7 +397,11 @@ impl Sequencer for GroupSequencer {
         self.last_store_timestamp_ms = self.store_timestamp_ms(slot);
         mistake!(TimeGoesBack => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
         let founds_group = std::mem::take(&mut self.founds_group);
-        Some(plan.write(slot, self.last_store_timestamp_ms, founds_group, payload))
+        assert!(payload.is_empty(), "an entry's payload begins empty");
+        payload.resize(envelope_bytes, 0);
+        let pending = plan.write(slot, self.last_store_timestamp_ms, founds_group, payload);
+        self.encryptor.encrypt(&self.shared.keys, slot.index, payload);
+        Some(pending)
     }
 
     fn urgency(proposal: &Proposal) -> Urgency {
@@ -394,7 +412,7 @@ impl Sequencer for GroupSequencer {
             Proposal::Keyed(keyed) => Self::urgency(&keyed.proposal),
             Proposal::Noted(_) => Urgency::Small,
             Proposal::Command { command, .. } => match command.kind {
-                Some(Kind::Retain(_)) => Urgency::MakesRoom,
+                Some(Kind::Retain(_) | Kind::Offload(_)) => Urgency::MakesRoom,
                 _ => Urgency::Small,
             },
         }
@@ -443,6 +461,7 @@ impl Plan {
         self.commands.push(command);
     }
 
+    /// Writes the entry behind what `payload` has: nothing, or room for an envelope.
     fn write(
         mut self,
         slot: &Slot<'_>,
@@ -467,11 +486,11 @@ impl Plan {
         self.commands.extend(entering);
         let batch = CommandBatch { commands: self.commands, store_timestamp_ms };
         let mark = if founds_group { &payload::FOUNDING_MARK[..] } else { &[] };
-        let records_start = payload::PREFIX_BYTES + mark.len() + batch.encoded_len();
+        let records_start =
+            payload.len() + payload::PREFIX_BYTES + mark.len() + batch.encoded_len();
         let total = records_start + self.records_bytes;
         let base = (slot.place)(total);
-        assert!(payload.is_empty(), "an entry's payload begins empty");
-        payload.reserve(total);
+        payload.reserve(total - payload.len());
         payload::begin_with(mark, &batch, self.record_count, payload);
         self.pending.sends.reserve(self.sends.len());
         for send in self.sends {

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use parking_lot::{Mutex, RwLock};
 use raft_log::Position;
 use raftmq_base::hash::FastMap;
+use raftmq_encryption::{Keys, Seal};
 use raftmq_protocol::topic::TopicConfig;
 
 use super::dedup::Dedup;
@@ -18,6 +19,7 @@ use super::new_timers::NewTimers;
 use super::verdicts::Verdicts;
 use crate::state::State;
 use crate::store::extent::Extents;
+use crate::store::tiered::TieredLog;
 use crate::store::void::VoidingLog;
 use crate::traffic::Traffic;
 
@@ -39,6 +41,15 @@ pub(super) struct Shared {
     pub(super) topics: RwLock<FastMap<Arc<str>, Arc<TopicRef>>>,
     pub(super) extents: Extents,
     pub(super) log: Arc<VoidingLog>,
+    /// The layer of that log that knows the archive.
+    pub(super) tiered: Arc<TieredLog>,
+    /// False while the group is being opened: a start never waits for the archive.
+    pub(super) reads_archive: AtomicBool,
+    pub(super) keys: Arc<Keys>,
+    /// This member's key and cipher at its start.
+    pub(super) configured_seal: Option<Seal>,
+    /// How this leader is to encrypt from its next entry on, if otherwise than so far.
+    pub(super) next_seal: Mutex<Option<Seal>>,
     /// Counters of the messages that pass through this member.
     pub(super) traffic: Arc<Traffic>,
     /// The keys of messages in topics that deduplicate.

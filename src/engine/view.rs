@@ -18,7 +18,6 @@ use super::shared::{Shared, TopicRef};
 use crate::state::{QueueLock, QueueProgress, State};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
-use crate::store::log::CommittedLog as _;
 use crate::traffic::Traffic;
 
 /// A group's name and settings.
@@ -68,7 +67,7 @@ impl GroupView {
 
     /// The first position from which messages are kept.
     pub fn min_position(&self) -> Position {
-        self.shared.state.read().min_position().max(self.shared.log.first_position())
+        self.shared.kept_from(&self.shared.state.read())
     }
 
     /// Runs a query on the state. Applying entries waits meanwhile, so the query should be short.
@@ -295,7 +294,7 @@ impl GroupView {
         topic: &'a str,
         queue_id: i32,
     ) -> Result<Option<(QueueKey<'a>, QueueBounds)>, StoreError> {
-        let (created, first, max, min_position) = {
+        let (created, first, max, bound) = {
             let state = self.shared.state.read();
             let Some(known) = state.topics().get(topic) else {
                 drop(state);
@@ -307,15 +306,14 @@ impl GroupView {
             if !exists {
                 return Ok(None);
             }
-            (known.created_position, first, max, state.min_position())
+            (known.created_position, first, max, self.shared.kept_from_in(&state, topic))
         };
         let key = QueueKey { topic, queue_id, created };
-        let bound = min_position.max(self.shared.log.first_position());
         let min = if bound <= created || max == first {
             // Retention has removed no message of the topic's present life.
             first
         } else {
-            self.shared.extents.first_offset(key, bound)?.map_or(max, |first| first.min(max))
+            self.shared.first_kept_offset(key, bound, first)?.map_or(max, |first| first.min(max))
         };
         Ok(Some((key, QueueBounds { min, max })))
     }

@@ -22,4 +22,5 @@ pub mod front;
 pub mod monitoring;
 pub mod namesrv;
 mod request_limits;
+pub mod store;
 pub mod survivor;

@@ -6,14 +6,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use raft_log::{
-    Disk, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, Standing, Term,
+    Disk, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, SpreadDisk, Standing, Term,
 };
 use raftmq_engine::host::Host;
-use raftmq_engine::state::payload;
+use raftmq_engine::store_timestamp_ms;
 use raftmq_net::tls::{Members, TlsError};
 use raftmq_replication::{Listen, ReplicaOptions, StartError, forced};
 
-use crate::config::BrokerConfig;
+use crate::config::BrokerSettings;
+use crate::store::KeyFile;
 
 /// So many entries at the log's end are searched for a store timestamp. Entries that open terms have none.
 const TIMESTAMP_ENTRIES_MAX: usize = 1024;
@@ -50,7 +51,9 @@ impl From<LogError> for RecoverError {
 
 /// The store of a stopped member that has entries.
 pub struct Survivor<D: Disk> {
-    log: Log<D>,
+    log: Log<SpreadDisk<D>>,
+    /// None if the key file cannot be used. A recovery needs no key.
+    keys: Option<KeyFile<D>>,
     options: ReplicaOptions,
     address: String,
     record: Option<HistoryRecord>,
@@ -61,13 +64,17 @@ impl<D: Disk> Survivor<D> {
     ///
     /// # Errors
     /// When the member runs, is fenced, or its log is empty or damaged.
-    pub fn open<H: Host<Disk = D>>(host: &H, config: &BrokerConfig) -> Result<Self, RecoverError> {
+    pub fn open<H: Host<Disk = D>>(
+        host: &H,
+        settings: &BrokerSettings,
+    ) -> Result<Self, RecoverError> {
+        let config = &settings.config;
         let dir = &config.store_path_dledger_commit_log;
         // Opening would create a log.
         if !host.disk().exists(&dir.join("identity")).unwrap_or(true) {
             return Err(RecoverError::Empty(dir.clone()));
         }
-        let log = Log::open(host.disk(), dir, config.log_options(host.boot()))?;
+        let log = Log::open(settings.log_disk(host)?, dir, settings.log_options(host))?;
         if log.last_index() == LogIndex(0) {
             return Err(RecoverError::Empty(dir.clone()));
         }
@@ -79,7 +86,13 @@ impl<D: Disk> Survivor<D> {
         let address = config.own_peer().address();
         let mut options = config.replica_options(Listen::Address(address.clone()));
         options.tls = Members::of_rules(config.member_tls_rules())?;
-        Ok(Survivor { log, options, address, record })
+        Ok(Survivor {
+            log,
+            keys: KeyFile::open(host.disk(), settings).ok(),
+            options,
+            address,
+            record,
+        })
     }
 
     /// The term and index of the last entry. Of two logs of one history, the greater pair is the further.
@@ -104,7 +117,7 @@ impl<D: Disk> Survivor<D> {
         let newest_first = (reader.first_index().0..=reader.last_index().0).rev().map(LogIndex);
         newest_first.take(TIMESTAMP_ENTRIES_MAX).find_map(|index| {
             let entry = reader.entries_between(index, index, 0).ok()?.pop()?;
-            Some(payload::parse(&entry.payload).ok()?.batch.store_timestamp_ms)
+            store_timestamp_ms(self.keys.as_ref()?.keys(), &entry).ok()?
         })
     }
 
@@ -123,9 +136,9 @@ impl<D: Disk> Survivor<D> {
 }
 
 /// Creates the store of a member that founds its group, whatever name servers and other processes say of that name.
-pub fn declare_new<H: Host>(host: &H, config: &BrokerConfig) -> Result<(), RecoverError> {
-    let dir = &config.store_path_dledger_commit_log;
-    let mut log = Log::open(host.disk(), dir, config.log_options(host.boot()))?;
+pub fn declare_new<H: Host>(host: &H, settings: &BrokerSettings) -> Result<(), RecoverError> {
+    let dir = &settings.config.store_path_dledger_commit_log;
+    let mut log = Log::open(settings.log_disk(host)?, dir, settings.log_options(host))?;
     let has_past = log.history_file().load()?.is_some() || log.members_file().load()?.is_some();
     if has_past || log.claim().term > 0 {
         return Err(RecoverError::NotEmpty(dir.clone()));

@@ -69,14 +69,15 @@ pub fn run(arguments: &RecoverArgs) -> ExitCode {
 /// Creates the stores of a new group's first members.
 pub fn init(arguments: &InitArgs) -> ExitCode {
     let declare = |path: &PathBuf| {
-        let config = load(path)?;
+        let settings = load(path)?;
+        let config = &settings.config;
         if config.raft_joins_group {
             let path = path.display();
             return Err(Error::Refused(format!(
                 "{path} has raftJoinsGroup=true: remove that line"
             )));
         }
-        declare_new(&ThisMachine, &config)?;
+        declare_new(&ThisMachine, &settings)?;
         let (member, group) = (config.member_id(), &config.dleger_group);
         output::announce(format_args!("{member} founds group {group} at its next start."));
         Ok(())
@@ -93,16 +94,16 @@ fn finish(outcome: Result<(), Error>) -> ExitCode {
     }
 }
 
-fn load(path: &Path) -> Result<BrokerConfig, Error> {
-    Ok(BrokerSettings::load(path, &[])?.config)
+fn load(path: &Path) -> Result<BrokerSettings, Error> {
+    Ok(BrokerSettings::load(path, &[])?)
 }
 
 async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
     let mut members: Vec<Member> = Vec::new();
     for path in &arguments.config {
-        let config = load(path)?;
-        let survivor = Survivor::open(&ThisMachine, &config)?;
-        members.push((config, survivor));
+        let settings = load(path)?;
+        let survivor = Survivor::open(&ThisMachine, &settings)?;
+        members.push((settings.config, survivor));
     }
     // The furthest log comes first. An interrupted recovery has begun a successor already.
     members.sort_by_key(|(_, survivor)| {

@@ -69,9 +69,10 @@ impl Flaw {
         Flaw::MendsEntriesNotPages,
     ];
 
-    /// All mistakes.
+    /// All mistakes that a drawn run can find.
     pub fn all() -> impl Iterator<Item = Flaw> {
-        let of_brokers = Mistake::ALL.iter().copied().map(Flaw::Broker);
+        let of_brokers = Mistake::ALL.iter().filter(|it| !Mistake::OF_STORAGE.contains(it));
+        let of_brokers = of_brokers.copied().map(Flaw::Broker);
         Flaw::OF_DISKS.into_iter().chain(of_brokers)
     }
 

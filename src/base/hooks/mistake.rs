@@ -124,6 +124,33 @@ mistakes! {
     IgnoresHistories = "ignores-histories",
     /// Members go on in a history that a forced recovery has replaced.
     FencesNobody = "fences-nobody",
+    /// A block counts as archived although its upload failed.
+    TrustsFailedUploads = "trusts-failed-uploads",
+    /// Segments leave the disks before the archive has them.
+    OffloadsUnarchived = "offloads-unarchived",
+    /// Queues begin where the local log does.
+    HidesArchived = "hides-archived",
+    /// Pruning removes segments whose messages the group keeps.
+    PrunesKeptSegments = "prunes-kept-segments",
+    /// After a restore, running consumers go on where they were.
+    RestoresWithoutResets = "restores-without-resets",
+    /// The snapshots of an encrypted log are plain.
+    SavesPlainSnapshots = "saves-plain-snapshots",
+    /// A leader encrypts with a key that other members may lack.
+    EncryptsUnasked = "encrypts-unasked",
+}
+
+impl Mistake {
+    /// Those that need an archive or a key. The simulation of the storage finds them, and no drawn run can.
+    pub const OF_STORAGE: [Mistake; 7] = [
+        Mistake::TrustsFailedUploads,
+        Mistake::OffloadsUnarchived,
+        Mistake::HidesArchived,
+        Mistake::PrunesKeptSegments,
+        Mistake::RestoresWithoutResets,
+        Mistake::SavesPlainSnapshots,
+        Mistake::EncryptsUnasked,
+    ];
 }
 
 thread_local! {

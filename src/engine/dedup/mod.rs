@@ -36,7 +36,7 @@ use raftmq_protocol::topic::TopicConfig;
 pub const DEDUP_ATTRIBUTE: &str = "dedup";
 
 /// The topics in which messages wait for their own topic.
-const WAITING_TOPICS: [&str; 3] =
+pub(crate) const WAITING_TOPICS: [&str; 3] =
     [names::SCHEDULE_TOPIC, names::TRANSACTION_HALF_TOPIC, names::TIMER_TOPIC];
 
 /// Whether a topic stores each message once. Retried messages keep their unique key, so retry topics and dead letter

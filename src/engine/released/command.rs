@@ -187,7 +187,11 @@ pub fn parse(payload: &Bytes) -> Result<Payload, PayloadError> {
     let payload::Payload { batch, record_count, records_start, records } = payload::parse(payload)?;
     // Nothing that the release shows depends on these. A command without a kind would make the entry void.
     let is_shown = |command: &state::Command| {
-        !matches!(command.kind, Some(state::Kind::SetSubscription(_) | state::Kind::SetRetired(_)))
+        use state::Kind::{MarkRestored, Offload, SetRetired, SetSubscription};
+        !matches!(
+            command.kind,
+            Some(SetSubscription(_) | SetRetired(_) | Offload(_) | MarkRestored(_))
+        )
     };
     let commands = batch.commands.into_iter().filter(is_shown).map(Command::of).collect();
     let batch = CommandBatch { commands, store_timestamp_ms: batch.store_timestamp_ms };

@@ -7,6 +7,7 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
 
 use super::audit::AuditRecord;
+use super::storage::{MarkRestored, Tier};
 use super::subscriptions::KeptSubscription;
 
 /// All commands of one entry, with the time the leader gave it.
@@ -26,7 +27,7 @@ pub struct Command {
     /// Absent only when a newer version wrote a kind that this one does not know.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65"
     )]
     pub kind: Option<Kind>,
 }
@@ -133,6 +134,12 @@ pub enum Kind {
     /// Retires this broker group, or takes that back.
     #[prost(message, tag = "63")]
     SetRetired(SetRetired),
+    /// Lets members remove a part of the log from their disks. Its messages are kept in the archive.
+    #[prost(message, tag = "64")]
+    Offload(Tier),
+    /// The log before this entry was restored from a backup, and its continuation of that time is given up.
+    #[prost(message, tag = "65")]
+    MarkRestored(MarkRestored),
 }
 
 /// A topic's settings in the JSON that the admin protocol uses: one codec wherever they are kept.

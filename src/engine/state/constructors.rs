@@ -148,6 +148,7 @@ impl Command {
             Some(Kind::BeginQueue(_) | Kind::AdvanceMirror(_)) => level::OWN_MIRROR_COMMANDS,
             Some(Kind::SetSubscription(_)) => level::SUBSCRIPTIONS,
             Some(Kind::SetRetired(_)) => level::RETIREMENT,
+            Some(Kind::Offload(_) | Kind::MarkRestored(_)) => level::ARCHIVE,
             _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
             _ => 0,
         }

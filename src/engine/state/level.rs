@@ -16,12 +16,13 @@
 //! | 7 | every group has a history id; deletions cover all lite topics, and spare the messages in flight of a group |
 //! | 8 | the begin of a queue and the progress of a mirror are commands of their own |
 //! | 9 | the state holds the subscriptions that a member needs before a heartbeat; a group can be retired |
+//! | 10 | entries can be encrypted; a part of the log can be only in the archive; a restore is marked |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 9;
+pub const LEVEL: u32 = 10;
 
 /// From this level on, a topic that is created again goes on with its queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -77,3 +78,9 @@ pub const SUBSCRIPTIONS: u32 = 9;
 
 /// From this level on, a broker group can be retired.
 pub const RETIREMENT: u32 = 9;
+
+/// From this level on, every member can read encrypted entries, if it has the key.
+pub const ENCRYPTION: u32 = 10;
+
+/// From this level on, a part of the log can be only in the archive, and a restore is marked in the log.
+pub const ARCHIVE: u32 = 10;

@@ -26,6 +26,7 @@ mod request_modes;
 mod retirement;
 mod schedule;
 mod snapshot;
+mod storage;
 mod subscriptions;
 mod timers;
 mod topics;
@@ -44,6 +45,7 @@ use raftmq_protocol::{light_queue, lite_topic};
 
 use self::audit::Audit;
 use self::snapshot::Key;
+use self::storage::Storage;
 use self::topics::{Ended, bump};
 use crate::access::Accounts;
 
@@ -67,6 +69,7 @@ pub use self::queues::QueueOffsets;
 pub use self::request_modes::RequestModes;
 pub use self::schedule::Schedule;
 pub use self::snapshot::{Change, SnapshotError};
+pub use self::storage::{MarkRestored, Restore, Tier};
 pub use self::subscriptions::{KeptSubscription, Subscriptions};
 pub use self::timers::{TimerPlace, TimerProgress, Timers};
 pub use self::topics::{Topic, Topics};
@@ -116,6 +119,7 @@ pub struct State {
     min_position: Position,
     last_store_timestamp_ms: i64,
     retired_at_ms: Option<i64>,
+    storage: Storage,
     level: u32,
     voids: VoidEntries,
     /// What changed since the last checkpoint; topics also carry a mark, to be found at once.
@@ -138,6 +142,7 @@ impl State {
         let mut effects = Effects::default();
         self.last_store_timestamp_ms = self.last_store_timestamp_ms.max(batch.store_timestamp_ms);
         mistake!(AppliesWithClock => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
+        self.storage.note_entry(self.last_store_timestamp_ms);
         for command in &batch.commands {
             self.command(at, command, &mut effects);
         }
@@ -238,6 +243,7 @@ impl State {
             Some(Kind::Retain(retain)) => {
                 if Position(retain.position) > self.min_position {
                     self.min_position = Position(retain.position);
+                    self.storage.retain(self.min_position);
                     self.voids.forget_below(self.min_position);
                     self.retain_transactions(self.min_position);
                     effects.retain = Some(self.min_position);
@@ -268,6 +274,8 @@ impl State {
             Some(Kind::SetRequestMode(command)) => self.set_request_mode(command),
             Some(Kind::SetSubscription(command)) => self.set_subscription(command),
             Some(Kind::SetRetired(command)) => self.set_retired(command),
+            Some(Kind::Offload(tier)) => self.offload(tier),
+            Some(Kind::MarkRestored(_)) => self.mark_restored(at),
             Some(Kind::SetAccount(command)) => self.set_account(command),
             Some(Kind::NoteChange(record)) => self.note_change(record),
             None => panic!("{}", Misfit::Unknown),

@@ -8,6 +8,8 @@
 //! takes the bits for a part of the length, finds the payload too short and ends with the advice to start a newer
 //! version: it can pass over nothing that it does not understand.
 //!
+//! An encrypted payload has an envelope before all of this. See [`crate::store::decrypting`].
+//!
 //! In a group's first entry, [`FOUNDING_MARK`] stands before the commands and counts among their bytes.
 //!
 //! Invariant: the records are the payload's tail, so a record's position is the payload's position

@@ -14,6 +14,7 @@ use super::command::to_json;
 use super::level::LEVEL;
 use super::locks::QueueLock;
 use super::popped::GroupQueue;
+use super::storage::Storage;
 use super::topics::{Ended, Topic};
 
 /// The format at feature level 0. Each level has the next one, so that a program which does not know a level
@@ -107,6 +108,8 @@ struct MetaValue {
     account_changes: u64,
     #[prost(int64, optional, tag = "14")]
     retired_at_ms: Option<i64>,
+    #[prost(message, optional, tag = "15")]
+    storage: Option<Storage>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -359,6 +362,7 @@ impl State {
             void_positions: self.voids.iter().map(|(_, position)| position.0).collect(),
             account_changes: self.accounts.changes(),
             retired_at_ms: self.retired_at_ms,
+            storage: self.storage.if_used(),
         }
     }
 
@@ -374,6 +378,7 @@ impl State {
         self.voids = indexes.zip(meta.void_positions.iter().copied().map(Position)).collect();
         self.min_position = Position(meta.min_position);
         self.retired_at_ms = meta.retired_at_ms;
+        self.storage = meta.storage.clone().unwrap_or_default();
         self.last_store_timestamp_ms = meta.last_store_timestamp_ms;
         self.locks.restore_lease_time(meta.lease_time_ms);
         self.topics.version = version(meta.topics_counter, meta.topics_timestamp_ms);

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
-use raft_log::{Disk, EntryKind, LogError, LogIndex, LogReader, Position, Term};
+use raft_log::{Disk, EntryKind, LogError, LogIndex, LogReader, Position, StoredEntry, Term};
 
 use super::StoreError;
 
@@ -32,6 +32,19 @@ impl LogEntry {
     }
 }
 
+impl From<StoredEntry> for LogEntry {
+    fn from(entry: StoredEntry) -> LogEntry {
+        LogEntry {
+            index: entry.index,
+            term: entry.term,
+            position: entry.position,
+            payload_position: entry.payload_position,
+            // Membership changes are raft's own entries.
+            payload: if entry.kind == EntryKind::Normal { entry.payload } else { Bytes::new() },
+        }
+    }
+}
+
 /// The store's access to the log. Not generic over the disk, so that its users need not be either.
 pub trait CommittedLog: Send + Sync {
     /// `bytes` bytes from `position` on, checked if they come from a file.
@@ -53,6 +66,14 @@ pub trait CommittedLog: Send + Sync {
             all.extend_from_slice(&self.read(*position, *bytes)?);
         }
         Ok(all.freeze())
+    }
+
+    /// Where the payload lies that holds the byte at `position`. Only an encrypted log is asked.
+    ///
+    /// # Errors
+    /// As [`CommittedLog::read`].
+    fn payload_around(&self, position: Position) -> Result<Range<Position>, StoreError> {
+        Err(StoreError::Log { position, message: "this log cannot be encrypted".to_owned() })
     }
 
     /// Announces that a reader needs about `bytes` bytes from `position` on next, and will read on from there. Returns
@@ -97,6 +118,10 @@ impl<D: Disk> CommittedLog for LogReader<D> {
         LogReader::read_parts(self, parts).map_err(|error| log_error(first, &error))
     }
 
+    fn payload_around(&self, position: Position) -> Result<Range<Position>, StoreError> {
+        LogReader::payload_around(self, position).map_err(|error| log_error(position, &error))
+    }
+
     fn will_read(&self, position: Position, bytes: usize) -> bool {
         LogReader::will_read(self, position, bytes)
     }
@@ -108,15 +133,7 @@ impl<D: Disk> CommittedLog for LogReader<D> {
     ) -> Result<Vec<LogEntry>, StoreError> {
         let entries = LogReader::entries_from(self, position, limit_bytes)
             .map_err(|error| log_error(position, &error))?;
-        let entry = |entry: raft_log::StoredEntry| LogEntry {
-            index: entry.index,
-            term: entry.term,
-            position: entry.position,
-            payload_position: entry.payload_position,
-            // Membership changes are raft's own entries.
-            payload: if entry.kind == EntryKind::Normal { entry.payload } else { Bytes::new() },
-        };
-        Ok(entries.into_iter().map(entry).collect())
+        Ok(entries.into_iter().map(LogEntry::from).collect())
     }
 
     fn position_of(&self, index: LogIndex) -> Option<Position> {

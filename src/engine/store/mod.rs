@@ -4,11 +4,13 @@
 //! and is then rebuilt from the log with the same content.
 
 pub mod checkpoint;
+pub mod decrypting;
 pub mod extent;
 pub mod files;
 pub mod log;
 #[cfg(test)]
 pub mod testing;
+pub mod tiered;
 #[cfg(not(madsim))]
 pub mod unfinished_import;
 pub mod void;
@@ -25,8 +27,10 @@ pub enum StoreError {
         /// The log's error message.
         message: String,
     },
-    /// The log is damaged at a position, and is being repaired.
-    #[error("the log at {position} is damaged and is being repaired; try again")]
+    /// The log is damaged at a position and is being repaired, or that part is being fetched from the archive.
+    #[error(
+        "the log at {position} is being fetched from the archive, or is damaged and is being repaired; try again"
+    )]
     Damaged {
         /// The position.
         position: raft_log::Position,

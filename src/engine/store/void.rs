@@ -44,11 +44,13 @@ impl VoidingLog {
 
     /// Makes another entry void.
     pub fn leave_out(&self, entry: &LogEntry) {
-        let first = self.log.first_position();
-        let mut voids = self.voids.write();
-        voids.retain(|_, end| *end > first);
-        voids.insert(entry.position, entry.end());
+        self.voids.write().insert(entry.position, entry.end());
         self.any.store(true, Ordering::Release);
+    }
+
+    /// Forgets the void entries that retention has removed.
+    pub fn forget_below(&self, position: Position) {
+        self.voids.write().retain(|_, end| *end > position);
     }
 
     /// The stretches of the log that void entries occupy.

@@ -37,6 +37,7 @@ use super::live::LiveSettings;
 use super::produce::Producing;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::stats::counters::BrokerStats;
+use super::storage::Storage;
 use crate::config::{BrokerConfig, Extras};
 
 /// The addresses and the start time of a broker.
@@ -101,6 +102,8 @@ pub struct Core {
     pub client: RemotingClient,
     /// Registration with the name servers.
     pub registrar: Arc<Registrar>,
+    /// The directories, the archive and the keys.
+    pub storage: Storage,
     /// Counters.
     pub stats: BrokerStats,
     /// The clients for which an orderly stop waits.
@@ -199,13 +202,14 @@ impl Core {
         self.replica.read_index().await.map(|_| ()).map_err(Failure::from)
     }
 
-    /// Refuses a message if the settings forbid sends to this broker, or its disk is full.
+    /// Refuses a message if the settings forbid sends to this broker, it was just restored, or its disk is full.
     pub fn check_accepts_messages(&self) -> Result<(), Failure> {
         if !permission::is_writable(self.live.broker_permission()) {
             let remark =
                 format!("the broker[{}] sending message is forbidden", self.identity.told_address);
             return Err(Failure::new(response::NO_PERMISSION, remark));
         }
+        self.check_not_quiet()?;
         self.check_disk_space()
     }
 

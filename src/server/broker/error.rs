@@ -1,6 +1,7 @@
 //! Why a broker cannot start, and the exit code of its process.
 
 use raft_log::Fatal;
+use raftmq_encryption::KeyError;
 use raftmq_engine::store::StoreError;
 use raftmq_replication::StartError;
 
@@ -45,6 +46,10 @@ impl BrokerError {
         let fatal = match self {
             BrokerError::Replica(StartError::Log(error)) => error.fatal(),
             BrokerError::Store(StoreError::NewerFormat { .. }) => Some(Fatal::NewerFormat),
+            BrokerError::System { source, .. } => source
+                .get_ref()
+                .is_some_and(|inner| inner.is::<KeyError>())
+                .then_some(Fatal::WrongIdentity),
             _ => None,
         };
         fatal.map_or(1, Fatal::exit_code)

@@ -6,11 +6,12 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, Security};
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::tls::Dialer;
 use raftmq_protocol::code::request;
 use raftmq_replication::FatalHandler;
 
+use super::own_member::{address, client};
 use crate::config::BrokerConfig;
 
 /// The other members elect a leader only after the end, so it must not be late.
@@ -25,9 +26,7 @@ pub(super) async fn tell(
     exit_code: i32,
     reason: &str,
 ) {
-    let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
-    let security = Security { credentials, tls: servers };
-    let client = RemotingClient::secured(ClientOptions::default(), security, None);
+    let client = client(config, servers);
     let command = RemotingCommand::request(request::REPORT_ENDED_BROKER)
         .with_ext("brokerName", &config.broker_name)
         .with_ext("brokerAddr", address(config).as_str())
@@ -36,13 +35,6 @@ pub(super) async fn tell(
         .with_ext("reason", &reason[..reason.floor_char_boundary(REASON_BYTES_MAX)]);
     // RocketMQ's name server does not know the request, and nothing depends on it.
     join_all(config.namesrv_addr.iter().map(|at| client.invoke(at, command.clone(), LIMIT))).await;
-}
-
-fn address(config: &BrokerConfig) -> String {
-    match config.broker_ip1.parse() {
-        Ok(ip) => std::net::SocketAddr::new(ip, config.listen_port).to_string(),
-        Err(_) => format!("{}:{}", config.broker_ip1, config.listen_port),
-    }
 }
 
 /// A handler that tells the name servers, and then calls `end`.

@@ -5,16 +5,16 @@
 //!
 //! Invariant: a starting broker serves nothing before its state is complete.
 
+mod open;
 mod options;
 mod stop;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
-use raft_log::{Disk, Log, LogError, Membership, Position};
-use raftmq_engine as engine;
+use raft_log::Membership;
 use raftmq_engine::host::{Host, ThisMachine};
-use raftmq_engine::{DedupLimits, Group, GroupOptions, GroupView};
+use raftmq_engine::{Group, GroupView};
 use raftmq_net::remoting::limits::{FRAME_BYTES_MAX, HEADER_ROOM_BYTES};
 use raftmq_net::remoting::{
     ClientOptions, Connection, RemotingClient, RemotingServer, Request, RequestHandler, Security,
@@ -22,10 +22,7 @@ use raftmq_net::remoting::{
 };
 use raftmq_net::tls::Port;
 use raftmq_replication::history::Founding;
-use raftmq_replication::machine::Machine as _;
-use raftmq_replication::{
-    Listen, MendedLog, Replica, ReplicaOptions, ReplicaStatus, StartError, mend_log, open_log,
-};
+use raftmq_replication::{Listen, Replica, ReplicaStatus, StartError};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant};
@@ -54,7 +51,7 @@ use super::produce::Producing;
 use super::secured::Secured;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::stats::counters::BrokerStats;
-use super::{aliases, auth, disk_reserve};
+use super::{aliases, auth, disk_reserve, storage};
 use crate::config::{BrokerConfig, BrokerSettings, Extras};
 
 #[cfg(not(madsim))]
@@ -67,9 +64,6 @@ use super::stats::exporter::Exporter;
 use super::vip_port;
 #[cfg(not(madsim))]
 use crate::front::grpc;
-
-/// If the disk is at least this full, a failed start is repeated with the space of the log's reserve.
-const FULL_PERCENT: u8 = 95;
 
 /// A running member of a broker group.
 pub struct Broker {
@@ -175,66 +169,52 @@ impl Broker {
 
     async fn start_from<H: Host>(
         host: &H,
-        BrokerSettings { config, extras }: BrokerSettings,
+        settings: BrokerSettings,
         listen: Listen,
         distrust: Option<Distrust>,
         members_on_disk: u64,
     ) -> Result<Broker, BrokerError> {
+        let config = &settings.config;
         // Started first, so that monitoring gets answers while the log is being read.
         #[cfg(not(madsim))]
-        let exporter = Exporter::start(&config).await?;
+        let exporter = Exporter::start(config).await?;
         // It needs only the other brokers, so its clients need not wait for this one.
         #[cfg(not(madsim))]
-        let grpc = grpc_port::open(&config).await?;
-        let root = &config.store_path_root_dir;
-        host.disk().create_dir_all(root).map_err(|source| BrokerError::Directory {
-            directory: root.display().to_string(),
-            source,
-        })?;
-        #[cfg(not(madsim))]
-        raftmq_engine::store::unfinished_import::refuse(&host.disk(), root).map_err(|source| {
-            BrokerError::System { action: format!("keep a store in {}", root.display()), source }
-        })?;
-        // In RocketMQ's store `checkpoint` is a file. Here it is a directory, and opening a directory like this
-        // fails.
-        if host.disk().open(&root.join("checkpoint")).is_ok() {
-            return Err(BrokerError::System {
-                action: format!("keep a store in {}", root.display()),
-                source: std::io::Error::other(
-                    "storePathRootDir holds RocketMQ's own store, which raftmq can neither read \
-                     nor change; name another directory, and see raftmq import --help",
-                ),
-            });
-        }
-        let secured = Secured::as_configured(&config)?;
+        let grpc = grpc_port::open(config).await?;
+        open::check_root(host, config)?;
+        let secured = Secured::as_configured(config)?;
         let mut options = config.replica_options(listen);
         options.tls = secured.members;
         options.on_fatal = host.on_fatal();
         #[cfg(not(madsim))]
         {
             options.on_fatal =
-                last_words::before(&config, secured.servers.clone(), options.on_fatal);
+                last_words::before(config, secured.servers.clone(), options.on_fatal);
         }
         let long_polling = Arc::new(LongPolling::new(config.long_polling_requests_max));
         let lite: Arc<LiteSubscriptions> = Arc::default();
         let waiting_pops =
             Arc::new(WaitingPops::new(config.max_pop_polling_size, config.pop_polling_size));
-        let registrar = Arc::new(Registrar::new(&config));
+        let registrar = Arc::new(Registrar::new(config));
         let effects = Effects {
             long_polling: long_polling.clone(),
             waiting_pops: waiting_pops.clone(),
             lite: lite.clone(),
             registrar: registrar.clone(),
         };
-        let (mut log, group) = open_whole(host, &config, &effects, &mut options, distrust).await?;
+        let open::Store { mut log, group, storage, key_file } =
+            open::open(host, &settings, &effects, &mut options, distrust).await?;
+        let BrokerSettings { config, extras } = settings;
+        let root = &config.store_path_root_dir;
         // Removed entries are deleted before anything else is written, because the disk may be full.
-        log.compact_to(group.view.min_position()).map_err(StartError::from)?;
+        log.compact_to(group.view.local_position()).map_err(StartError::from)?;
         let disk_bytes = host.disk_space()(root).map(|space| space.total_bytes / members_on_disk);
         log.set_reserve_bytes(disk_reserve::reserve_bytes(
             disk_bytes,
             config.memory_shares().uncommitted_bytes,
         ));
         let (Group { sequencer, machine, view }, reader) = (group, log.reader());
+        let archived = (log.reader(), log.snapshots());
 
         let handler = Arc::new(LateHandler { dispatcher: OnceLock::new() });
         let server = bind(&config, secured.clients, handler.clone()).await?;
@@ -295,6 +275,7 @@ impl Broker {
                 None,
             ),
             registrar,
+            storage,
             stats: BrokerStats::new(raftmq_base::clock::now_ms()),
             drain: Drain::default(),
             stopping: watch::channel(false).0,
@@ -328,6 +309,7 @@ impl Broker {
                 host.hour_of_day(),
             )),
         ]);
+        tasks.extend(storage::start(&core, archived, key_file));
         if core.guard.authenticates() {
             tasks.push(tokio::spawn(current_accounts::confirm(core.clone())));
         }
@@ -405,113 +387,6 @@ impl Broker {
         }
         line
     }
-}
-
-/// Opens the log and the data derived from it. Damage that the start finds is repaired.
-async fn open_whole<H: Host>(
-    host: &H,
-    config: &BrokerConfig,
-    effects: &Effects,
-    options: &mut ReplicaOptions,
-    mut distrust: Option<Distrust>,
-) -> Result<(Log<H::Disk>, Group), BrokerError> {
-    let directory = &config.store_path_dledger_commit_log;
-    let mut log_options = config.log_options(host.boot());
-    let mut may_make_room = true;
-    loop {
-        let log = match open_log(host.disk(), directory, log_options.clone(), options).await {
-            Err(StartError::Log(LogError::NoSpace { .. })) if may_make_room => {
-                may_make_room = false;
-                tracing::warn!("no room to open the log: the indexes beside it are removed");
-                let extents = config.store_path_root_dir.join("extents");
-                let removed = disk_reserve::remove_indexes(&host.disk(), &extents);
-                removed.map_err(|source| BrokerError::Directory {
-                    directory: extents.display().to_string(),
-                    source,
-                })?;
-                continue;
-            }
-            opened => opened?,
-        };
-        if let Some(distrust) = distrust.take() {
-            forget_snapshots(&log, distrust).map_err(StartError::from)?;
-            if distrust.rebuilt {
-                // The snapshot at the log's start may now be missing. Opening the log again fetches it from other
-                // members.
-                continue;
-            }
-        }
-        match derive(host, config, &log, effects, options).await? {
-            Derived::Group(group) => return Ok((log, group)),
-            Derived::Doubts(position) => log_options.doubted = Some(position),
-        }
-    }
-}
-
-/// Removes the snapshots of a wrong state, which replaying the log makes again. The snapshot at the log's start is
-/// needed for that replay. It is removed only if the state that was rebuilt from it was wrong too.
-fn forget_snapshots<D: Disk>(log: &Log<D>, distrust: Distrust) -> Result<(), LogError> {
-    let first = log.first_position().0 + u64::from(!distrust.rebuilt);
-    log.snapshots().remove_later(Position(first), distrust.agreed)
-}
-
-/// The result of opening the data derived from a log.
-#[allow(clippy::large_enum_variant, reason = "there is one, at a start, and it is taken apart")]
-enum Derived {
-    /// The derived data; the log is repaired.
-    Group(Group),
-    /// The log has to be opened again, and its content at this position is in doubt.
-    Doubts(Position),
-}
-
-async fn derive<H: Host>(
-    host: &H,
-    config: &BrokerConfig,
-    log: &Log<H::Disk>,
-    effects: &Effects,
-    options: &mut ReplicaOptions,
-) -> Result<Derived, BrokerError> {
-    loop {
-        // Opening the derived data may have to read damaged parts of the log.
-        let (opened, applied) = match open_group(host, config, log, effects.clone()) {
-            Err(error) if log.reader().damaged().is_empty() => {
-                // The log keeps a reserve for a full disk.
-                let is_full = host.disk_gauge()(&config.store_path_root_dir) >= FULL_PERCENT;
-                if is_full && log.give_up_reserve().map_err(StartError::from)? {
-                    continue;
-                }
-                return Err(error);
-            }
-            Err(_) => (None, log.last_index()),
-            Ok(group) => {
-                let applied = group.machine.applied();
-                (Some(group), applied)
-            }
-        };
-        match (mend_log(log, applied, options).await?, opened) {
-            (MendedLog::GivenUp(position), _) => return Ok(Derived::Doubts(position)),
-            (MendedLog::Whole, Some(group)) => return Ok(Derived::Group(group)),
-            (MendedLog::Whole, None) => {}
-        }
-    }
-}
-
-fn open_group<H: Host>(
-    host: &H,
-    config: &BrokerConfig,
-    log: &Log<H::Disk>,
-    effects: Effects,
-) -> Result<Group, BrokerError> {
-    let root = &config.store_path_root_dir;
-    let sink = Arc::new(effects);
-    let mut options = GroupOptions::of_log(log, host, root, config.extent_bytes, sink)?;
-    options.dedup =
-        DedupLimits { window_ms: config.dedup_window_ms, keys_max: config.dedup_keys_max };
-    let group = engine::open(options)?;
-    if config.enable_lmq && config.enable_multi_dispatch {
-        group.view.enable_light_queues();
-    }
-    Ok(group)
 }
 
 async fn bind(

@@ -11,6 +11,7 @@
 //! | [`clients`] | the connected clients, and notices to consumers that their group changed |
 //! | [`lead`] | duties that no request triggers, mostly those of a leader |
 //! | [`operate`] | requests of operators |
+//! | [`storage`] | the archive, and the keys of encryption |
 //! | [`stats`] | counters, metrics and the port for them |
 
 mod aliases;
@@ -34,6 +35,7 @@ mod fields;
 mod follower_read;
 mod forward;
 mod stats;
+mod storage;
 // The simulation calls the gRPC front end without a port.
 #[cfg(not(madsim))]
 mod grpc_port;
@@ -46,6 +48,9 @@ mod lifecycle;
 mod live;
 mod long_names;
 mod operate;
+// A simulation runs no commands beside a member.
+#[cfg(not(madsim))]
+mod own_member;
 mod produce;
 mod repair_wait;
 mod rights;
@@ -62,6 +67,8 @@ pub use self::error::BrokerError;
 pub use self::keep::keep;
 pub use self::lead::agreement::Distrust;
 pub use self::lifecycle::Broker;
+#[cfg(not(madsim))]
+pub use self::own_member::ask_own_status;
 #[cfg(not(madsim))]
 pub use self::run::{run, run_with};
 pub use raftmq_engine as group;

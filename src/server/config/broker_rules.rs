@@ -92,8 +92,8 @@ pub fn complete(config: &mut BrokerConfig, properties: &Properties, environment:
     complete_disk_ratios(config, given);
 }
 
-/// RocketMQ takes a list of directories for its log. Here the first one is used. Earlier releases took the whole text
-/// for one name, and a log that they have put there stays in use.
+/// RocketMQ takes a list of directories for its log. The first one has all files but the segments in the others.
+/// Earlier releases took the whole text for one name, and a log that they have put there stays in use.
 pub fn one_log_directory(config: &mut BrokerConfig, remarks: &mut Vec<Remark>) {
     let directory = &mut config.store_path_dledger_commit_log;
     if directory.starts_with(&config.store_path_root_dir)

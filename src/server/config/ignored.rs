@@ -37,13 +37,18 @@ pub const COSTLY_KEYS: &[&str] = &[
     "cleanFileForciblyEnable",
     "diskSpaceCleanForciblyRatio",
     "enableCompaction",
+    "encryptionKeyFile",
     "fileReservedTime",
     "flushDiskType",
     "messageStorePlugIn",
+    "objectStoreBucket",
     "readOnlyCommitLogStorePaths",
     "storePathCommitLog",
     "storePathDLedgerCommitLog",
     "storePathRootDir",
+    "tieredStorageLevel",
+    "tieredStoreFilePath",
+    "tieredStoreFileReservedTime",
 ];
 
 /// Switches that are always on here.
@@ -73,6 +78,11 @@ pub(super) fn weigh(config: &BrokerConfig, properties: &Properties, remarks: &mu
                     || !Path::new(value).starts_with(&config.store_path_root_dir);
             }
             "cleanFileForciblyEnable" => *missed = is_off,
+            "messageStorePlugIn" => {
+                let is_tiered =
+                    properties.get("tieredStorageLevel").is_some_and(|it| !it.is_empty());
+                *missed = !(is_tiered && value.ends_with(".TieredMessageStore"));
+            }
             "enableCompaction" => *missed = !is_off,
             key if ALWAYS_ON.contains(&key) => *missed = is_off,
             _ => {}
@@ -85,14 +95,22 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
     TLS_ALWAYS_SO,
     TLS_FILE,
     IgnoredKeys {
-        reason: "the whole log lies in storePathDLedgerCommitLog, by default below storePathRootDir",
+        reason: "no plug-in is loaded; tieredStorageLevel=NOT_IN_DISK turns tiered storage on",
         missed: true,
-        keys: &["storePathCommitLog", "readOnlyCommitLogStorePaths"],
+        keys: &["messageStorePlugIn"],
     },
     IgnoredKeys {
         reason: "only `raftmq broker` reads it, and not a program that starts a broker from a BrokerConfig",
         missed: true,
-        keys: &["cleanFileForciblyEnable"],
+        keys: &[
+            "cleanFileForciblyEnable",
+            "encryptionKeyFile",
+            "objectStoreBucket",
+            "readOnlyCommitLogStorePaths",
+            "storePathCommitLog",
+            "tieredStorageLevel",
+            "tieredStoreFilePath",
+        ],
     },
     IgnoredKeys {
         reason: "the elected leader is the master, roles are not configured",
@@ -326,7 +344,6 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
             "lockInStrictMode",
             "enableMixedMessageType",
             "startAcceptSendRequestTimeStamp",
-            "messageStorePlugIn",
             "serverLoadBalancerEnable",
             "defaultMessageRequestMode",
             "defaultPopShareQueueNum",

@@ -29,6 +29,7 @@ mod reference;
 mod remark;
 mod setting;
 mod settings;
+mod storage;
 mod table;
 mod tls;
 mod tolerated;
@@ -48,6 +49,7 @@ pub use setting::{
     FlushDiskType, Hours, MemberIds, MetricsExporterType, PeerAddress, Setting, split_host_port,
 };
 pub use settings::{AddedConfig, BrokerSettings, Extras};
+pub use storage::{Paths, TieredStorageLevel};
 pub use table::{Allowed, KeySpec};
 
 pub use raftmq_net::tls_settings::{

@@ -2,11 +2,18 @@
 //!
 //! Programs name every field of [`BrokerConfig`], so it cannot grow. A new key is a row of [`AddedConfig`].
 
+use std::path::PathBuf;
+
+use raftmq_encryption::Cipher;
+use raftmq_protocol::credentials::Secret;
+
 use super::ignored::COSTLY_KEYS;
+use super::storage::{self, Paths, TieredStorageLevel};
 use super::table::Allowed::{Any, Between};
 use super::table::settings;
 use super::{
     BrokerConfig, Configuration, Environment, Finding, KeySpec, Problem, Properties, Remark,
+    Setting as _,
 };
 
 settings! {
@@ -37,6 +44,63 @@ settings! {
              disk is. Sends are then refused above diskSpaceWarningLevelRatio. Give all members \
              of a group the same value: the leader's counts.";
     }
+
+    "Several disks" => {
+        store_path_commit_log: Paths = "storePathCommitLog", "", "", Any,
+            "Directories for new segments, with commas between; each segment goes to the emptiest. \
+             It has no effect if it is one directory below storePathRootDir, or if \
+             storePathDLedgerCommitLog is given, which takes such a list too.";
+        read_only_commit_log_store_paths: Paths = "readOnlyCommitLogStorePaths", "", "", Any,
+            "Directories whose segments are read and removed by retention, but which get no new ones.";
+    }
+
+    "Archive" => {
+        tiered_store_file_path: PathBuf = "tieredStoreFilePath", "", "", Any,
+            "A directory that all members share. The leader copies the log there.";
+        object_store_bucket: String = "objectStoreBucket", "", "", Any,
+            "An S3 bucket in place of that directory, perhaps followed by a folder: name/folder.";
+        object_store_endpoint: String = "objectStoreEndpoint", "", "", Any,
+            "The URL of the S3 store; empty for Amazon's.";
+        object_store_region: String = "objectStoreRegion", "us-east-1", "", Any,
+            "The region in signatures.";
+        object_store_access_key: String = "objectStoreAccessKey", "", "", Any,
+            "The name of the credentials. Without it, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY \
+             and AWS_SESSION_TOKEN are read from the environment.";
+        object_store_secret_key: Secret = "objectStoreSecretKey", "", "", Any,
+            "The secret of the credentials.";
+        object_store_virtual_hosted: bool = "objectStoreVirtualHosted", "false", "", Any,
+            "The bucket's name is put before the endpoint's host, as Alibaba's OSS needs it.";
+        object_store_metadata_enable: bool = "objectStoreMetadataEnable", "false", "", Any,
+            "Without other credentials, they are asked of the cloud's metadata service.";
+        archive_interval_ms: u64 = "archiveIntervalMs", "2000", "ms", Between(10, 3_600_000),
+            "How often the newest entries are copied. A restore lacks about so much.";
+        archive_reserved_time_hours: i64 = "archiveReservedTime", "0", "hours", Between(0, 876_000),
+            "The leader prunes the archive each hour, so that moments of this age can still be \
+             restored. With 0 only raftmq backup prune removes anything.";
+        restore_quiet_ms: i64 = "restoreQuietMs", "45000", "ms", Between(0, 3_600_000),
+            "A restored group takes no messages for so long, so that running consumers go back first.";
+    }
+
+    "Tiered storage" => {
+        tiered_storage_level: TieredStorageLevel = "tieredStorageLevel", "", "", Any,
+            "With NOT_IN_DISK, messages that leave the disks after fileReservedTime are read from \
+             the archive. With DISABLE they are deleted. Without a value, a group that has such \
+             messages goes on keeping them.";
+        tiered_store_file_reserved_time_hours: i64 = "tieredStoreFileReservedTime", "72", "hours", Any,
+            "How long messages are kept in all, but at least fileReservedTime; 0 for ever.";
+        tiered_store_local_bytes_max: u64 = "tieredStoreLocalBytesMax", "0", "bytes", Between(0, i64::MAX),
+            "Archived segments leave the disks early when the log there is longer; 0 for no such limit.";
+        tiered_store_cache_bytes: usize = "tieredStoreCacheBytes", "268435456", "bytes", Between(33_554_432, i64::MAX),
+            "Memory for archived messages that are being read, beside memoryBudgetBytes.";
+    }
+
+    "Encryption at rest" => {
+        encryption_key_file: PathBuf = "encryptionKeyFile", "", "", Any,
+            "A file whose first line is the master key, as 64 hexadecimal digits. It is read each \
+             second. The group encrypts with the leader's key once all members have it.";
+        encryption_cipher: Cipher = "encryptionCipher", "AES-256-GCM", "", Any,
+            "AES-256-GCM or SM4-GCM. The leader's counts.";
+    }
 }
 
 /// What a file says beside the [`BrokerConfig`].
@@ -46,12 +110,14 @@ pub struct Extras {
     pub added: AddedConfig,
     /// The keys of the file that have no effect, so that messages are not where, or not kept as, the operator expects.
     pub costly_keys: Vec<String>,
+    /// The directories that the file names for new segments; none if the log has only its own.
+    pub segment_paths: Paths,
 }
 
 impl Default for Extras {
     fn default() -> Extras {
         let added = AddedConfig::read(&Properties::default()).expect("defaults are valid");
-        Extras { added, costly_keys: Vec::new() }
+        Extras { added, costly_keys: Vec::new(), segment_paths: Paths::default() }
     }
 }
 
@@ -71,7 +137,14 @@ static KEYS: std::sync::LazyLock<Vec<KeySpec>> =
 impl BrokerSettings {
     /// Every key with the value in effect, in the order of the reference.
     pub fn effective(&self) -> Vec<(&'static KeySpec, String)> {
-        [self.config.effective(), self.extras.added.effective()].concat()
+        let mut all = [self.config.effective(), self.extras.added.effective()].concat();
+        let paths = &self.extras.segment_paths;
+        if paths.0.first() == Some(&self.config.store_path_dledger_commit_log) {
+            // The field has only the first directory of the list.
+            let listed = all.iter_mut().filter(|(spec, _)| spec.key == "storePathDLedgerCommitLog");
+            listed.for_each(|(_, value)| *value = paths.render());
+        }
+        all
     }
 }
 
@@ -98,9 +171,12 @@ impl Configuration for BrokerSettings {
         properties: &Properties,
         environment: &Environment,
     ) -> Result<(Self, Vec<Remark>), Problem> {
-        let (config, remarks) = BrokerConfig::read_among(Self::keys(), properties, environment)?;
+        let (config, mut remarks) =
+            BrokerConfig::read_among(Self::keys(), properties, environment)?;
+        let added = AddedConfig::read(properties)?;
+        let segment_paths = storage::segment_paths(&config, &added, properties, &mut remarks);
         let costly_keys = remarks.iter().filter_map(costly_key).map(str::to_owned).collect();
-        let extras = Extras { added: AddedConfig::read(properties)?, costly_keys };
+        let extras = Extras { added, costly_keys, segment_paths };
         Ok((BrokerSettings { config, extras }, remarks))
     }
 }
@@ -133,9 +209,10 @@ mod tests {
     fn keys_whose_loss_costs_messages_are_named() {
         for (line, is_costly) in [
             ("storePathCommitLog=/store/commitlog", false),
-            ("storePathCommitLog=/large/commitlog", true),
-            ("storePathCommitLog=/store/a,/b", true),
-            ("readOnlyCommitLogStorePaths=/old", true),
+            ("storePathCommitLog=/store/a,/b", false),
+            ("storePathCommitLog=/large\nstorePathDLedgerCommitLog=/other", true),
+            ("readOnlyCommitLogStorePath=/old", true),
+            ("encryptionKeyFil=/key", true),
             ("messageStorePlugIn=tiered", true),
             ("fileReservedTim=720", true),
             ("cleanFileForciblyEnabled=false", true),
@@ -158,10 +235,11 @@ mod tests {
     }
 
     #[test]
-    fn of_a_list_of_directories_the_first_is_used_unless_a_log_lies_under_the_whole_text() {
+    fn of_a_list_of_directories_the_first_has_the_log_unless_a_log_lies_under_the_whole_text() {
         let log_of = |text: &str| {
             let (settings, _) = read(&format!("storePathDLedgerCommitLog={text}"));
-            assert_eq!(settings.extras.costly_keys, ["storePathDLedgerCommitLog"]);
+            let is_list = !settings.extras.segment_paths.0.is_empty();
+            assert_eq!(settings.extras.costly_keys.is_empty(), is_list);
             settings.config.store_path_dledger_commit_log
         };
         assert_eq!(log_of("/absent/a,/absent/b"), Path::new("/absent/a"));

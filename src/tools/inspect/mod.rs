@@ -12,16 +12,21 @@ mod terminal;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::{ArgGroup, Args, ValueEnum};
-use raft_log::{Depth, LogError, LogIndex, RealDisk, StoppedLog, is_log_in_use};
+use raft_log::{Depth, LogError, LogIndex, RealDisk, SpreadDisk, StoppedLog, is_log_in_use};
 use raftmq_base::output::{self, Unwritten};
+use raftmq_encryption::KeyError;
 use raftmq_server::config::{BrokerSettings, ConfigError, Configuration as _};
+use raftmq_server::store::{KeyFile, KeyFileError};
 
 use self::replay::Replay;
 use self::terminal::Terminal;
 
 const EXIT_CONFIGURATION: u8 = 78;
+
+type Log = StoppedLog<SpreadDisk<RealDisk>>;
 
 /// The command line of `raftmq inspect`.
 #[derive(Debug, Args)]
@@ -31,7 +36,7 @@ pub struct InspectArgs {
     /// The broker's storePathRootDir, or the directory of its log.
     #[arg(value_name = "DIR")]
     directory: Option<PathBuf>,
-    /// Configuration file of the broker, in place of a directory.
+    /// Configuration file of the broker, in place of a directory. An encrypted store needs it for the keys.
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     config: Option<PathBuf>,
     /// Reads the whole log and checks every checksum.
@@ -80,6 +85,10 @@ enum InspectError {
     Log(#[from] LogError),
     #[error("entry {0} needs feature level {1}; use the newer version of raftmq that wrote it")]
     Newer(LogIndex, u32),
+    #[error(transparent)]
+    KeyFile(#[from] KeyFileError),
+    #[error("entry {0}: {1}, and name the broker's configuration file with -c")]
+    Key(LogIndex, KeyError),
     #[error("the log has no topic {0}, and no message of it; --entries shows what it holds")]
     NoTopic(String),
     #[error(transparent)]
@@ -113,9 +122,13 @@ pub fn run(arguments: &InspectArgs) -> ExitCode {
 }
 
 fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError> {
-    let directory = match (&arguments.directory, &arguments.config) {
-        (Some(directory), _) => log_directory(directory)?,
-        (None, Some(file)) => BrokerSettings::load(file, &[])?.config.store_path_dledger_commit_log,
+    let (directory, keys) = match (&arguments.directory, &arguments.config) {
+        (Some(directory), _) => (log_directory(directory)?, Arc::default()),
+        (None, Some(file)) => {
+            let settings = BrokerSettings::load(file, &[])?;
+            let keys = Arc::clone(KeyFile::open(RealDisk::new(), &settings)?.keys());
+            (settings.config.store_path_dledger_commit_log, keys)
+        }
         (None, None) => unreachable!("the command line requires one of them"),
     };
     let is_in_use = is_log_in_use(&directory);
@@ -125,11 +138,11 @@ fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError>
             output::escaped(&directory.to_string_lossy())
         ));
     }
-    let log = StoppedLog::open(RealDisk::new(), &directory)?;
+    let log = StoppedLog::open(SpreadDisk::to_read(RealDisk::new(), &directory)?, &directory)?;
     let mut terminal = Terminal::new(arguments.output);
     let printed = if arguments.entries || arguments.topic.is_some() {
         let from = LogIndex(arguments.from_index.unwrap_or(0));
-        let replay = Replay::new(&log, from, flaws)?;
+        let replay = Replay::new(&log, &keys, from, flaws)?;
         let limit = arguments.limit.unwrap_or(u64::MAX);
         match &arguments.topic {
             Some(topic) => messages::list(replay, topic, arguments, limit, &mut terminal),
@@ -137,7 +150,7 @@ fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError>
         }
     } else {
         let depth = if arguments.check { Depth::All } else { Depth::End };
-        let (found, checked) = overview::read(&log, depth)?;
+        let (found, checked) = overview::read(&log, &keys, depth)?;
         *flaws = found.flaw_count;
         let shown = overview::Shown { directory: &directory, is_in_use, found: &found, checked };
         Ok(terminal.print(|| shown.text(), || shown.json())?)

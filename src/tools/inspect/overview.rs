@@ -7,9 +7,11 @@ use std::path::Path;
 
 use raft_log::{
     Depth, EntryKind, HistoryRecord, HistoryState, LogError, Membership, Overview, Position,
-    RealDisk, Standing, StoppedLog, StoredEntry,
+    Standing, StoredEntry,
 };
+use raftmq_encryption::{KeyError, Keys};
 use raftmq_engine::state::payload;
+use raftmq_engine::store::decrypting::decrypt_payload;
 use raftmq_protocol::record::records;
 use serde_json::{Value, json};
 
@@ -22,12 +24,25 @@ pub struct Checked {
 
 /// Reads the overview, and checks the bodies in the entries that are read for it.
 pub fn read(
-    log: &StoppedLog<RealDisk>,
+    log: &super::Log,
+    keys: &Keys,
     depth: Depth,
 ) -> Result<(Overview, Option<Checked>), LogError> {
     let mut checked = Checked::default();
-    let overview = log.overview_with(depth, |entry| check_bodies(entry, &mut checked))?;
+    let mut overview = log.overview_with(depth, |entry| match decrypted(keys, entry) {
+        Ok(entry) => check_bodies(&entry, &mut checked),
+        // Without its key, an entry has passed its checksums, and its messages are not counted.
+        Err(KeyError::Unknown(_)) => check_bodies(entry, &mut checked),
+        Err(error) => Some((entry.position, format!("entry {}: {error}", entry.index))),
+    })?;
+    overview.last_payload = overview.last_payload.and_then(|entry| decrypted(keys, &entry).ok());
     Ok((overview, (depth == Depth::All).then_some(checked)))
+}
+
+fn decrypted(keys: &Keys, entry: &StoredEntry) -> Result<StoredEntry, KeyError> {
+    let mut entry = entry.clone();
+    decrypt_payload(keys, entry.index, &mut entry.payload_position, &mut entry.payload)?;
+    Ok(entry)
 }
 
 /// The position of the first message whose body does not match its CRC, and the reason.

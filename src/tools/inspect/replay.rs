@@ -5,13 +5,15 @@
 
 use std::sync::Arc;
 
-use raft_log::{EntryKind, Found, LogIndex, Position, RealDisk, StoppedLog, StoredEntry, Walk};
+use raft_log::{EntryKind, Found, LogIndex, Position, RealDisk, SpreadDisk, StoredEntry, Walk};
 use raftmq_base::output;
+use raftmq_encryption::{KeyError, Keys};
 use raftmq_engine::state::payload::{self, Payload};
 use raftmq_engine::state::{Kind, LEVEL, LIGHT_QUEUE_ID, QueueRun, State};
+use raftmq_engine::store::decrypting::{decrypt_payload, decrypt_snapshot};
 use raftmq_engine::store::extent::RecordFacts;
 
-use super::InspectError;
+use super::{InspectError, Log};
 
 /// An entry, and what it means for the group.
 pub struct Replayed {
@@ -58,8 +60,9 @@ impl Replayed {
 
 /// The entries of a log from an index on. Flaws go to standard error, and are counted.
 pub struct Replay<'a> {
-    log: &'a StoppedLog<RealDisk>,
-    walk: Walk<'a, RealDisk>,
+    log: &'a Log,
+    keys: &'a Keys,
+    walk: Walk<'a, SpreadDisk<RealDisk>>,
     from: LogIndex,
     state: Option<State>,
     flaws: &'a mut u64,
@@ -67,11 +70,12 @@ pub struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     pub fn new(
-        log: &'a StoppedLog<RealDisk>,
+        log: &'a Log,
+        keys: &'a Keys,
         from: LogIndex,
         flaws: &'a mut u64,
     ) -> Result<Replay<'a>, InspectError> {
-        Ok(Replay { log, walk: log.walk(from)?, from, state: None, flaws })
+        Ok(Replay { log, keys, walk: log.walk(from)?, from, state: None, flaws })
     }
 
     /// Whether the state after the last entry is known and has no such topic.
@@ -82,21 +86,34 @@ impl<'a> Replay<'a> {
     pub fn next_entry(&mut self) -> Result<Option<Replayed>, InspectError> {
         while let Some(found) = self.walk.next() {
             match found? {
-                Found::Entry(entry) => {
+                Found::Entry(mut entry) => {
+                    let StoredEntry { index, payload_position, payload, .. } = &mut entry;
+                    match decrypt_payload(self.keys, *index, payload_position, payload) {
+                        Ok(()) => {}
+                        Err(error @ KeyError::Unknown(_)) => {
+                            return Err(InspectError::Key(*index, error));
+                        }
+                        Err(error) => {
+                            self.note_flaw(&format!("entry {index}: {error}"));
+                            continue;
+                        }
+                    }
                     let replayed = self.apply(entry)?;
                     if replayed.entry.index >= self.from {
                         return Ok(Some(replayed));
                     }
                 }
-                Found::Flaw(flaw) => {
-                    output::remark(format_args!("raftmq: {}", output::escaped(&flaw.to_string())));
-                    *self.flaws += 1;
-                    self.state = None;
-                }
+                Found::Flaw(flaw) => self.note_flaw(&flaw.to_string()),
                 _ => {}
             }
         }
         Ok(None)
+    }
+
+    fn note_flaw(&mut self, flaw: &str) {
+        output::remark(format_args!("raftmq: {}", output::escaped(flaw)));
+        *self.flaws += 1;
+        self.state = None;
     }
 
     fn apply(&mut self, entry: StoredEntry) -> Result<Replayed, InspectError> {
@@ -137,7 +154,9 @@ impl<'a> Replay<'a> {
         if position == Position(0) {
             return Ok(Some(State::default()));
         }
-        Ok(self.log.snapshot(position)?.and_then(|snapshot| State::restore(&snapshot.state).ok()))
+        let Some(snapshot) = self.log.snapshot(position)? else { return Ok(None) };
+        let plain = decrypt_snapshot(self.keys, snapshot.boundary.index, snapshot.state);
+        Ok(plain.ok().and_then(|plain| State::restore(&plain).ok()))
     }
 }
 

@@ -4,12 +4,14 @@
 //! is incomplete, or is ahead of the log is deleted. The state then comes from a boundary snapshot and the log behind
 //! it.
 
+mod encrypted;
 mod memory;
 mod sled_store;
 mod tally;
 
 use raft_log::LogIndex;
 
+pub use self::encrypted::EncryptedCheckpoint;
 pub use self::memory::MemoryCheckpoint;
 pub use self::sled_store::SledCheckpoint;
 #[cfg(madsim)]

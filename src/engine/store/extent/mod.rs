@@ -10,6 +10,7 @@
 
 mod chain;
 mod file;
+mod missing;
 mod open;
 mod record;
 mod recover;
@@ -19,6 +20,7 @@ mod set;
 mod unit;
 
 pub use self::file::{ExtentFile, FileFault, encode};
+pub use self::missing::ExtentBuilder;
 pub use self::open::{EntryMark, OpenExtent};
 pub use self::record::{RecordFacts, key_hash, store_timestamp_ms, topic_seed};
 pub use self::recover::forget_files;

@@ -62,17 +62,32 @@ impl Extents {
         applied: LogIndex,
     ) -> Result<(Extents, Recovered), StoreError> {
         let first = options.log.first_position();
+        Extents::recover_keeping(options, applied, first)
+    }
+
+    /// As [`Extents::recover`], where the archive has the log from `kept_from` up to the local one.
+    ///
+    /// # Errors
+    /// As [`Extents::recover`].
+    pub fn recover_keeping(
+        options: ExtentsOptions,
+        applied: LogIndex,
+        kept_from: Position,
+    ) -> Result<(Extents, Recovered), StoreError> {
+        let first = options.log.first_position();
         let extents = Extents::new(options, first);
-        let mut files = extents.usable_files(first)?;
+        let mut files = extents.usable_files(kept_from.min(first), first)?;
         let applied_at = extents.last_byte(applied)?.unwrap_or(first);
         extents.indexed.store(applied.0, Ordering::Release);
         let open_number = extents.number_of(applied_at);
         let unfinished = files.split_off(&open_number);
         unfinished.into_keys().for_each(|number| extents.remove_file(number));
         let mut recovered = Recovered { files: files.len(), rebuilt: 0 };
-        for number in extents.number_of(first)..open_number {
+        for number in extents.number_of(kept_from.min(first))..open_number {
             if let Some(file) = files.remove(&number) {
                 extents.add_closed(number, Place::File(Arc::new(file)));
+            } else if number < extents.number_of(first) {
+                extents.add_closed(number, Place::Missing);
             } else {
                 let index = Arc::new(extents.index_of_missing(number)?);
                 let extent = extents.add_closed(number, Place::Memory(Arc::clone(&index)));
@@ -80,6 +95,7 @@ impl Extents {
                 recovered.rebuilt += 1;
             }
         }
+        extents.note_missing();
         *extents.open.write() = extents.index_stretch(open_number)?;
         Ok((extents, recovered))
     }
@@ -97,19 +113,24 @@ impl Extents {
     }
 
     /// The files that belong to this log, by number. Other files are removed.
-    fn usable_files(&self, first: Position) -> Result<BTreeMap<u64, SealedFile>, StoreError> {
+    fn usable_files(
+        &self,
+        kept_from: Position,
+        first: Position,
+    ) -> Result<BTreeMap<u64, SealedFile>, StoreError> {
         let mut files = BTreeMap::new();
         for name in self.files.list()? {
             let number = name.strip_suffix(".index").and_then(|digits| digits.parse().ok());
-            let opened =
-                number.filter(|number| *number >= self.number_of(first)).and_then(|number: u64| {
+            let opened = number.filter(|number| *number >= self.number_of(kept_from)).and_then(
+                |number: u64| {
                     self.open_file(number)
                         .inspect_err(|fault| {
                             tracing::warn!(name, %fault, "an extent's index is made again");
                         })
                         .ok()
                         .map(|file| (number, SealedFile::of(&file)))
-                });
+                },
+            );
             match opened {
                 Some((number, file)) => drop(files.insert(number, file)),
                 None => self.files.remove(&name)?,
@@ -117,9 +138,9 @@ impl Extents {
         }
         // A log that lost its unsynced end may have grown again, and then the files of that end do
         // not belong to it. Entries are chained: if a file's last entry is in the log, so are the
-        // entries before.
+        // entries before. An extent that was archived was committed.
         while let Some(last) = files.last_entry() {
-            if is_of_log(last.get(), &*self.log) {
+            if *last.key() < self.number_of(first) || is_of_log(last.get(), &*self.log) {
                 break;
             }
             let (number, _) = last.remove_entry();

@@ -4,6 +4,7 @@
 //! changes no result.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use raft_log::Position;
 use raftmq_base::hash::{FastMap, hash_bytes};
@@ -200,8 +201,7 @@ impl Extents {
         Ok(())
     }
 
-    /// The closed extent that holds an offset of a queue. Offsets rise from extent to extent, so
-    /// this is a binary search that skips extents without the queue.
+    /// The closed extent that holds an offset of a queue. A reader of newer messages never meets a missing index.
     fn find_closed<'a>(
         &self,
         closed: &'a [Arc<Extent>],
@@ -209,6 +209,21 @@ impl Extents {
         offset: i64,
     ) -> Result<Option<&'a Arc<Extent>>, StoreError> {
         let oldest = self.number_of(queue.created);
+        let complete_from = self.complete_from.load(Ordering::Acquire);
+        match self.find_from(closed, oldest.max(complete_from), queue, offset)? {
+            None if oldest < complete_from => self.find_from(closed, oldest, queue, offset),
+            found => Ok(found),
+        }
+    }
+
+    /// Offsets rise from extent to extent, so this is a binary search that skips extents without the queue.
+    fn find_from<'a>(
+        &self,
+        closed: &'a [Arc<Extent>],
+        oldest: u64,
+        queue: QueueKey<'_>,
+        offset: i64,
+    ) -> Result<Option<&'a Arc<Extent>>, StoreError> {
         let mut low = closed.partition_point(|extent| extent.number < oldest);
         let mut high = closed.len();
         while low < high {

@@ -57,6 +57,8 @@ pub struct Extents {
     pub(super) closed: RwLock<Arc<Vec<Arc<Extent>>>>,
     /// Index of the last indexed entry.
     pub(super) indexed: AtomicU64,
+    /// No extent from this number on lacks its index.
+    pub(super) complete_from: AtomicU64,
     pub(super) caches: Mutex<Caches>,
     /// The extents whose files were opened, in that order.
     opened: Mutex<VecDeque<Arc<Extent>>>,
@@ -65,7 +67,7 @@ pub struct Extents {
 /// A closed extent.
 pub(super) struct Extent {
     pub(super) number: u64,
-    place: RwLock<Place>,
+    pub(super) place: RwLock<Place>,
 }
 
 /// Where the index of a closed extent is.
@@ -73,6 +75,8 @@ pub(super) struct Extent {
 pub(super) enum Place {
     Memory(Arc<OpenExtent>),
     File(Arc<SealedFile>),
+    /// Nowhere, and only the archive has the extent's entries.
+    Missing,
 }
 
 /// The index of a closed extent, ready to be read.
@@ -106,6 +110,7 @@ impl Extents {
             open: RwLock::new(OpenExtent::new(start.0 / extent_bytes, extent_bytes)),
             closed: RwLock::default(),
             indexed: AtomicU64::new(0),
+            complete_from: AtomicU64::new(0),
             caches: Mutex::default(),
             opened: Mutex::default(),
         }
@@ -147,11 +152,15 @@ impl Extents {
 
     /// Removes the extents that end at or below `position`, and their files.
     pub fn drop_below(&self, position: Position) {
+        self.keep_only(self.number_of(position)..u64::MAX);
+    }
+
+    /// Removes the closed extents that have none of these numbers, and their files.
+    fn keep_only(&self, numbers: Range<u64>) {
         let dropped = {
             let mut closed = self.closed.write();
-            let kept = |extent: &Extent| (extent.number + 1) * self.extent_bytes > position.0;
             let (stay, go): (Vec<_>, Vec<_>) =
-                closed.iter().cloned().partition(|extent| kept(extent));
+                closed.iter().cloned().partition(|extent| numbers.contains(&extent.number));
             *closed = Arc::new(stay);
             go
         };
@@ -159,21 +168,23 @@ impl Extents {
             extent.close();
             self.remove_file(extent.number);
         }
+        self.note_missing();
         self.caches.lock().clear();
     }
 
     /// Removes everything. The log now begins at `start`.
     pub fn reset(&self, start: Position, indexed: LogIndex) {
-        let dropped = {
-            let mut open = self.open.write();
-            *open = OpenExtent::new(self.number_of(start), self.extent_bytes);
-            self.indexed.store(indexed.0, Ordering::Release);
-            std::mem::take(&mut *self.closed.write())
-        };
-        for extent in dropped.iter() {
-            extent.close();
-            self.remove_file(extent.number);
-        }
+        self.reset_keeping(start..start, indexed);
+    }
+
+    /// The local log now begins at the end of `archived`. Of the indexes so far, those of that stretch stay.
+    pub fn reset_keeping(&self, archived: Range<Position>, indexed: LogIndex) {
+        let numbers = self.number_of(archived.start)..self.number_of(archived.end);
+        let mut open = self.open.write();
+        *open = OpenExtent::new(numbers.end, self.extent_bytes);
+        self.indexed.store(indexed.0, Ordering::Release);
+        self.keep_only(numbers.clone());
+        self.add_missing(numbers);
         self.caches.lock().clear();
     }
 
@@ -209,9 +220,11 @@ impl Extents {
 
     /// An extent's index. It is rebuilt when its file is damaged.
     pub(super) fn index_of(&self, extent: &Arc<Extent>) -> Result<Kept, StoreError> {
+        let position = self.start_of(extent.number);
         let file = match extent.place.read().clone() {
             Place::Memory(index) => return Ok(Kept::Memory(index)),
             Place::File(file) => file,
+            Place::Missing => return Err(StoreError::Damaged { position }),
         };
         if let Ok((content, was_closed)) = file.content(|| self.open_file(extent.number)) {
             if was_closed {
@@ -225,7 +238,13 @@ impl Extents {
             file = file_name(extent.number),
             "an extent's index is damaged and is made again from the log"
         );
-        let again = Arc::new(self.index_stretch(extent.number)?);
+        let again = self.index_stretch(extent.number);
+        if position < self.log.first_position() {
+            *extent.place.write() = Place::Missing;
+            self.note_missing();
+            return Err(StoreError::Damaged { position });
+        }
+        let again = Arc::new(again?);
         *extent.place.write() = Place::Memory(Arc::clone(&again));
         self.seal(Arc::clone(extent), Arc::clone(&again));
         Ok(Kept::Memory(again))
@@ -251,24 +270,13 @@ impl Extents {
     /// Rebuilds an extent's index from its stretch of the log.
     pub(super) fn index_stretch(&self, number: u64) -> Result<OpenExtent, StoreError> {
         let last = LogIndex(self.indexed.load(Ordering::Acquire));
-        let mut extent = OpenExtent::new(number, self.extent_bytes);
-        let end = Position((number + 1) * self.extent_bytes);
-        let start = Position(number * self.extent_bytes);
-        scan(&*self.log, start..end, last, |entry| {
-            if entry.position >= end {
-                return Ok(false);
-            }
-            if entry.position >= start {
-                extent.entry(mark_of(entry));
-            }
-            for record in records_of(entry)?.iter().take_while(|record| record.position < end) {
-                if self.number_of(record.position) == number {
-                    extent.insert(record);
-                }
-            }
-            Ok(true)
+        let mut builder = self.builder(number);
+        let Range { start, end } = builder.stretch();
+        scan(&*self.log, start..end, last, |entry| match entry.position < end {
+            true => builder.take(entry).map(|()| true),
+            false => Ok(false),
         })?;
-        Ok(extent)
+        Ok(builder.index)
     }
 
     /// Closes all extents below `number`, and opens that one.
@@ -383,7 +391,13 @@ impl Extent {
         match &*self.place.read() {
             Place::Memory(index) => index.store_times_ms,
             Place::File(file) => file.store_times_ms(),
+            // It may have messages of any time.
+            Place::Missing => Some((i64::MIN, i64::MAX)),
         }
+    }
+
+    pub(super) fn is_missing(&self) -> bool {
+        matches!(*self.place.read(), Place::Missing)
     }
 
     /// Closes the extent's file.
@@ -410,7 +424,7 @@ pub(super) fn file_name(number: u64) -> String {
     format!("{number:020}.index")
 }
 
-fn mark_of(entry: &LogEntry) -> EntryMark {
+pub(super) fn mark_of(entry: &LogEntry) -> EntryMark {
     EntryMark { index: entry.index, term: entry.term, position: entry.position }
 }
 
@@ -450,7 +464,7 @@ pub(super) fn scan(
 }
 
 /// The records of an entry, in order.
-fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, StoreError> {
+pub(super) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, StoreError> {
     if entry.payload.is_empty() {
         return Ok(Vec::new());
     }

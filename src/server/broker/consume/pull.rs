@@ -403,7 +403,10 @@ fn confirm_beyond(core: &Arc<Core>, mut pull: Pull) {
     tokio::spawn(async move {
         let confirmed = core.read_barrier().await.is_ok();
         match try_fetch(&core, &pull, usize::MAX) {
-            Verdict::Beyond(fetched) if confirmed => {
+            Verdict::Beyond(mut fetched) if confirmed => {
+                let restored =
+                    core.offset_after_restore(&pull.traffic.group, &pull.topic, pull.queue_id);
+                fetched.next_begin_offset = restored.unwrap_or(fetched.next_begin_offset);
                 answer(&core, pull, response::PULL_OFFSET_MOVED, &fetched);
             }
             Verdict::Beyond(fetched) => nothing_there(&core, pull, fetched),

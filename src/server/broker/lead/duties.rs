@@ -135,10 +135,10 @@ pub async fn follow_role(core: Arc<Core>) {
             if serving && (!served || term != before.2) {
                 tokio::spawn(feature_level::begin(core.clone(), term));
                 tokio::spawn(bootstrap(core.clone(), term));
-                tokio::spawn(schedule::deliver(core.clone(), term));
-                tokio::spawn(revival::revive(core.clone(), term));
-                tokio::spawn(timers::deliver(core.clone(), term));
-                tokio::spawn(transactions::check(core.clone(), term));
+                tokio::spawn(after_quiet(core.clone(), term, schedule::deliver));
+                tokio::spawn(after_quiet(core.clone(), term, revival::revive));
+                tokio::spawn(after_quiet(core.clone(), term, timers::deliver));
+                tokio::spawn(after_quiet(core.clone(), term, transactions::check));
             }
             before = now;
         }
@@ -153,6 +153,18 @@ pub async fn follow_role(core: Arc<Core>) {
             },
         }
     }
+}
+
+/// Runs a duty that adds messages to queues. After a restore it waits as producers do.
+async fn after_quiet<F: Future<Output = ()>>(
+    core: Arc<Core>,
+    term: raft_log::Term,
+    duty: impl FnOnce(Arc<Core>, raft_log::Term) -> F,
+) {
+    while core.check_not_quiet().is_err() && core.leads_in(term) {
+        sleep(BOOTSTRAP_RETRY).await;
+    }
+    duty(core, term).await;
 }
 
 /// Creates the topics and groups that every broker group has. Ends when this member no longer leads.
@@ -170,6 +182,7 @@ async fn bootstrap(core: Arc<Core>, term: raft_log::Term) {
         let groups = default_groups();
         let missing = groups.iter().filter(|group| core.view.group(&group.group_name).is_none());
         commands.extend(missing.map(Command::create_group_if_absent));
+        commands.extend(core.entry_to_resume());
         // All commands are proposed together, so that they share one entry.
         let proposed: Vec<_> = commands.into_iter().map(|command| core.propose(command)).collect();
         let outcomes = futures_util::future::join_all(proposed).await;

@@ -45,7 +45,7 @@ async fn keep_all_below(core: &Core, position: Position) -> Result<(), String> {
         if old.timers.is_empty() {
             return Ok(());
         }
-        let log_bytes = core.view.max_position().0 - core.view.min_position().0;
+        let log_bytes = core.view.max_position().0 - core.view.local_position().0;
         if old.waiting_bytes / EIGHTHS_MAX > log_bytes / 8 {
             return Err("the log holds little else: give it more room".to_owned());
         }

@@ -7,12 +7,16 @@
 //! and those of the followers with the most room that make a majority with it. A member with a smaller disk than
 //! the others costs the group no messages while a majority can do without it.
 //!
+//! With an archive, a segment stays until the archive has it, unless the disk is too full. With [`tiered`] storage,
+//! messages outlive their segments.
+//!
 //! Invariants:
 //! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
 //!   it applies the entry.
 //! - No waiting message is removed, however full the disk is. Timers and half messages are stored again first. Delayed
 //!   messages and messages in flight keep their segment until they have left it.
 
+mod tiered;
 mod waiting;
 
 use std::path::Path;
@@ -20,7 +24,7 @@ use std::sync::Arc;
 
 use raft_log::{Disk, LogReader, Position};
 use raftmq_base::log_throttle::LogThrottle;
-use raftmq_engine::state::{Command, payload};
+use raftmq_engine::state::Command;
 use raftmq_engine::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 use raftmq_replication::GroupDisks;
 use tokio::sync::watch;
@@ -96,8 +100,7 @@ pub async fn run<D: Disk>(
     let mut given_up: Option<Instant> = None;
     loop {
         // If the log cannot write, the disk counts as full, whatever the file system reports.
-        let used =
-            if log.has_space() { used_percent(&core.config.store_path_root_dir) } else { 100 };
+        let used = if log.has_space() { own_use(&core, &used_percent) } else { 100 };
         core.replica.note_disk_use(used);
         core.disk.note_use(used, used >= core.config.disk_space_warning_level_ratio);
         log.set_ahead_at_rest_bytes(ahead_at_rest_bytes(disk_bytes, used));
@@ -108,21 +111,43 @@ pub async fn run<D: Disk>(
         let is_settled = given_up.is_none_or(|at| at.elapsed() >= fullest.settles_after(period));
         let is_time =
             asked || core.config.delete_when.contains(hour_of_day(core.replica.wall_clock_ms()));
-        core.disk.note_earliest(time_from(&log, log.first_position()));
-        if is_settled && poll(&core, &log, fullest, is_time, &mut throttle).await {
+        let first = core.view.min_position().min(log.first_position());
+        core.disk.note_earliest(core.view.stored_ms_from(first, TIME_SEARCH_BYTES));
+        let is_tiered = tiered::is_on(&core);
+        let has_removed = match is_tiered {
+            true => is_settled && tiered::poll(&core, &log, fullest, is_time).await,
+            false => is_settled && poll(&core, &log, fullest, is_time, &mut throttle).await,
+        };
+        if has_removed {
             given_up = Some(Instant::now());
         }
+        let room_bytes = match core.extras.added.tiered_store_local_bytes_max {
+            bytes_max @ 1.. if is_tiered => bytes_max.min(free_bytes(disk_bytes, used)),
+            _ => free_bytes(disk_bytes, used),
+        };
         let is_filling = used < core.config.disk_space_warning_level_ratio;
         let is_full = fullest.used_percent >= full_percent;
         let pause = if is_full { period.min(FULL_POLL_PERIOD) } else { period };
         asked = tokio::select! {
             biased;
             () = core.disk.retention_asked() => true,
-            () = filled(&core, log.tail(), free_bytes(disk_bytes, used)), if is_filling => false,
+            () = filled(&core, log.tail(), room_bytes), if is_filling => false,
             () = filled_elsewhere(&mut disks, full_percent), if !is_full => false,
             () = sleep(pause) => false,
         };
     }
+}
+
+/// How full this member's disk is. Of several disks the emptiest counts, because it gets the next segment. The one with
+/// the indexes counts too when it is so full that sends are refused.
+fn own_use(core: &Core, used_percent: impl Fn(&Path) -> u8) -> u8 {
+    let config = &core.config;
+    let root = used_percent(&config.store_path_root_dir);
+    let Some(emptiest) = core.storage.writable.iter().map(|dir| used_percent(dir)).min() else {
+        return root.max(used_percent(&config.store_path_dledger_commit_log));
+    };
+    let others = root.max(used_percent(&config.store_path_dledger_commit_log));
+    if others >= config.disk_space_warning_level_ratio { others.max(emptiest) } else { emptiest }
 }
 
 /// The most segments to remove at once. On a disk that is too full, segments are removed whatever their age, so only
@@ -222,7 +247,7 @@ async fn poll<D: Disk>(
 
 /// Stores the timers and half messages below a position again. False if one of them stays there.
 async fn store_again(core: &Core, position: Position) -> bool {
-    let given_up_bytes = position.0.saturating_sub(core.view.min_position().0);
+    let given_up_bytes = position.0.saturating_sub(core.view.local_position().0);
     let bytes_max = match core.check_disk_space() {
         Ok(()) => u64::MAX,
         Err(_) => given_up_bytes / KEPT_PER_GIVEN_UP,
@@ -258,9 +283,8 @@ fn choose<D: Disk>(
     }
     let now_ms = core.replica.now_ms();
     let disk = DiskUse { used_percent, is_time };
-    let reserved_hours = i64::try_from(core.live.file_reserved_time_hours()).unwrap_or(i64::MAX);
     let settings = RetentionSettings {
-        reserved_ms: reserved_hours.saturating_mul(HOUR_MS),
+        reserved_ms: reserved_ms(core.live.file_reserved_time_hours()),
         max_used_percent: core.config.disk_max_used_space_ratio,
         forced_percent: forced_percent(core),
         segments_max: segments_at_once(&core.config, used_percent, disk_bytes),
@@ -268,11 +292,27 @@ fn choose<D: Disk>(
     if !disk.is_time && used_percent < settings.max_used_percent {
         return None;
     }
-    let segments =
-        full_segments(log, core.view.max_position(), core.config.mapped_file_size_commit_log);
+    let segments = full_segments(core, log);
     let position = retain_position(&segments, now_ms, &settings, disk)?;
+    let position = within_archive(core, position, used_percent);
     let choice = Choice { position, segments, reserved_ms: settings.reserved_ms };
     (position > core.view.min_position()).then_some(choice)
+}
+
+fn reserved_ms(hours: u64) -> i64 {
+    i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(HOUR_MS)
+}
+
+/// Lowers a position to what the archive has. An archive that is down must not stop sends, so on a disk that is too
+/// full the segments go all the same, and the archive gets a gap.
+fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position {
+    if !core.storage.has_archive() {
+        return position;
+    }
+    let written = core.storage.status.lock().written.clone();
+    let archived = written.map_or(Position(0), |written| written.segments.end).min(position);
+    let is_too_full = used_percent >= core.config.disk_space_clean_forcibly_ratio;
+    if is_too_full && archived <= core.view.min_position() { position } else { archived }
 }
 
 /// Proposes the removal. Returns whether it took place.
@@ -305,30 +345,17 @@ fn is_early(segments: &[SegmentAge], position: Position, now_ms: i64, reserved_m
 
 /// The segments that are no longer written, oldest first, up to the number that may be removed at once. All of their
 /// entries are applied: otherwise a timer or a half message that is not known yet would go with its segment.
-fn full_segments<D: Disk>(
-    log: &LogReader<D>,
-    applied_end: Position,
-    segment_bytes: u64,
-) -> Vec<SegmentAge> {
-    let mut segments = Vec::new();
-    let last = log.segment_start(applied_end);
+fn full_segments<D: Disk>(core: &Core, log: &LogReader<D>) -> Vec<SegmentAge> {
+    let (mut segments, segment_bytes) = (Vec::new(), core.config.mapped_file_size_commit_log);
+    let last = log.segment_start(core.view.max_position());
     let mut end = Position(log.segment_start(log.first_position()).0 + segment_bytes);
     while end <= last && segments.len() < SEGMENTS_AT_ONCE {
         // The next segment's first message is not older than this segment's last.
-        let newest_ms = time_from(log, end).unwrap_or(i64::MAX);
+        let newest_ms = core.view.stored_ms_from(end, TIME_SEARCH_BYTES).unwrap_or(i64::MAX);
         segments.push(SegmentAge { end, newest_ms });
         end = Position(end.0 + segment_bytes);
     }
     segments
-}
-
-/// The store timestamp of the first entry from `position` on that has one.
-fn time_from<D: Disk>(log: &LogReader<D>, position: Position) -> Option<i64> {
-    let entries = log.entries_from(position, TIME_SEARCH_BYTES).ok()?;
-    entries.iter().find_map(|entry| {
-        let parsed = payload::parse(&entry.payload).ok()?;
-        Some(parsed.batch.store_timestamp_ms)
-    })
 }
 
 #[cfg(test)]

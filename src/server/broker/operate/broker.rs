@@ -165,6 +165,7 @@ fn why_nobody(status: &ReplicaStatus, target: Option<u64>) -> Option<String> {
 pub async fn runtime_info(core: &Core) -> Outcome {
     let certificates = ends_of_certificates(&core.config).await;
     let mut table = super::replication::members_info(core);
+    table.extend(crate::broker::storage::report::runtime_info(core));
     let mut put = |key: &str, value: String| {
         table.insert(key.to_owned(), value);
     };

@@ -44,6 +44,7 @@ pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
     let Destination { topic, queue_id, origin } = destination(core, command)?;
     core.check_disk_space()?;
     core.check_not_retired(&topic.name)?;
+    core.check_not_quiet()?;
     let messages = messages(core, &topic, &command.body)?;
     let count = messages.len() as i64;
     let span = span(command, count)?;

@@ -5,6 +5,8 @@
 //! have to update it. Only the leader reports how far groups are behind, so that a sum over all members does not
 //! count this three times.
 
+mod archive;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -47,6 +49,7 @@ pub fn page(core: &Core) -> String {
     peers(core, &own, &mut page);
     dedup(core, &own, &mut page);
     work(core, &own, &mut page);
+    archive::write(core, &own, &mut page);
     page.finish()
 }
 

@@ -134,6 +134,7 @@ pub(super) fn examine(facts: &Facts) -> Vec<Finding> {
         group.copies(&mut findings);
         group.configurations(&mut findings);
         group.ignored(&mut findings);
+        group.storage(&mut findings);
         group.versions(&mut findings);
     }
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));

@@ -14,6 +14,7 @@ mod members;
 mod messages;
 mod silence;
 pub(super) mod status;
+mod storage;
 pub(super) mod wait;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,42 @@
+//! The log of a broker group in an object store: for backups, and for messages that have left the members' disks.
+//!
+//! An archive consists of *runs*. A run is a gapless copy of one history's log from some segment on. It has *blocks*
+//! of entries, a *point* with the snapshot at each segment's start, and a *tail* with the entries behind the last
+//! block. `docs/internals/archive.md` has the objects.
+//!
+//! Invariants: only committed entries are written, and an object that is written again gets the same entries. So two
+//! leaders need no lock. Every object is checked when it is read.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#[macro_use]
+extern crate raftmq_base;
+
+mod block;
+mod cache;
+mod error;
+mod facts;
+mod location;
+#[cfg(any(test, madsim))]
+pub mod memory;
+mod object;
+mod prune;
+#[cfg(not(madsim))]
+mod remote;
+mod run;
+mod store;
+#[cfg(test)]
+mod tests;
+mod walk;
+mod writer;
+
+pub use self::block::{Block, block_end, block_start};
+pub use self::cache::BlockCache;
+pub use self::error::ArchiveError;
+pub use self::facts::{Manifest, Mark, Moment, Point, StateFacts};
+pub use self::location::{Bucket, Location};
+pub use self::prune::Pruned;
+pub use self::run::{Archive, Head, Run, Traffic};
+pub use self::store::{Answer, ObjectStore};
+pub use self::walk::Walk;
+pub use self::writer::{Present, Writer};

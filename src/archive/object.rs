@@ -1,0 +1,67 @@
+//! The frame of every object: a header, facts as JSON, and a body that has checksums of its own.
+//!
+//! Invariant: an object states its own name and length. So one that was cut, or put in another's place, is refused.
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::ArchiveError;
+
+const MAGIC: [u8; 4] = *b"RMQA";
+const VERSION: u16 = 1;
+const HEADER_BYTES: usize = 16;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Front<T> {
+    name: String,
+    body_bytes: usize,
+    facts: T,
+}
+
+pub(crate) fn encode(name: &str, facts: &impl Serialize, body: Bytes) -> Vec<Bytes> {
+    let front = Front { name: name.to_owned(), body_bytes: body.len(), facts };
+    let json = serde_json::to_vec(&front).expect("facts are numbers, texts and lists");
+    let length = u32::try_from(json.len()).expect("facts are short").to_be_bytes();
+    let start = [&MAGIC[..], &VERSION.to_be_bytes(), &[0; 2], &length].concat();
+    let crc = checksum(&start, &json).to_be_bytes();
+    vec![[&start[..], &crc, &json].concat().into(), body]
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(
+    name: &str,
+    object: &Bytes,
+) -> Result<(T, Bytes), ArchiveError> {
+    let damaged = |reason| ArchiveError::damaged(name, reason);
+    let header: Option<&[u8; HEADER_BYTES]> = object.first_chunk();
+    let header = header.filter(|it| it.starts_with(&MAGIC));
+    let header = header.ok_or_else(|| damaged("it is no object of an archive"))?;
+    let word = |at: usize| u32::from_be_bytes(std::array::from_fn(|byte| header[at + byte]));
+    let json =
+        object[HEADER_BYTES..].get(..word(8) as usize).ok_or_else(|| damaged("it is cut"))?;
+    if checksum(&header[..12], json) != word(12) {
+        return Err(damaged("its checksum does not match"));
+    }
+    let version = u16::from_be_bytes([header[4], header[5]]);
+    if version != VERSION {
+        return Err(ArchiveError::Newer { name: name.to_owned(), version });
+    }
+    let front: Front<T> =
+        serde_json::from_slice(json).map_err(|_| damaged("it is another kind of object"))?;
+    let body = object.slice(HEADER_BYTES + json.len()..);
+    if front.name != name {
+        return Err(damaged("it belongs to another place or another archive"));
+    }
+    if front.body_bytes != body.len() {
+        return Err(damaged("it is cut, or has grown"));
+    }
+    Ok((front.facts, body))
+}
+
+fn checksum(start: &[u8], json: &[u8]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(start);
+    hasher.update(json);
+    hasher.finalize()
+}

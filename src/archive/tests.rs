@@ -1,0 +1,236 @@
+//! Runs are written from a real log, and read, cut, changed and pruned.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use raft::eraftpb::Entry;
+use raft_log::fault::SimDisk;
+use raft_log::{History, Log, LogIndex, LogOptions, Position, SEGMENT_BYTES_MIN, StoredEntry};
+
+use crate::memory::MemoryStore;
+use crate::*;
+
+const SEGMENT: u64 = SEGMENT_BYTES_MIN;
+const ENTRIES: u64 = 300;
+/// The imagined group keeps so many segments.
+const KEPT_SEGMENTS: u64 = 2;
+
+fn log_of(fill: u8) -> Log<SimDisk> {
+    let options = LogOptions { segment_bytes: SEGMENT, ..LogOptions::new("c", "g", "n0", vec![1]) };
+    let mut log = Log::open(SimDisk::new(), Path::new("/log"), options).unwrap();
+    for index in 1..=ENTRIES {
+        // Some entries cover several blocks.
+        let bytes = if index % 97 == 0 { 40_000 } else { index * 37 % 2_000 };
+        let data = vec![fill ^ index as u8; bytes as usize].into();
+        log.append(&[Entry { index, term: 1, data, ..Entry::default() }]).unwrap();
+    }
+    log
+}
+
+fn entries(log: &Log<SimDisk>) -> Vec<StoredEntry> {
+    log.reader().entries_from(Position(0), usize::MAX).unwrap()
+}
+
+/// Copies the log up to an entry, with a piece of the tail for each. An entry's time is its index.
+async fn copy(archive: &Archive, log: &Log<SimDisk>, last: u64) -> Result<(), ArchiveError> {
+    static CLOCK: AtomicU64 = AtomicU64::new(1);
+    let (history, reader) = (History::founded(7), log.reader());
+    let now = CLOCK.fetch_add(1, Ordering::Relaxed);
+    let resumed =
+        archive.resume(&history, now, |index| reader.chain_crc_at(LogIndex(index))).await?;
+    let begin =
+        || archive.begin((&history, now), (SEGMENT, reader.start()), Moment::default(), now as i64);
+    let mut writer = resumed.unwrap_or_else(begin);
+    for entry in &entries(log)[writer.next_index() as usize - 1..last as usize] {
+        if entry.position.0 % SEGMENT == 0 {
+            let kept_from = entry.position.0.saturating_sub(KEPT_SEGMENTS * SEGMENT);
+            let state = StateFacts {
+                stored_ms: entry.index.0 as i64 - 1,
+                kept_from,
+                ..StateFacts::default()
+            };
+            let boundary = reader.boundary_before(entry.position).unwrap().unwrap();
+            let snapshot =
+                (entry.index.0 > 1).then(|| log.snapshots().save(boundary, b"state").unwrap());
+            writer.push_point(state, snapshot.as_ref());
+        }
+        writer.push(entry);
+        writer
+            .write(&Present { last_stored_ms: entry.index.0 as i64, ..Present::default() })
+            .await?;
+    }
+    Ok(())
+}
+
+/// All entries of the newest run. Every object of it is read.
+async fn read(archive: &Archive) -> Result<Vec<StoredEntry>, ArchiveError> {
+    let Some(head) = archive.heads().await?.pop() else { return Ok(Vec::new()) };
+    head.flaw.clone().map_or(Ok(()), Err)?;
+    for position in head.run.points().await?.into_iter().filter(|position| *position > 0) {
+        head.run.snapshot(position, head.run.point(position).await?.manifest.end).await?;
+    }
+    let (mut walk, mut entries) =
+        (head.walk(&head.run.point(head.first_position).await?), Vec::new());
+    while let Some((_, block)) = walk.next().await? {
+        entries.extend(block.entries);
+    }
+    Ok(entries)
+}
+
+fn in_memory() -> (Arc<MemoryStore>, Archive) {
+    let store = Arc::new(MemoryStore::default());
+    (Arc::clone(&store), Archive::new(store, "a cluster/..", "g"))
+}
+
+#[tokio::test]
+async fn a_directory_gives_back_the_log_that_several_leaders_wrote() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = Location::Directory(directory.path().to_owned()).store();
+    let (archive, log) = (Archive::new(store, "a cluster/..", "g"), log_of(0));
+    for last in [1, 20, 97, 110] {
+        copy(&archive, &log, last).await.unwrap();
+        assert_eq!(read(&archive).await.unwrap(), entries(&log)[..last as usize]);
+    }
+    let runs = archive.runs().await.unwrap();
+    assert_eq!(runs.len(), 1);
+    assert!(runs[0].list(run::TAIL).await.unwrap().len() <= 4, "pieces are merged");
+}
+
+/// A store whose calls fail from some call on. The first of them takes effect all the same.
+struct Failing(Arc<MemoryStore>, AtomicU64);
+
+impl Failing {
+    fn call<'a, T: Send + 'a>(&'a self, call: Answer<'a, T>) -> Answer<'a, T> {
+        let left = self.1.load(Ordering::Relaxed);
+        self.1.store(left.saturating_sub(1), Ordering::Relaxed);
+        Box::pin(async move {
+            let outcome = if left > 0 { Some(call.await) } else { None };
+            outcome.filter(|_| left > 1).unwrap_or(Err(ArchiveError::Store("down".to_owned())))
+        })
+    }
+}
+
+impl ObjectStore for Failing {
+    fn put<'a>(&'a self, name: &'a str, content: Vec<Bytes>) -> Answer<'a, ()> {
+        self.call(self.0.put(name, content))
+    }
+    fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Option<Bytes>> {
+        self.call(self.0.get(name))
+    }
+    fn list<'a>(&'a self, folder: &'a str) -> Answer<'a, Vec<String>> {
+        self.call(self.0.list(folder))
+    }
+    fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+        self.call(self.0.delete(name))
+    }
+}
+
+fn failing(store: &Arc<MemoryStore>, call: u64) -> Archive {
+    Archive::new(Arc::new(Failing(Arc::clone(store), call.into())), "a cluster/..", "g")
+}
+
+#[tokio::test]
+async fn a_writer_that_ends_at_any_call_leaves_a_beginning_of_the_log() {
+    let log = log_of(0);
+    for call in 1.. {
+        let (store, archive) = in_memory();
+        let is_done = copy(&failing(&store, call), &log, 100).await.is_ok();
+        assert!(entries(&log).starts_with(&read(&archive).await.unwrap()), "call {call}");
+        copy(&archive, &log, 110).await.unwrap();
+        assert_eq!(read(&archive).await.unwrap(), entries(&log)[..110], "call {call}");
+        if is_done {
+            break;
+        }
+    }
+}
+
+#[tokio::test]
+async fn another_log_of_the_same_history_gets_a_run_of_its_own() {
+    let (_, archive) = in_memory();
+    copy(&archive, &log_of(0), 50).await.unwrap();
+    copy(&archive, &log_of(1), 60).await.unwrap();
+    let heads = archive.heads().await.unwrap();
+    assert_eq!(Vec::from_iter(heads.iter().map(|head| head.last().index)), [50, 60]);
+}
+
+#[tokio::test]
+async fn any_object_that_is_cut_changed_or_foreign_is_named() {
+    let ((store, archive), log) = (in_memory(), log_of(0));
+    copy(&archive, &log, 120).await.unwrap();
+    let whole = store.0.lock().clone();
+    for (name, object) in &whole {
+        let flipped = |at: usize| {
+            let mut bytes = object.to_vec();
+            bytes[at] ^= 4;
+            Bytes::from(bytes)
+        };
+        let other = whole.values().find(|other| *other != object).unwrap().clone();
+        let last = object.len() - 1;
+        for wrong in [
+            object.slice(..last),
+            Bytes::new(),
+            flipped(5),
+            flipped(last / 2),
+            flipped(last),
+            other,
+        ] {
+            store.0.lock().insert(name.clone(), wrong);
+            let error = read(&archive).await.unwrap_err();
+            assert!(
+                matches!(&error, ArchiveError::Damaged { name: named, .. } if named == name),
+                "{error}"
+            );
+        }
+        store.0.lock().insert(name.clone(), object.clone());
+    }
+}
+
+#[tokio::test]
+async fn pruning_that_ends_at_any_call_keeps_what_the_group_kept_then() {
+    let ((store, archive), log) = (in_memory(), log_of(0));
+    copy(&archive, &log, ENTRIES).await.unwrap();
+    let (whole, all) = (store.0.lock().clone(), entries(&log));
+    let kept_from = (all[249].position.0 / SEGMENT - KEPT_SEGMENTS) * SEGMENT;
+    assert!(kept_from > 0);
+    for call in 1.. {
+        store.0.lock().clone_from(&whole);
+        let is_done = failing(&store, call).prune(250).await.is_ok();
+        let head = archive.heads().await.unwrap().remove(0);
+        assert!([0, kept_from].contains(&head.first_position) && head.whole_from.index <= 250);
+        archive.prune(250).await.unwrap();
+        let left = read(&archive).await.unwrap();
+        assert!(left[0].position.0 == kept_from && all.ends_with(&left), "call {call}");
+        assert_eq!(head.run.numbers(run::BLOCKS).await.unwrap()[0], kept_from);
+        if is_done {
+            break;
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_cache_finds_the_entry_of_any_position_within_its_budget() {
+    let ((_, archive), log) = (in_memory(), log_of(0));
+    copy(&archive, &log, ENTRIES).await.unwrap();
+    let head = archive.heads().await.unwrap().remove(0);
+    let (run, until) = (Arc::from(head.run.name()), Position(head.manifest.blocks_end));
+    let budget = 3 * SEGMENT as usize;
+    let cache = BlockCache::new(archive, SEGMENT, budget);
+    let reading = async {
+        for entry in entries(&log).iter().filter(|entry| entry.end() <= until) {
+            let last_byte = Position(entry.end().0 - 1);
+            let found = loop {
+                match cache.entry_at_or_before(&run, until, last_byte) {
+                    Some(found) => break found,
+                    None => tokio::task::yield_now().await,
+                }
+            };
+            assert!(found == *entry && cache.bytes() <= budget, "entry {}", entry.index);
+        }
+    };
+    tokio::select! {
+        () = cache.serve() => unreachable!("it never returns"),
+        () = reading => assert!(until.0 > 2 * budget as u64),
+    }
+}

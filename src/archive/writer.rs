@@ -1,0 +1,241 @@
+//! Appends committed entries to a run.
+//!
+//! The entries behind the last full block are written at short intervals, as pieces of the tail. A piece takes in the
+//! pieces before it that are not much larger. So there are few pieces, and each entry is written again only a few
+//! times.
+//!
+//! Invariant: an object is written after all objects that it refers to, and a piece is removed after one that replaces
+//! it is written. After an error the caller drops the writer, and resumes from what the archive has.
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use raft_log::{Boundary, BoundarySnapshot, History, StoredEntry};
+
+use crate::facts::{Span, TailFacts};
+use crate::run::{POINTS, SNAPSHOTS, TAIL, block_name, numbered};
+use crate::{Archive, ArchiveError, Manifest, Mark, Moment, Point, Run, StateFacts, block_end};
+
+/// So many blocks are written at once.
+const UPLOADS_MAX: usize = 4;
+/// A piece takes in an earlier one of at most so many times its own size.
+const MERGED_RATIO_MAX: usize = 2;
+
+/// What a manifest says of the group beside its entries.
+#[derive(Debug, Clone, Default)]
+pub struct Present {
+    /// The last store timestamp up to the last entry that was pushed.
+    pub last_stored_ms: i64,
+    /// The version of the group's membership.
+    pub members_version: u64,
+    /// The former master keys, wrapped.
+    pub former_keys: Vec<u8>,
+}
+
+/// See the module.
+pub struct Writer {
+    run: Run,
+    /// Tells this writer's pieces from those of other leaders.
+    term: u64,
+    /// What the archive has.
+    written: Manifest,
+    /// The same, with the entries that were pushed.
+    pushed: Manifest,
+    /// The entries behind the last full block.
+    open: Vec<u8>,
+    full: Vec<(u64, Span, Bytes)>,
+    points: Vec<(Point, Option<Bytes>)>,
+    /// The pieces that hold the beginning of `open`.
+    pieces: Vec<Piece>,
+    /// The pieces that the next one replaces.
+    replaced: Vec<String>,
+}
+
+struct Piece {
+    name: String,
+    /// Its part of the open block.
+    bytes: std::ops::Range<usize>,
+    span: Span,
+}
+
+impl Archive {
+    /// A writer that goes on with the newest run of a history whose end is in the caller's log; none if there is no
+    /// such run. `crc_at` gives the header checksums of that log.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn resume(
+        &self,
+        history: &History,
+        term: u64,
+        mut crc_at: impl FnMut(u64) -> Option<u32>,
+    ) -> Result<Option<Writer>, ArchiveError> {
+        for run in self.runs().await?.into_iter().rev().filter(|run| run.is_of(history)) {
+            let replaced = run.list(TAIL).await?;
+            let written = match run.newest_piece().await {
+                Ok(Some((facts, _))) => facts.manifest,
+                Ok(None) => continue,
+                Err(error @ ArchiveError::Damaged { .. }) => {
+                    tracing::error!(%error, "this run of the archive is not continued");
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            let mut is_in_log = |mark: Mark| crc_at(mark.index) == Some(mark.crc);
+            if is_in_log(written.in_blocks) && is_in_log(written.end) {
+                return Ok(Some(Writer { replaced, ..Writer::new(run, term, written) }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A writer of a new run that begins at a segment's start. The caller pushes the point there first.
+    pub fn begin(
+        &self,
+        (history, term): (&History, u64),
+        (segment_bytes, start): (u64, Boundary),
+        whole_from: Moment,
+        now_ms: i64,
+    ) -> Writer {
+        let manifest = Manifest {
+            history: history.encode(),
+            segment_bytes,
+            first_position: start.position.0,
+            whole_from,
+            blocks_end: start.position.0,
+            in_blocks: start.into(),
+            end: start.into(),
+            ..Manifest::default()
+        };
+        Writer::new(self.run(&Run::name_for(now_ms, history)), term, manifest)
+    }
+}
+
+impl Writer {
+    fn new(run: Run, term: u64, written: Manifest) -> Writer {
+        Writer {
+            run,
+            term,
+            pushed: Manifest { end: written.in_blocks, ..written.clone() },
+            written,
+            open: Vec::new(),
+            full: Vec::new(),
+            points: Vec::new(),
+            pieces: Vec::new(),
+            replaced: Vec::new(),
+        }
+    }
+
+    /// The run.
+    pub fn run(&self) -> &Run {
+        &self.run
+    }
+
+    /// What the archive has.
+    pub fn written(&self) -> &Manifest {
+        &self.written
+    }
+
+    /// The index of the entry that is pushed next.
+    pub fn next_index(&self) -> u64 {
+        self.pushed.end.index + 1
+    }
+
+    /// Whether enough blocks wait that they should be written before more entries are pushed.
+    pub fn is_full(&self) -> bool {
+        self.full.len() >= UPLOADS_MAX
+    }
+
+    /// Takes the point at a segment's start, before the segment's first entry. The log's first position has no
+    /// snapshot.
+    pub fn push_point(&mut self, state: StateFacts, snapshot: Option<&BoundarySnapshot>) {
+        self.close_blocks(snapshot.map_or(0, |snapshot| snapshot.boundary.position.0));
+        let manifest = Manifest { last_stored_ms: state.stored_ms, ..self.pushed.clone() };
+        let snapshot = snapshot.map(|snapshot| Bytes::copy_from_slice(snapshot.encoded()));
+        self.points.push((Point { manifest, state }, snapshot));
+    }
+
+    /// Takes the next committed entry.
+    ///
+    /// # Panics
+    /// When it is not the next one.
+    pub fn push(&mut self, entry: &StoredEntry) {
+        assert_eq!(entry.index.0, self.next_index(), "a run has no gap");
+        self.close_blocks(entry.position.0);
+        let (header, crc) = entry.header(self.pushed.end.crc).encode();
+        self.open.extend_from_slice(&header);
+        self.open.extend_from_slice(&entry.payload);
+        self.pushed.end = Mark { index: entry.index.0, term: entry.term.0, crc };
+    }
+
+    fn close_blocks(&mut self, position: u64) {
+        let pushed = &mut self.pushed;
+        while block_end(pushed.segment_bytes, pushed.blocks_end) <= position {
+            let span = Span { before: pushed.in_blocks, last: pushed.end };
+            self.full.push((pushed.blocks_end, span, std::mem::take(&mut self.open).into()));
+            pushed.blocks_end = block_end(pushed.segment_bytes, pushed.blocks_end);
+            pushed.in_blocks = pushed.end;
+            self.replaced.extend(self.pieces.drain(..).map(|piece| piece.name));
+        }
+    }
+
+    /// Writes the full blocks and the points.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn write_blocks(&mut self, present: &Present) -> Result<(), ArchiveError> {
+        let (run, segment_bytes) = (&self.run, self.pushed.segment_bytes);
+        let put = |(start, span, body): (u64, Span, Bytes)| async move {
+            let written = run.put(&block_name(segment_bytes, start), &span, body).await;
+            mistake!(TrustsFailedUploads => let written = written.or(Ok(())));
+            written
+        };
+        let uploads = stream::iter(std::mem::take(&mut self.full)).map(put);
+        uploads.buffer_unordered(UPLOADS_MAX).try_collect::<()>().await?;
+        for (mut point, snapshot) in std::mem::take(&mut self.points) {
+            point.manifest.members_version = present.members_version;
+            point.manifest.former_keys.clone_from(&present.former_keys);
+            if let Some(snapshot) = snapshot {
+                run.put(&numbered(SNAPSHOTS, point.position()), &(), snapshot).await?;
+            }
+            run.put(&numbered(POINTS, point.position()), &point, Bytes::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes all that was pushed. Only then does a reader of the run learn of it.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn write(&mut self, present: &Present) -> Result<(), ArchiveError> {
+        self.write_blocks(present).await?;
+        if self.pushed.end.index <= self.written.end.index {
+            return Ok(());
+        }
+        let last = self.pushed.end;
+        let (mut start, mut before) = match self.pieces.last() {
+            Some(piece) => (piece.bytes.end, piece.span.last),
+            None => (0, self.pushed.in_blocks),
+        };
+        let end = self.open.len();
+        while let Some(piece) =
+            self.pieces.pop_if(|piece| piece.bytes.len() <= MERGED_RATIO_MAX * (end - start))
+        {
+            (start, before) = (piece.bytes.start, piece.span.before);
+            self.replaced.push(piece.name);
+        }
+        let Present { last_stored_ms, members_version, former_keys } = present.clone();
+        let manifest =
+            Manifest { last_stored_ms, members_version, former_keys, ..self.pushed.clone() };
+        let earlier = self.pieces.iter().map(|piece| piece.name.clone()).collect();
+        let facts = TailFacts { manifest, span: Span { before, last }, earlier };
+        let name = format!("{:020}-{:020}", last.index, self.term);
+        let body = Bytes::copy_from_slice(&self.open[start..]);
+        self.run.put(&format!("{TAIL}/{name}"), &facts, body).await?;
+        self.written = facts.manifest;
+        for replaced in std::mem::take(&mut self.replaced).iter().filter(|it| **it < name) {
+            self.run.delete(&format!("{TAIL}/{replaced}")).await?;
+        }
+        self.pieces.push(Piece { name, bytes: start..end, span: facts.span });
+        Ok(())
+    }
+}

@@ -1,0 +1,122 @@
+//! AES-256 and SM4 in Galois/Counter Mode.
+//!
+//! Invariant: a caller uses a pair of key and nonce for one text only.
+
+use aes_gcm::aead::consts::U12;
+use aes_gcm::aes::Aes256;
+use aes_gcm::{AeadInOut as _, AesGcm, KeyInit as _};
+use ctr::Ctr32BE;
+use ctr::cipher::{KeyIvInit as _, StreamCipher as _, StreamCipherSeek as _};
+use sm4::Sm4;
+
+pub(crate) type Key = [u8; 32];
+pub(crate) type Nonce = [u8; 12];
+pub(crate) type Tag = [u8; 16];
+
+/// GCM keeps the counter 1 for the tag.
+const FIRST_COUNTER: u32 = 2;
+const TEXT_FITS: &str = "a text is far below GCM's 64 GiB";
+
+/// A cipher, with its number in an envelope.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Cipher {
+    /// AES-256-GCM.
+    Aes256Gcm = 1,
+    /// SM4-GCM, of RFC 8998.
+    Sm4Gcm = 2,
+}
+
+impl Cipher {
+    /// All ciphers.
+    pub const ALL: [Cipher; 2] = [Cipher::Aes256Gcm, Cipher::Sm4Gcm];
+
+    /// The name in configurations and reports.
+    pub fn name(self) -> &'static str {
+        match self {
+            Cipher::Aes256Gcm => "AES-256-GCM",
+            Cipher::Sm4Gcm => "SM4-GCM",
+        }
+    }
+
+    /// The cipher with this number.
+    pub fn of_number(number: u8) -> Option<Cipher> {
+        Cipher::ALL.into_iter().find(|cipher| *cipher as u8 == number)
+    }
+
+    pub(crate) fn encrypt(self, key: &Key, nonce: &Nonce, bound: &[u8], text: &mut [u8]) -> Tag {
+        let (nonce, text) = (nonce.into(), text.into());
+        let tag = match self {
+            Cipher::Aes256Gcm => aes(key).encrypt_inout_detached(nonce, bound, text),
+            Cipher::Sm4Gcm => sm4(key).encrypt_inout_detached(nonce, bound, text),
+        };
+        tag.expect(TEXT_FITS).into()
+    }
+
+    /// False if the tag does not match.
+    pub(crate) fn decrypt(
+        self,
+        key: &Key,
+        nonce: &Nonce,
+        bound: &[u8],
+        text: &mut [u8],
+        tag: &Tag,
+    ) -> bool {
+        let (nonce, text, tag) = (nonce.into(), text.into(), tag.into());
+        match self {
+            Cipher::Aes256Gcm => aes(key).decrypt_inout_detached(nonce, bound, text, tag).is_ok(),
+            Cipher::Sm4Gcm => sm4(key).decrypt_inout_detached(nonce, bound, text, tag).is_ok(),
+        }
+    }
+
+    /// Decrypts the part of a text that begins at `offset`. No tag is checked.
+    pub(crate) fn decrypt_part(self, key: &Key, nonce: &Nonce, offset: u64, part: &mut [u8]) {
+        let mut first = [0; 16];
+        first[..12].copy_from_slice(nonce);
+        first[12..].copy_from_slice(&FIRST_COUNTER.to_be_bytes());
+        match self {
+            Cipher::Aes256Gcm => {
+                let mut stream = Ctr32BE::<Aes256>::new(key.into(), &first.into());
+                stream.seek(offset);
+                stream.apply_keystream(part);
+            }
+            Cipher::Sm4Gcm => {
+                let mut stream = Ctr32BE::<Sm4>::new(half(key).into(), &first.into());
+                stream.seek(offset);
+                stream.apply_keystream(part);
+            }
+        }
+    }
+}
+
+fn aes(key: &Key) -> AesGcm<Aes256, U12> {
+    AesGcm::new(key.into())
+}
+
+fn sm4(key: &Key) -> AesGcm<Sm4, U12> {
+    AesGcm::new(half(key).into())
+}
+
+/// SM4 has keys of 128 bits.
+fn half(key: &Key) -> &[u8; 16] {
+    key.first_chunk().expect("a key has 32 bytes")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_part_of_a_text_decrypts_by_itself() {
+        let plain: Vec<u8> = (0..=255).cycle().take(1_000).collect();
+        for cipher in Cipher::ALL {
+            let mut text = plain.clone();
+            cipher.encrypt(&[7; 32], &[9; 12], b"bound", &mut text);
+            for part in [0..1_000, 0..1, 15..17, 16..32, 333..999, 1_000..1_000] {
+                let mut bytes = text[part.clone()].to_vec();
+                cipher.decrypt_part(&[7; 32], &[9; 12], part.start as u64, &mut bytes);
+                assert_eq!(bytes, plain[part], "{cipher:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,363 @@
+//! The master keys that a member knows: those of its key file, and former ones that a known key wraps.
+//!
+//! A replaced key is still needed for the data that it encrypted. So it is wrapped with the key that replaced it, and
+//! members store the wrapped keys and pass them on. The operator then needs only the newest key.
+//!
+//! Invariant: no key is forgotten, and the current key opens all others, directly or through further keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use parking_lot::RwLock;
+use sha2::Sha256;
+
+use crate::cipher::{Cipher, Key};
+use crate::envelope::{ENVELOPE_BYTES, Envelope, Salt, Seal};
+
+const WRAP_BYTES: usize = ENVELOPE_BYTES + size_of::<Key>();
+/// A key for each month lasts for ten years, and all wraps fit into the handshake of members.
+const WRAPS_MAX: usize = 128;
+/// Stands for the index of an entry where the text is a key.
+const NO_ENTRY: u64 = u64::MAX;
+
+/// The fingerprint of a master key. It does not help to find the key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct KeyId(pub u64);
+
+impl fmt::Display for KeyId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:016x}", self.0)
+    }
+}
+
+/// Why a key file is refused, or a text is not decrypted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum KeyError {
+    /// The text needs another key.
+    #[error(
+        "wrong or missing key: the data is encrypted with master key {0}, which encryptionKeyFile does not hold. \
+         Nothing is damaged: put that key into the file"
+    )]
+    Unknown(KeyId),
+    /// The key is right and the tag is not.
+    #[error("the key is right, but the encrypted bytes were changed after they were written")]
+    Changed,
+    /// There is no envelope of this program.
+    #[error("the bytes are not encrypted in a form that this program knows")]
+    Unreadable,
+    /// A line of the key file is no key.
+    #[error(
+        "line {0} is no key: a key is a line of 64 hexadecimal digits, as `openssl rand -hex 32` prints"
+    )]
+    Line(usize),
+    /// There are too many former keys.
+    #[error("a group keeps at most {WRAPS_MAX} former keys")]
+    TooMany,
+}
+
+/// See the module. Without a key file there are none.
+#[derive(Default)]
+pub struct Keys(RwLock<Ring>);
+
+#[derive(Clone, Default)]
+struct Ring {
+    current: Option<KeyId>,
+    known: BTreeMap<KeyId, Key>,
+    /// By the wrapping key and the wrapped one.
+    wraps: BTreeMap<(KeyId, KeyId), Vec<u8>>,
+}
+
+impl Keys {
+    /// The length of one wrapped key.
+    pub const WRAP_BYTES: usize = WRAP_BYTES;
+
+    /// Takes the keys of a key file. The first one becomes the current key, and `cipher` wraps the others with it.
+    ///
+    /// # Errors
+    /// When the text is not a list of keys. The keys are then unchanged.
+    pub fn load(&self, text: &str, wrapped: &[u8], cipher: Cipher) -> Result<(), KeyError> {
+        let lines = (1..).zip(text.lines().map(str::trim));
+        let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+        let keys = lines.map(|(number, line)| parse(line).ok_or(KeyError::Line(number)));
+        let keys = keys.collect::<Result<Vec<Key>, _>>()?;
+        let current = id_of(keys.first().ok_or(KeyError::Line(1))?);
+        let mut guard = self.0.write();
+        let mut ring = Ring { current: Some(current), ..guard.clone() };
+        ring.known.extend(keys.iter().map(|key| (id_of(key), *key)));
+        ring.hear(wrapped);
+        ring.wrap_the_others(Seal { key: current, cipher })?;
+        *guard = ring;
+        Ok(())
+    }
+
+    /// The first key of the key file.
+    pub fn current(&self) -> Option<KeyId> {
+        self.0.read().current
+    }
+
+    /// All keys with which this member can decrypt.
+    pub fn known(&self) -> Vec<KeyId> {
+        self.0.read().known.keys().copied().collect()
+    }
+
+    /// The former keys, each encrypted with a later one.
+    pub fn wrapped(&self) -> Vec<u8> {
+        self.0.read().wraps.values().flatten().copied().collect()
+    }
+
+    /// Takes those of another member's [`Keys::wrapped`] that a known key opens.
+    pub fn hear(&self, wrapped: &[u8]) {
+        self.0.write().hear(wrapped);
+    }
+
+    /// Encrypts the text behind the first [`ENVELOPE_BYTES`] of `buffer`, and writes the envelope there. The caller
+    /// never repeats a pair of salt and counter.
+    ///
+    /// # Errors
+    /// When the key is not known.
+    pub fn encrypt_in_place(
+        &self,
+        seal: Seal,
+        (salt, counter): (Salt, u64),
+        index: u64,
+        buffer: &mut [u8],
+    ) -> Result<(), KeyError> {
+        let master = self.0.read().key(seal.key)?;
+        encrypt(&master, Envelope { seal, salt, counter, tag: [0; 16] }, index, buffer);
+        Ok(())
+    }
+
+    /// An envelope with the encrypted text. The salt follows from the text, so all members get the same bytes.
+    ///
+    /// # Errors
+    /// When the key is not known.
+    pub fn encrypt(&self, seal: Seal, index: u64, text: &[u8]) -> Result<Vec<u8>, KeyError> {
+        let master = self.0.read().key(seal.key)?;
+        Ok(encrypted(&master, seal, index, text))
+    }
+
+    /// The text in an envelope, after its tag was checked.
+    ///
+    /// # Errors
+    /// When the key is not known, or the bytes are not those that were encrypted for this index.
+    pub fn decrypt(&self, index: u64, bytes: &[u8]) -> Result<Vec<u8>, KeyError> {
+        let envelope = Envelope::of(bytes)?;
+        let master = self.0.read().key(envelope.seal.key)?;
+        decrypted(&master, &envelope, index, bytes)
+    }
+
+    /// Decrypts the part of an envelope's text that begins at `offset`. The tag covers only the whole text, so the
+    /// caller has checked the part in another way.
+    ///
+    /// # Errors
+    /// When the key is not known.
+    pub fn decrypt_part(
+        &self,
+        envelope: &Envelope,
+        offset: u64,
+        part: &mut [u8],
+    ) -> Result<(), KeyError> {
+        let key = text_key(&self.0.read().key(envelope.seal.key)?, envelope);
+        envelope.seal.cipher.decrypt_part(&key, &envelope.nonce(), offset, part);
+        Ok(())
+    }
+
+    /// A name that only the holder of the key can connect with `name`.
+    ///
+    /// # Errors
+    /// When the key is not known.
+    pub fn alias(&self, key: KeyId, name: &[u8]) -> Result<[u8; 32], KeyError> {
+        Ok(derive(&self.0.read().key(key)?, b'a', &[name]))
+    }
+}
+
+impl Ring {
+    fn key(&self, id: KeyId) -> Result<Key, KeyError> {
+        self.known.get(&id).copied().ok_or(KeyError::Unknown(id))
+    }
+
+    fn hear(&mut self, wrapped: &[u8]) {
+        let mut closed: Vec<&[u8]> = wrapped.chunks_exact(WRAP_BYTES).take(2 * WRAPS_MAX).collect();
+        // A key that was opened may open further ones.
+        loop {
+            let before = closed.len();
+            closed.retain(|wrap| self.open(wrap).is_none());
+            if closed.len() == before {
+                return;
+            }
+        }
+    }
+
+    fn open(&mut self, wrap: &[u8]) -> Option<()> {
+        let envelope = Envelope::of(wrap).ok()?;
+        let master = self.key(envelope.seal.key).ok()?;
+        let key: Key = decrypted(&master, &envelope, NO_ENTRY, wrap).ok()?.try_into().ok()?;
+        self.known.insert(id_of(&key), key);
+        if self.wraps.len() < WRAPS_MAX {
+            self.wraps.entry((envelope.seal.key, id_of(&key))).or_insert_with(|| wrap.to_vec());
+        }
+        Some(())
+    }
+
+    /// Wraps what the current key does not open yet. Keys that no other key wraps come first: they open the rest.
+    fn wrap_the_others(&mut self, current: Seal) -> Result<(), KeyError> {
+        let master = self.key(current.key)?;
+        loop {
+            let opened = self.opened_by(current.key);
+            let is_wrapped = |id: KeyId| self.wraps.keys().any(|(_, wrapped)| *wrapped == id);
+            let closed = self.known.iter().filter(|(id, _)| !opened.contains(id));
+            let Some((id, key)) = closed.min_by_key(|(id, _)| is_wrapped(**id)) else {
+                return Ok(());
+            };
+            if self.wraps.len() >= WRAPS_MAX {
+                return Err(KeyError::TooMany);
+            }
+            self.wraps.insert((current.key, *id), encrypted(&master, current, NO_ENTRY, key));
+        }
+    }
+
+    fn opened_by(&self, key: KeyId) -> BTreeSet<KeyId> {
+        let (mut opened, mut next) = (BTreeSet::from([key]), vec![key]);
+        while let Some(key) = next.pop() {
+            let wraps = self.wraps.range((key, KeyId(0))..=(key, KeyId(u64::MAX)));
+            next.extend(wraps.map(|((_, wrapped), _)| *wrapped).filter(|id| opened.insert(*id)));
+        }
+        opened
+    }
+}
+
+fn parse(line: &str) -> Option<Key> {
+    let digits: Vec<u8> =
+        line.chars().map(|it| Some(it.to_digit(16)? as u8)).collect::<Option<_>>()?;
+    let digits: [u8; 64] = digits.try_into().ok()?;
+    Some(std::array::from_fn(|at| digits[2 * at] << 4 | digits[2 * at + 1]))
+}
+
+/// HMAC-SHA-256. Each use of a master key has its own first byte.
+fn derive(master: &Key, purpose: u8, parts: &[&[u8]]) -> [u8; 32] {
+    let mut digest = Hmac::<Sha256>::new_from_slice(master).expect("HMAC takes any key");
+    digest.update(&[purpose]);
+    parts.iter().for_each(|part| digest.update(part));
+    digest.finalize().into_bytes().into()
+}
+
+fn first<const N: usize>(digest: [u8; 32]) -> [u8; N] {
+    std::array::from_fn(|at| digest[at])
+}
+
+fn id_of(master: &Key) -> KeyId {
+    KeyId(u64::from_be_bytes(first(derive(master, b'i', &[]))))
+}
+
+fn text_key(master: &Key, envelope: &Envelope) -> Key {
+    derive(master, b'k', &[&[envelope.seal.cipher as u8], &envelope.salt])
+}
+
+fn encrypt(master: &Key, mut envelope: Envelope, index: u64, buffer: &mut [u8]) {
+    let (head, text) = buffer.split_at_mut(ENVELOPE_BYTES);
+    let (key, cipher) = (text_key(master, &envelope), envelope.seal.cipher);
+    envelope.tag = cipher.encrypt(&key, &envelope.nonce(), &envelope.bound(index), text);
+    head.copy_from_slice(&envelope.encode());
+}
+
+fn encrypted(master: &Key, seal: Seal, index: u64, text: &[u8]) -> Vec<u8> {
+    let salt = first(derive(master, b's', &[&index.to_be_bytes(), text]));
+    let mut buffer = [&[0; ENVELOPE_BYTES], text].concat();
+    encrypt(master, Envelope { seal, salt, counter: 0, tag: [0; 16] }, index, &mut buffer);
+    buffer
+}
+
+fn decrypted(
+    master: &Key,
+    envelope: &Envelope,
+    index: u64,
+    bytes: &[u8],
+) -> Result<Vec<u8>, KeyError> {
+    let (key, mut text) = (text_key(master, envelope), bytes[ENVELOPE_BYTES..].to_vec());
+    let (nonce, bound) = (envelope.nonce(), envelope.bound(index));
+    let is_intact = envelope.seal.cipher.decrypt(&key, &nonce, &bound, &mut text, &envelope.tag);
+    is_intact.then_some(text).ok_or(KeyError::Changed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const AES: Cipher = Cipher::Aes256Gcm;
+
+    fn line(number: u8) -> String {
+        format!("{number:064x}\n")
+    }
+
+    fn keys(text: &str, wrapped: &[u8]) -> Keys {
+        let keys = Keys::default();
+        keys.load(text, wrapped, AES).unwrap();
+        keys
+    }
+
+    fn seal(keys: &Keys, cipher: Cipher) -> Seal {
+        Seal { key: keys.current().unwrap(), cipher }
+    }
+
+    #[test]
+    fn a_wrong_key_is_told_from_changed_bytes() {
+        for cipher in Cipher::ALL {
+            let right = keys(&line(1), &[]);
+            let bytes = right.encrypt(seal(&right, cipher), 7, b"secret").unwrap();
+            assert_eq!(right.decrypt(7, &bytes).unwrap(), b"secret");
+            let unknown = KeyError::Unknown(right.current().unwrap());
+            assert_eq!(keys(&line(2), &[]).decrypt(7, &bytes), Err(unknown));
+            assert_eq!(right.decrypt(8, &bytes), Err(KeyError::Changed), "another entry's");
+            for at in 16..bytes.len() {
+                let mut changed = bytes.clone();
+                changed[at] ^= 1;
+                assert_eq!(right.decrypt(7, &changed), Err(KeyError::Changed), "byte {at}");
+            }
+            assert_eq!(right.decrypt(7, &bytes[..20]), Err(KeyError::Unreadable));
+        }
+    }
+
+    /// The expected bytes are from OpenSSL, by the description in docs/log-format.md.
+    #[test]
+    fn the_stored_bytes_are_fixed() {
+        let keys = keys(&line(1), &[]);
+        let bytes = keys.encrypt(seal(&keys, AES), 7, b"abc").unwrap();
+        let hexadecimal: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let expected = "afffffff010000008cf39ee08e6918f1d6548f99a7c7c8ea348e8157ef7a4724\
+                        0000000000000000568dc02a6489f13be56d87cd8a8d89f80e601a";
+        assert_eq!(hexadecimal, expected);
+    }
+
+    #[test]
+    fn the_newest_key_opens_all_former_ones_and_no_former_one_opens_it() {
+        let member = keys(&line(1), &[]);
+        let oldest = member.encrypt(seal(&member, AES), 1, b"old").unwrap();
+        for number in 2..=5 {
+            member.load(&line(number), &[], AES).unwrap();
+        }
+        assert_eq!(member.wrapped().len(), 4 * WRAP_BYTES, "one wrap for each replacement");
+        let newest = member.encrypt(seal(&member, AES), 2, b"new").unwrap();
+        let joining = keys(&line(5), &[]);
+        assert!(joining.decrypt(1, &oldest).is_err());
+        joining.hear(&member.wrapped());
+        assert_eq!(joining.decrypt(1, &oldest).unwrap(), b"old");
+        assert!(keys(&line(4), &member.wrapped()).decrypt(2, &newest).is_err());
+        let stranger = keys(&line(9), &member.wrapped());
+        assert_eq!((stranger.known().len(), stranger.wrapped().len()), (1, 0));
+    }
+
+    #[test]
+    fn a_key_file_has_comments_and_any_line_ends_and_a_wrong_one_changes_nothing() {
+        let text = format!("# new\r\n  {}\r\n\r\n{}", "Ab".repeat(32), line(1));
+        let keys = keys(&text, &[]);
+        let before = (keys.current(), keys.known());
+        assert_eq!(before.1.len(), 2);
+        let short = format!("{}abc", line(3));
+        for (text, number) in [("", 1), (&short[..], 2), (&"g".repeat(64), 1), (&"é".repeat(32), 1)]
+        {
+            assert_eq!(keys.load(text, &[], AES), Err(KeyError::Line(number)));
+            assert_eq!((keys.current(), keys.known()), before);
+        }
+    }
+}

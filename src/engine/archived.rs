@@ -1,0 +1,138 @@
+//! The part of a group's log that only the archive has: where it begins, and the indexes that this member lacks of it.
+//!
+//! A member keeps the indexes of the whole kept log. One that was given a snapshot, or has lost derived files, makes
+//! them again from the archive. Meanwhile its queues seem to begin too early, never too late, so no consumer skips a
+//! message.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use raft_log::{Position, StoredEntry};
+
+use super::dedup::WAITING_TOPICS;
+use super::shared::Shared;
+use super::state::{State, payload};
+use super::store::StoreError;
+use super::store::decrypting::{decrypt_payload, key_error};
+use super::store::extent::{ExtentBuilder, QueueKey};
+use super::store::log::{CommittedLog as _, LogEntry};
+use super::view::GroupView;
+
+/// The index of an archived extent, while it is made again.
+pub struct Reindexing {
+    shared: Arc<Shared>,
+    builder: ExtentBuilder,
+    /// The run that has the extent.
+    pub run: Arc<str>,
+    /// The extent's positions.
+    pub stretch: Range<Position>,
+}
+
+impl Shared {
+    /// The first position from which this member serves messages.
+    pub(super) fn kept_from(&self, state: &State) -> Position {
+        mistake!(HidesArchived => return state.min_position().max(self.log.first_position()));
+        match self.reads_archive.load(Ordering::Acquire) && self.tiered.reaches_below() {
+            true => state.min_position(),
+            false => state.min_position().max(self.log.first_position()),
+        }
+    }
+
+    /// As [`Shared::kept_from`], for a topic. No message waits in the archive, so the broker's own deliveries never
+    /// depend on it.
+    pub(super) fn kept_from_in(&self, state: &State, topic: &str) -> Position {
+        match self.tiered.reaches_below() && WAITING_TOPICS.contains(&topic) {
+            true => state.local_position().max(self.log.first_position()),
+            false => self.kept_from(state),
+        }
+    }
+
+    /// The offset of a queue's first message at or above `bound`; `lowest` while an archived index is missing.
+    pub(super) fn first_kept_offset(
+        &self,
+        queue: QueueKey<'_>,
+        bound: Position,
+        lowest: i64,
+    ) -> Result<Option<i64>, StoreError> {
+        match self.extents.first_offset(queue, bound) {
+            Err(StoreError::Damaged { position }) if position < self.log.first_position() => {
+                Ok(Some(lowest))
+            }
+            found => found,
+        }
+    }
+}
+
+impl GroupView {
+    /// The first position from which members have to keep the log on their disks.
+    pub fn local_position(&self) -> Position {
+        self.shared.state.read().local_position().max(self.shared.log.first_position())
+    }
+
+    /// The store timestamp of the first entry from a position on that has one, within about `limit_bytes` of the local
+    /// log. In the archive it is that of the first message.
+    pub fn stored_ms_from(&self, position: Position, limit_bytes: usize) -> Option<i64> {
+        let first = self.shared.log.first_position();
+        if position < first
+            && let Some(stored_ms) =
+                self.shared.extents.first_store_time_ms(position..first).ok()?
+        {
+            return Some(stored_ms);
+        }
+        let entries = self.shared.log.entries_from(position.max(first), limit_bytes).ok()?;
+        let parsed = entries.iter().find_map(|entry| payload::parse(&entry.payload).ok());
+        parsed.map(|parsed| parsed.batch.store_timestamp_ms)
+    }
+
+    /// The offset that the first message of a queue has, or will have, that was stored behind a position.
+    ///
+    /// # Errors
+    /// As [`GroupView::min_offset`].
+    pub fn offset_behind(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        position: Position,
+    ) -> Result<i64, StoreError> {
+        let Some((queue, bounds)) = self.queue(topic, queue_id)? else { return Ok(0) };
+        let first = self.shared.extents.first_offset(queue, position.max(queue.created))?;
+        Ok(first.map_or(bounds.max, |first| first.clamp(bounds.min, bounds.max)))
+    }
+
+    /// The bytes of the archived log of which this member has no index.
+    pub fn unindexed_bytes(&self) -> u64 {
+        self.shared.extents.missing_bytes()
+    }
+
+    /// Begins to make the newest missing index, if the state names the run for it.
+    pub fn reindex(&self) -> Option<Reindexing> {
+        let builder = self.shared.extents.newest_missing()?;
+        let stretch = builder.stretch();
+        let (run, _) = self.shared.tiered.tier_of(stretch.start)?;
+        Some(Reindexing { shared: Arc::clone(&self.shared), builder, run, stretch })
+    }
+}
+
+impl Reindexing {
+    /// Takes the next entry. The first one begins at or before the extent.
+    ///
+    /// # Errors
+    /// When the entry cannot be decrypted, or a record of it does not parse.
+    pub fn take(&mut self, entry: StoredEntry) -> Result<(), StoreError> {
+        let mut entry = LogEntry::from(entry);
+        let LogEntry { index, position, payload_position, payload, .. } = &mut entry;
+        decrypt_payload(&self.shared.keys, *index, payload_position, payload)
+            .map_err(|error| key_error(*position, error))?;
+        if self.shared.state.read().void_entries().iter().any(|(void, _)| void == entry.index) {
+            self.shared.log.leave_out(&entry);
+            entry.payload.clear();
+        }
+        self.builder.take(&entry)
+    }
+
+    /// Takes the index into use, when all entries that begin before the extent's end were taken.
+    pub fn finish(self) {
+        self.shared.extents.fill(self.builder);
+    }
+}

@@ -1,0 +1,66 @@
+//! A leader encrypts the payloads of its entries. So logs stay identical, and repairs and backups need no key.
+//!
+//! A leader goes on as the last encrypted entry was encrypted, until it is told that all members know another key. The
+//! first leader of a new group uses its own key at once.
+//!
+//! Invariant: a salt is drawn for each term, and a counter is used once in it.
+
+use std::hash::{BuildHasher as _, RandomState};
+
+use raft_log::{LogIndex, StoredEntry};
+use raftmq_encryption::{KeyError, Keys, Salt, Seal};
+
+use super::state::payload;
+use super::store::decrypting::decrypt_payload;
+use super::view::GroupView;
+
+/// Encrypts the payloads of one term.
+#[derive(Default)]
+pub(super) struct Encryptor {
+    /// None while payloads stay plain.
+    pub(super) seal: Option<Seal>,
+    salt: Option<Salt>,
+    counter: u64,
+}
+
+impl Encryptor {
+    pub(super) fn new(seal: Option<Seal>) -> Encryptor {
+        Encryptor { seal, ..Encryptor::default() }
+    }
+
+    /// Encrypts a payload that begins with room for the envelope.
+    pub(super) fn encrypt(&mut self, keys: &Keys, index: LogIndex, payload: &mut [u8]) {
+        let Some(seal) = self.seal else { return };
+        self.counter += 1;
+        let salt = *self.salt.get_or_insert_with(draw_salt);
+        let encrypted = keys.encrypt_in_place(seal, (salt, self.counter), index.0, payload);
+        encrypted.expect("a leader has decrypted with this key, or has it in its file");
+    }
+}
+
+/// A salt has to be unique, not secret. A term would not do: after a restore or a rollback, terms repeat. The hasher's
+/// keys come from the operating system, and in a simulation from its seed.
+fn draw_salt() -> Salt {
+    let random = RandomState::new();
+    (u128::from(random.hash_one(0)) << 64 | u128::from(random.hash_one(1))).to_be_bytes()
+}
+
+/// The store timestamp of an entry; none for Raft's own entries.
+///
+/// # Errors
+/// When the entry is encrypted and cannot be decrypted.
+pub fn store_timestamp_ms(keys: &Keys, entry: &StoredEntry) -> Result<Option<i64>, KeyError> {
+    if entry.kind != raft_log::EntryKind::Normal {
+        return Ok(None);
+    }
+    let (mut position, mut bytes) = (entry.payload_position, entry.payload.clone());
+    decrypt_payload(keys, entry.index, &mut position, &mut bytes)?;
+    Ok(payload::parse(&bytes).ok().map(|payload| payload.batch.store_timestamp_ms))
+}
+
+impl GroupView {
+    /// Has this member encrypt so from its next entry on, until its term ends. Every member knows the key.
+    pub fn encrypt_with(&self, seal: Seal) {
+        *self.shared.next_seal.lock() = Some(seal);
+    }
+}

@@ -1,0 +1,165 @@
+//! How and where the group stores its log: its encryption, the part that only the archive has, and its last restore.
+//!
+//! Invariant: the tiers are in the order of the log, and cover it without a gap from the first kept position to the
+//! position from which members have it on their disks.
+
+use std::collections::BTreeSet;
+
+use raft_log::Position;
+use raftmq_encryption::{Cipher, KeyId, Seal};
+use raftmq_protocol::mirror;
+
+use super::snapshot::Key;
+use super::{GroupQueue, State};
+
+/// A part of the log that only the archive has. It begins where the tier before it ends. As a command, it lets members
+/// remove that part from their disks.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Tier {
+    /// Where the part ends: the start of a segment.
+    #[prost(uint64, tag = "1")]
+    pub until: u64,
+    /// The run of the archive that has it.
+    #[prost(string, tag = "2")]
+    pub run: String,
+}
+
+/// See [`super::Kind::MarkRestored`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct MarkRestored {}
+
+/// The last restore from a backup.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Restore {
+    /// The restored log ended here.
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    /// The store timestamp of the first entry of a leader behind it.
+    #[prost(int64, optional, tag = "2")]
+    pub resumed_ms: Option<i64>,
+}
+
+/// See the module.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Storage {
+    /// The master key of the last encrypted entry.
+    #[prost(fixed64, tag = "1")]
+    key: u64,
+    /// The number of its cipher; zero while no entry is encrypted.
+    #[prost(uint32, tag = "2")]
+    cipher: u32,
+    #[prost(message, repeated, tag = "3")]
+    tiers: Vec<Tier>,
+    #[prost(message, optional, tag = "4")]
+    restore: Option<Restore>,
+}
+
+impl Storage {
+    /// None while nothing of it is used, so that the state has the bytes of earlier releases.
+    pub(super) fn if_used(&self) -> Option<Storage> {
+        (*self != Storage::default()).then(|| self.clone())
+    }
+
+    pub(super) fn note_entry(&mut self, store_timestamp_ms: i64) {
+        if let Some(restore) = &mut self.restore {
+            restore.resumed_ms.get_or_insert(store_timestamp_ms);
+        }
+    }
+
+    pub(super) fn retain(&mut self, position: Position) {
+        self.tiers.retain(|tier| tier.until > position.0);
+    }
+}
+
+impl State {
+    /// How the group encrypts: as its last encrypted entry.
+    pub fn seal(&self) -> Option<Seal> {
+        let cipher = Cipher::of_number(u8::try_from(self.storage.cipher).ok()?)?;
+        Some(Seal { key: KeyId(self.storage.key), cipher })
+    }
+
+    pub(crate) fn note_seal(&mut self, seal: Seal) {
+        (self.storage.key, self.storage.cipher) = (seal.key.0, seal.cipher as u32);
+    }
+
+    /// The parts of the kept log that only the archive has.
+    pub fn tiers(&self) -> &[Tier] {
+        &self.storage.tiers
+    }
+
+    /// Members have the log on their disks from here on.
+    pub fn local_position(&self) -> Position {
+        self.tiers().last().map_or(self.min_position, |tier| Position(tier.until))
+    }
+
+    /// The last restore from a backup.
+    pub fn last_restore(&self) -> Option<Restore> {
+        self.storage.restore
+    }
+
+    pub(super) fn offload(&mut self, tier: &Tier) {
+        if Position(tier.until) <= self.local_position() {
+            return;
+        }
+        self.storage.tiers.pop_if(|last| last.run == tier.run);
+        self.storage.tiers.push(tier.clone());
+    }
+
+    /// Consumers that still run may be ahead of the restored queues, and would skip the messages that get those offsets
+    /// next. So every committed offset stands as a reset. Those who pop keep no offsets of their own.
+    pub(super) fn mark_restored(&mut self, at: Position) {
+        self.storage.restore = Some(Restore { position: at.0, resumed_ms: None });
+        mistake!(RestoresWithoutResets => return);
+        let popped: BTreeSet<GroupQueue> = self.popped.queues().map(|(queue, _)| queue).collect();
+        let all = self.offsets.iter().filter(|(group, ..)| !mirror::is_progress(group));
+        let all = Vec::from_iter(all.map(|(g, t, queues)| (g.clone(), t.clone(), queues.clone())));
+        for (group, topic, queues) in all {
+            for (queue_id, offset) in queues {
+                let queue = GroupQueue { group: group.clone(), topic: topic.clone(), queue_id };
+                if !popped.contains(&queue) {
+                    self.offsets.stand((queue.group, queue.topic), queue_id, offset);
+                }
+            }
+            self.changed.insert(Key::Offsets(group, topic));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+    use crate::state::{Command, CommandBatch, Kind};
+
+    fn apply(state: &mut State, command: impl Into<Command>, store_timestamp_ms: i64) {
+        let batch = CommandBatch { commands: vec![command.into()], store_timestamp_ms };
+        state.apply_entry(Position(900), &batch, &[]);
+        *state = State::restore(&state.snapshot()).unwrap();
+    }
+
+    #[test]
+    fn tiers_follow_each_other_and_end_with_retention() {
+        let tier = |until, run: &str| Tier { until, run: run.to_owned() };
+        let mut state = State::default();
+        for offloaded in [tier(100, "a"), tier(200, "a"), tier(200, "late"), tier(300, "b")] {
+            apply(&mut state, Kind::Offload(offloaded), 1);
+        }
+        assert_eq!(state.tiers(), [tier(200, "a"), tier(300, "b")]);
+        apply(&mut state, Command::retain(Position(200)), 1);
+        assert_eq!((state.tiers(), state.local_position()), (&[tier(300, "b")][..], Position(300)));
+        apply(&mut state, Command::retain(Position(400)), 1);
+        assert_eq!((state.tiers(), state.local_position()), (&[][..], Position(400)));
+    }
+
+    #[test]
+    fn a_restore_is_resumed_by_the_first_entry_behind_it() {
+        let mut state = State::default();
+        apply(&mut state, Kind::MarkRestored(MarkRestored {}), 10);
+        assert_eq!(state.last_restore(), Some(Restore { position: 900, resumed_ms: None }));
+        for store_timestamp_ms in [70, 80] {
+            apply(&mut state, Command::retain(Position(0)), store_timestamp_ms);
+            assert_eq!(state.last_restore().unwrap().resumed_ms, Some(70));
+        }
+    }
+}

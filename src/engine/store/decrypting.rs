@@ -1,0 +1,134 @@
+//! The log as it was before it was encrypted.
+//!
+//! An encrypted payload is an envelope and a text of the plain payload's length, and records name their positions in
+//! that text. So a record is decrypted where it lies, without the rest of its entry.
+//!
+//! Invariant: a whole entry is returned only if its tag matches. A record is checked by the log's checksums.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use raft_log::{LogIndex, Position};
+use raftmq_encryption::{ENVELOPE_BYTES, Envelope, KeyError, Keys, is_encrypted};
+
+use super::StoreError;
+use super::log::{CommittedLog, LogEntry};
+use super::tiered::outside;
+
+/// See the module.
+pub struct DecryptingLog {
+    log: Arc<dyn CommittedLog>,
+    keys: Arc<Keys>,
+}
+
+/// A payload's plain bytes in the log, and its envelope if it is encrypted.
+struct Text {
+    positions: Range<Position>,
+    envelope: Option<Envelope>,
+}
+
+/// Replaces an encrypted payload by the plain one, and moves its position behind the envelope.
+///
+/// # Errors
+/// When the key is not known or the tag does not match. Nothing is changed then.
+pub fn decrypt_payload(
+    keys: &Keys,
+    index: LogIndex,
+    position: &mut Position,
+    payload: &mut Bytes,
+) -> Result<(), KeyError> {
+    if is_encrypted(payload) {
+        *payload = keys.decrypt(index.0, payload)?.into();
+        position.0 += ENVELOPE_BYTES as u64;
+    }
+    Ok(())
+}
+
+/// The state in a snapshot behind the entry `index`, decrypted if it is encrypted.
+///
+/// # Errors
+/// As [`decrypt_payload`].
+pub fn decrypt_snapshot(keys: &Keys, index: LogIndex, state: Bytes) -> Result<Bytes, KeyError> {
+    if is_encrypted(&state) { keys.decrypt(index.0, &state).map(Bytes::from) } else { Ok(state) }
+}
+
+pub(crate) fn key_error(position: Position, error: KeyError) -> StoreError {
+    StoreError::Log { position, message: error.to_string() }
+}
+
+impl DecryptingLog {
+    /// Decrypts what `log` returns.
+    pub fn new(log: Arc<dyn CommittedLog>, keys: Arc<Keys>) -> DecryptingLog {
+        DecryptingLog { log, keys }
+    }
+
+    fn text_around(&self, position: Position) -> Result<Text, StoreError> {
+        let Range { start, end } = self.log.payload_around(position)?;
+        let head = self.log.read(start, ENVELOPE_BYTES.min((end.0 - start.0) as usize))?;
+        if !is_encrypted(&head) {
+            return Ok(Text { positions: start..end, envelope: None });
+        }
+        let envelope = Envelope::of(&head).map_err(|error| key_error(start, error))?;
+        let positions = Position(start.0 + ENVELOPE_BYTES as u64)..end;
+        Ok(Text { positions, envelope: Some(envelope) })
+    }
+}
+
+impl CommittedLog for DecryptingLog {
+    fn read(&self, position: Position, bytes: usize) -> Result<Bytes, StoreError> {
+        self.read_parts(&[(position, bytes)])
+    }
+
+    fn read_parts(&self, parts: &[(Position, usize)]) -> Result<Bytes, StoreError> {
+        // A copy from a file is taken over, and a slice of the log's memory is copied.
+        let mut all = BytesMut::from(self.log.read_parts(parts)?);
+        let (mut rest, mut last): (&mut [u8], Option<Text>) = (&mut all, None);
+        for (position, bytes) in parts {
+            let text = match last.take().filter(|text| text.positions.contains(position)) {
+                Some(text) => text,
+                None => self.text_around(*position)?,
+            };
+            let Range { start, end } = text.positions;
+            if *position < start || position.0 + *bytes as u64 > end.0 {
+                return Err(outside(*position));
+            }
+            let (part, behind) = rest.split_at_mut(*bytes);
+            if let Some(envelope) = &text.envelope {
+                let decrypted = self.keys.decrypt_part(envelope, position.0 - start.0, part);
+                decrypted.map_err(|error| key_error(*position, error))?;
+            }
+            (rest, last) = (behind, Some(text));
+        }
+        Ok(all.freeze())
+    }
+
+    fn will_read(&self, position: Position, bytes: usize) -> bool {
+        self.log.will_read(position, bytes)
+    }
+
+    fn entries_from(
+        &self,
+        position: Position,
+        limit_bytes: usize,
+    ) -> Result<Vec<LogEntry>, StoreError> {
+        let mut entries = self.log.entries_from(position, limit_bytes)?;
+        for LogEntry { index, position, payload_position, payload, .. } in &mut entries {
+            decrypt_payload(&self.keys, *index, payload_position, payload)
+                .map_err(|error| key_error(*position, error))?;
+        }
+        Ok(entries)
+    }
+
+    fn position_of(&self, index: LogIndex) -> Option<Position> {
+        self.log.position_of(index)
+    }
+
+    fn first_position(&self) -> Position {
+        self.log.first_position()
+    }
+
+    fn damages(&self) -> u64 {
+        self.log.damages()
+    }
+}

@@ -1,0 +1,116 @@
+//! Extents below the local log whose index is missing. The broker reads their entries from the archive.
+//!
+//! Invariant: the closed extents have no gap. A search that needs a missing index fails, and is repeated later.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use raft_log::Position;
+
+use super::open::OpenExtent;
+use super::set::{Extents, Place, mark_of, records_of};
+use crate::store::StoreError;
+use crate::store::log::LogEntry;
+
+/// Makes the index of one extent from the entries of its stretch of the log.
+pub struct ExtentBuilder {
+    pub(super) index: OpenExtent,
+    stretch: Range<Position>,
+}
+
+impl ExtentBuilder {
+    /// The extent's positions.
+    pub fn stretch(&self) -> Range<Position> {
+        self.stretch.clone()
+    }
+
+    /// Takes the next entry, which may begin before the extent or end behind it.
+    ///
+    /// # Errors
+    /// When a record does not parse.
+    pub fn take(&mut self, entry: &LogEntry) -> Result<(), StoreError> {
+        if self.stretch.contains(&entry.position) {
+            self.index.entry(mark_of(entry));
+        }
+        let records = records_of(entry)?;
+        let within = records.iter().filter(|record| self.stretch.contains(&record.position));
+        within.for_each(|record| self.index.insert(record));
+        Ok(())
+    }
+}
+
+impl Extents {
+    pub(super) fn builder(&self, number: u64) -> ExtentBuilder {
+        let stretch = self.start_of(number)..self.start_of(number + 1);
+        ExtentBuilder { index: OpenExtent::new(number, self.extent_bytes), stretch }
+    }
+
+    pub(super) fn start_of(&self, number: u64) -> Position {
+        Position(number * self.extent_bytes)
+    }
+
+    /// Adds an extent without an index for each of these numbers that has none.
+    pub(super) fn add_missing(&self, numbers: Range<u64>) {
+        for number in numbers {
+            if self.closed.read().binary_search_by_key(&number, |extent| extent.number).is_err() {
+                self.add_closed(number, Place::Missing);
+            }
+        }
+        self.note_missing();
+    }
+
+    /// To be called when an index has been lost or made.
+    pub(super) fn note_missing(&self) {
+        // Exclusive, so that the last call counts.
+        let closed = self.closed.write();
+        let newest = closed.iter().rfind(|extent| extent.is_missing());
+        self.complete_from.store(newest.map_or(0, |extent| extent.number + 1), Ordering::Release);
+    }
+
+    /// The bytes of the log whose index is missing.
+    pub fn missing_bytes(&self) -> u64 {
+        let missing = self.closed.read().iter().filter(|extent| extent.is_missing()).count();
+        missing as u64 * self.extent_bytes
+    }
+
+    /// A builder for the newest missing index. Consumers that are behind need that one first.
+    pub fn newest_missing(&self) -> Option<ExtentBuilder> {
+        Some(self.builder(self.complete_from.load(Ordering::Acquire).checked_sub(1)?))
+    }
+
+    /// Takes an index that was missing, unless retention has removed its extent meanwhile.
+    pub fn fill(&self, builder: ExtentBuilder) {
+        let index = Arc::new(builder.index);
+        let extent = self.closed.read().iter().find(|it| it.number == index.number).cloned();
+        if let Some(extent) = extent.filter(|extent| extent.is_missing()) {
+            *extent.place.write() = Place::Memory(Arc::clone(&index));
+            self.seal(extent, index);
+        }
+        self.note_missing();
+    }
+
+    /// The store time of the first message in the closed extents that begin in a stretch.
+    ///
+    /// # Errors
+    /// While an index before that message is missing.
+    pub fn first_store_time_ms(&self, stretch: Range<Position>) -> Result<Option<i64>, StoreError> {
+        let closed = Arc::clone(&self.closed.read());
+        for extent in closed.iter().filter(|it| stretch.contains(&self.start_of(it.number))) {
+            if extent.is_missing() {
+                return Err(StoreError::Damaged { position: self.start_of(extent.number) });
+            }
+            if let Some((first_ms, _)) = extent.store_times_ms() {
+                return Ok(Some(first_ms));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The store times of the first and last message of the closed extent with this position.
+    pub fn store_times_ms_around(&self, position: Position) -> Option<(i64, i64)> {
+        let closed = self.closed.read();
+        let at = closed.binary_search_by_key(&self.number_of(position), |it| it.number).ok()?;
+        closed[at].store_times_ms()
+    }
+}

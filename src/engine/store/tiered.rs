@@ -1,0 +1,157 @@
+//! The log with its two beginnings: records below the local one are read from the archive.
+//!
+//! A record that has to be fetched first is [`StoreError::Damaged`], as one that is being repaired: readers wait for
+//! it, and never take it for removed. Only records are read there. Whole entries are read from the local log alone.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use parking_lot::RwLock;
+use raft_log::{LogIndex, Position, StoredEntry};
+
+use super::StoreError;
+use super::log::{CommittedLog, LogEntry};
+use crate::state::State;
+
+/// The archive, as a group reads it.
+pub trait ArchivedLog: Send + Sync {
+    /// The last entry that begins at or before a position, in a run that has the log up to `until`. None while it is
+    /// being fetched.
+    fn entry_at_or_before(
+        &self,
+        run: &Arc<str>,
+        until: Position,
+        position: Position,
+    ) -> Option<StoredEntry>;
+}
+
+/// See the module.
+pub struct TieredLog {
+    local: Arc<dyn CommittedLog>,
+    archive: Option<Arc<dyn ArchivedLog>>,
+    /// A copy of the state's, so that no read waits for an entry that is being applied.
+    kept: RwLock<Kept>,
+}
+
+#[derive(Default)]
+struct Kept {
+    from: Position,
+    /// The end of each tier, and its run.
+    tiers: Vec<(Position, Arc<str>)>,
+}
+
+impl TieredLog {
+    /// A log without tiers.
+    pub fn new(local: Arc<dyn CommittedLog>, archive: Option<Arc<dyn ArchivedLog>>) -> TieredLog {
+        TieredLog { local, archive, kept: RwLock::default() }
+    }
+
+    /// Takes the tiers of a state.
+    pub fn follow(&self, state: &State) {
+        let tiers = state.tiers().iter().map(|tier| (Position(tier.until), tier.run[..].into()));
+        *self.kept.write() = Kept { from: state.min_position(), tiers: tiers.collect() };
+    }
+
+    /// Whether kept messages may lie below the local log. A member that was given a snapshot has a log that begins
+    /// there before it applies the entry that names the tier, so an archive is enough.
+    pub fn reaches_below(&self) -> bool {
+        self.archive.is_some() || !self.kept.read().tiers.is_empty()
+    }
+
+    /// The run that has a position, and where its tier ends.
+    pub fn tier_of(&self, position: Position) -> Option<(Arc<str>, Position)> {
+        let kept = self.kept.read();
+        let (until, run) = kept.tiers.iter().find(|(until, _)| position < *until)?;
+        Some((Arc::clone(run), *until))
+    }
+
+    fn is_archived(&self, position: Position) -> bool {
+        self.reaches_below()
+            && position >= self.kept.read().from
+            && position < self.local.first_position()
+    }
+
+    /// The archived entry with a byte at this position in its payload.
+    fn archived(&self, position: Position) -> Result<StoredEntry, StoreError> {
+        let fetched = self
+            .tier_of(position)
+            .zip(self.archive.as_ref())
+            .and_then(|((run, until), archive)| archive.entry_at_or_before(&run, until, position));
+        let entry = fetched.ok_or(StoreError::Damaged { position })?;
+        if payload_of(&entry).contains(&position) { Ok(entry) } else { Err(outside(position)) }
+    }
+
+    /// The local log comes first, so that its readers pay nothing for the archive.
+    fn or_archived<T>(
+        &self,
+        local: Result<T, StoreError>,
+        position: Position,
+        archived: impl FnOnce() -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        match local {
+            Err(StoreError::Log { .. }) if self.is_archived(position) => archived(),
+            local => local,
+        }
+    }
+}
+
+fn payload_of(entry: &StoredEntry) -> Range<Position> {
+    entry.payload_position..Position(entry.payload_position.0 + entry.payload.len() as u64)
+}
+
+pub(super) fn outside(position: Position) -> StoreError {
+    StoreError::Log { position, message: "no entry's payload has these bytes".to_owned() }
+}
+
+impl CommittedLog for TieredLog {
+    fn read(&self, position: Position, bytes: usize) -> Result<Bytes, StoreError> {
+        self.or_archived(self.local.read(position, bytes), position, || {
+            let entry = self.archived(position)?;
+            let rest = &entry.payload[(position.0 - entry.payload_position.0) as usize..];
+            // A slice would keep the whole block in memory for as long as a slow client takes.
+            rest.get(..bytes).map(Bytes::copy_from_slice).ok_or_else(|| outside(position))
+        })
+    }
+
+    fn read_parts(&self, parts: &[(Position, usize)]) -> Result<Bytes, StoreError> {
+        let first = parts.first().map_or(Position(u64::MAX), |(position, _)| *position);
+        self.or_archived(self.local.read_parts(parts), first, || {
+            let mut all = BytesMut::new();
+            for (position, bytes) in parts {
+                all.extend_from_slice(&self.read(*position, *bytes)?);
+            }
+            Ok(all.freeze())
+        })
+    }
+
+    fn payload_around(&self, position: Position) -> Result<Range<Position>, StoreError> {
+        let archived = || Ok(payload_of(&self.archived(position)?));
+        self.or_archived(self.local.payload_around(position), position, archived)
+    }
+
+    fn will_read(&self, position: Position, bytes: usize) -> bool {
+        // Readers of the archive take turns with other readers that are far behind.
+        self.local.will_read(position, bytes) || self.is_archived(position)
+    }
+
+    fn entries_from(
+        &self,
+        position: Position,
+        limit_bytes: usize,
+    ) -> Result<Vec<LogEntry>, StoreError> {
+        self.local.entries_from(position, limit_bytes)
+    }
+
+    fn position_of(&self, index: LogIndex) -> Option<Position> {
+        self.local.position_of(index)
+    }
+
+    fn first_position(&self) -> Position {
+        self.local.first_position()
+    }
+
+    fn damages(&self) -> u64 {
+        self.local.damages()
+    }
+}

@@ -1,0 +1,133 @@
+//! Retention with tiers: segments leave the members' disks when the archive has them, and are given up much later.
+//!
+//! Invariants: no segment leaves the disks that the archive lacks, however full they are. The kept log has no gap, so
+//! that would cost all archived messages too. No delayed message, timer or half message waits in the archive.
+
+use raft_log::{Disk, LogReader, Position};
+use raftmq_engine::state::{Command, Kind, Tier, level};
+use raftmq_engine::{DiskUse, RetentionSettings, retain_position};
+
+use super::{
+    Fullest, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, has_no_flights, reserved_ms,
+    store_again, waiting,
+};
+use crate::broker::core::Core;
+use crate::broker::storage::doubt_of_members;
+use crate::config::TieredStorageLevel;
+
+/// Whether this member, as leader, keeps messages in the archive.
+pub(super) fn is_on(core: &Core) -> bool {
+    match core.extras.added.tiered_storage_level {
+        TieredStorageLevel::NotInDisk => true,
+        TieredStorageLevel::Disable => false,
+        TieredStorageLevel::AsSoFar => core.view.with_state(|state| !state.tiers().is_empty()),
+    }
+}
+
+/// Checks age and disks. Returns whether segments have left the disks.
+pub(super) async fn poll<D: Disk>(
+    core: &Core,
+    log: &LogReader<D>,
+    fullest: Fullest,
+    is_time: bool,
+) -> bool {
+    core.disk.note_leaving_below(Position(0));
+    core.disk.note_retention_waits(false);
+    if !core.serving() {
+        return false;
+    }
+    expire(core, log).await;
+    let due = due(core, log, fullest, is_time);
+    let outcome = match due > core.view.local_position() {
+        true => offload(core, log, due).await,
+        false => Ok(false),
+    };
+    core.storage.status.lock().note_offload(outcome.clone().err());
+    outcome.unwrap_or(false)
+}
+
+/// Where the local log should begin.
+fn due<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_time: bool) -> Position {
+    // No message is lost, so a disk that fills does not wait for their age.
+    let percent = core.config.disk_max_used_space_ratio;
+    let settings = RetentionSettings {
+        reserved_ms: reserved_ms(core.live.file_reserved_time_hours()),
+        max_used_percent: percent,
+        forced_percent: percent,
+        segments_max: SEGMENTS_AT_ONCE,
+    };
+    let disk = DiskUse { used_percent: fullest.used_percent, is_time };
+    let by_disk = (is_time || disk.used_percent >= percent).then(|| {
+        retain_position(&full_segments(core, log), core.replica.now_ms(), &settings, disk)
+    });
+    let (end, segment_bytes) = (core.view.max_position(), core.config.mapped_file_size_commit_log);
+    let by_size = match core.extras.added.tiered_store_local_bytes_max {
+        0 => 0,
+        bytes_max => end.0.saturating_sub(bytes_max).next_multiple_of(segment_bytes),
+    };
+    Position(by_size).max(by_disk.flatten().unwrap_or_default()).min(log.segment_start(end))
+}
+
+/// Lets members remove as much below `due` as may go. The error is an obstacle that lasts.
+async fn offload<D: Disk>(core: &Core, log: &LogReader<D>, due: Position) -> Result<bool, String> {
+    if core.view.level() < level::ARCHIVE {
+        return Err(format!("the group is below feature level {}", level::ARCHIVE));
+    }
+    if !core.storage.has_archive() {
+        return Err("the leader's file names no archive".to_owned());
+    }
+    // If the archive is behind or fails, that is reported by itself.
+    let Some(written) = core.storage.status.lock().written.clone() else { return Ok(false) };
+    if written.segments.start > core.view.with_state(|state| state.local_position()) {
+        return Err("the leader's log begins later than the group's".to_owned());
+    }
+    let archived = written.segments.end;
+    mistake!(OffloadsUnarchived => let archived = due);
+    let archived = due.min(archived);
+    let until =
+        waiting::first_delayed(core).map_or(archived, |at| log.segment_start(at).min(archived));
+    core.disk.note_retention_waits(until < archived);
+    if until <= core.view.local_position() {
+        return Ok(false);
+    }
+    if let Some(doubt) = doubt_of_members(core, &written.run).await {
+        return Err(doubt);
+    }
+    let tier = Tier { until: until.0, run: written.run };
+    let has_left =
+        store_again(core, until).await && core.propose(Kind::Offload(tier).into()).await.is_ok();
+    if has_left {
+        tracing::info!(position = %until, "messages below this position are now only in the archive");
+    }
+    Ok(has_left)
+}
+
+/// Gives up archived segments whose time is over. Their objects stay until the archive is pruned.
+async fn expire<D: Disk>(core: &Core, log: &LogReader<D>) {
+    let Ok(hours @ 1..) = u64::try_from(core.extras.added.tiered_store_file_reserved_time_hours)
+    else {
+        return;
+    };
+    let reserved_ms = reserved_ms(hours.max(core.live.file_reserved_time_hours()));
+    let oldest_ms = core.replica.now_ms().saturating_sub(reserved_ms);
+    let (first, local) =
+        core.view.with_state(|state| (state.min_position(), state.local_position()));
+    let segment_bytes = core.config.mapped_file_size_commit_log;
+    let ends = (1..).map(|count| Position(first.0 + count * segment_bytes));
+    // The next segment's first message is not older than this segment's last.
+    let is_over =
+        |end| core.view.stored_ms_from(end, TIME_SEARCH_BYTES).is_some_and(|ms| ms <= oldest_ms);
+    let expired = ends.take(SEGMENTS_AT_ONCE).take_while(|end| *end <= local && is_over(*end));
+    let Some(position) = expired.last() else { return };
+    let position =
+        waiting::first_in_flight(core).map_or(position, |at| log.segment_start(at).min(position));
+    if position <= first {
+        return;
+    }
+    core.disk.note_leaving_below(position);
+    if has_no_flights(core, position).await && core.propose(Command::retain(position)).await.is_ok()
+    {
+        tracing::info!(%position, "archived messages below this position were given up");
+    }
+    core.disk.note_leaving_below(Position(0));
+}

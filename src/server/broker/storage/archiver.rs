@@ -1,0 +1,222 @@
+//! The leader copies the applied log to the archive. Other members only look whether they can see it.
+//!
+//! Invariant: only entries are written that were applied while this member led. So every piece of a later leader's tail
+//! reaches further than those of an earlier one.
+
+use std::sync::Arc;
+
+use raft_log::{
+    BoundarySnapshot, Disk, History, LogIndex, LogReader, Position, SnapshotStore, StoredEntry,
+    Term,
+};
+use raftmq_archive::{Archive, Moment, Present, StateFacts, Writer};
+use raftmq_engine::store_timestamp_ms;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::{Written, note};
+use crate::broker::core::Core;
+use crate::store::state_facts;
+
+/// Full blocks are written this often. Bursts of a whole interval would delay sends.
+const BLOCKS_PERIOD: Duration = Duration::from_millis(100);
+const READ_BYTES: usize = 1 << 20;
+/// A follower lists the runs once in so many intervals.
+const INTERVALS_PER_LOOK: u32 = 5;
+const SEEN_RUNS_MAX: usize = 8;
+const PRUNE_PERIOD: Duration = Duration::from_secs(3_600);
+const HOUR_MS: i64 = 3_600_000;
+
+/// Whatever fails is shown to the operator, and tried again.
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+struct Archiver<'a, D: Disk> {
+    core: &'a Core,
+    archive: &'a Archive,
+    log: &'a LogReader<D>,
+    snapshots: &'a SnapshotStore<D>,
+    interval: Duration,
+}
+
+/// Runs as long as the broker does.
+pub(super) async fn run<D: Disk>(
+    core: Arc<Core>,
+    archive: Archive,
+    (log, snapshots): (LogReader<D>, SnapshotStore<D>),
+) {
+    let interval = Duration::from_millis(core.extras.added.archive_interval_ms);
+    let archiver =
+        Archiver { core: &core, archive: &archive, log: &log, snapshots: &snapshots, interval };
+    let mut role = core.status.clone();
+    loop {
+        let (term, serves) = (role.borrow().term, role.borrow().serving);
+        let outcome = match core.leads_in(term) {
+            true => archiver.lead(term).await,
+            // A store that hangs must not keep a new leader from saying how far the archive is behind.
+            false => tokio::select! {
+                biased;
+                Ok(()) = async { role.wait_for(|now| now.serving).await.map(drop) }, if !serves => continue,
+                looked = archiver.look() => looked,
+            },
+        };
+        let leads = core.serving();
+        {
+            let mut status = core.storage.status.lock();
+            status.failures += u64::from(outcome.is_err());
+            let failure = outcome.err().map(|error| error.to_string());
+            note(&mut status.archive_failure, failure, "the archive fails");
+            if !leads {
+                (status.written, status.complete_at) = (None, None);
+            }
+        }
+        let pause = if leads { interval } else { INTERVALS_PER_LOOK * interval };
+        tokio::select! {
+            biased;
+            Ok(()) = async { role.wait_for(|now| now.serving).await.map(drop) }, if !leads => {}
+            () = sleep(pause) => {}
+        }
+    }
+}
+
+impl<D: Disk> Archiver<'_, D> {
+    async fn look(&self) -> Result<(), Failure> {
+        let runs = self.archive.runs().await?;
+        let newest = runs.iter().rev().take(SEEN_RUNS_MAX).map(|run| run.name().to_owned());
+        self.core.storage.status.lock().seen_runs = newest.collect();
+        Ok(())
+    }
+
+    /// Writes until the term ends or something fails.
+    async fn lead(&self, term: Term) -> Result<(), Failure> {
+        let core = self.core;
+        core.storage.status.lock().complete_at.get_or_insert_with(Instant::now);
+        let Some(mut writer) = self.writer(term).await? else { return Ok(()) };
+        let mut present =
+            Present { last_stored_ms: writer.written().last_stored_ms, ..Present::default() };
+        let (mut end, mut due) = (Position(writer.written().blocks_end), Instant::now());
+        loop {
+            let (began, applied) = (Instant::now(), core.view.applied());
+            if !core.leads_in(term) {
+                return Ok(());
+            }
+            present.members_version = core.members().version;
+            present.former_keys = core.storage.keys.wrapped();
+            while writer.next_index() <= applied.0 && !writer.is_full() {
+                let entries = self.read(LogIndex(writer.next_index()), applied).await?;
+                self.push(&mut writer, &entries, &mut present).await?;
+                end = entries.last().map_or(end, StoredEntry::end);
+            }
+            let is_complete = writer.next_index() > applied.0;
+            if began < due {
+                writer.write_blocks(&present).await?;
+            } else {
+                writer.write(&present).await?;
+                due = began + self.interval;
+                self.publish(&writer, end, is_complete.then_some(began));
+            }
+            if is_complete {
+                sleep(BLOCKS_PERIOD.min(self.interval)).await;
+            }
+        }
+    }
+
+    /// None while a new group has nothing to archive.
+    async fn writer(&self, term: Term) -> Result<Option<Writer>, Failure> {
+        let core = self.core;
+        let history: Option<History> = core.replica.lineage().watch().borrow().history.clone();
+        let history = history.ok_or(
+            "the group has no history id yet: upgrade all members, then run raftmq admin raiseFeatureLevel",
+        )?;
+        let crc_at = |index| self.log.chain_crc_at(LogIndex(index));
+        if let Some(writer) = self.archive.resume(&history, term.0, crc_at).await? {
+            return Ok(Some(writer));
+        }
+        // A deposed leader finds a run that is ahead of its log, and must not begin another one.
+        core.read_barrier().await.map_err(|failure| failure.remark)?;
+        let start = self.log.start();
+        let whole_from = match start.position {
+            Position(0) => core.view.stored_ms_from(start.position, READ_BYTES).map(|ms| (1, ms)),
+            _ => Some((
+                core.view.applied().0,
+                core.view.with_state(|it| it.last_store_timestamp_ms()),
+            )),
+        };
+        let Some((index, stored_ms)) = whole_from else { return Ok(None) };
+        let log = (core.config.mapped_file_size_commit_log, start);
+        let (whole_from, now_ms) = (Moment { index, stored_ms }, core.replica.now_ms());
+        let writer = self.archive.begin((&history, term.0), log, whole_from, now_ms);
+        tracing::info!(run = writer.run().name(), position = %start.position, "a run of the archive begins");
+        Ok(Some(writer))
+    }
+
+    // In a simulation `spawn_blocking` runs in place and is marked as deprecated.
+    #[cfg_attr(madsim, allow(deprecated))]
+    async fn read(&self, first: LogIndex, last: LogIndex) -> Result<Vec<StoredEntry>, Failure> {
+        let log = self.log.clone();
+        let read =
+            tokio::task::spawn_blocking(move || log.entries_between(first, last, READ_BYTES));
+        Ok(read.await??)
+    }
+
+    async fn push(
+        &self,
+        writer: &mut Writer,
+        entries: &[StoredEntry],
+        present: &mut Present,
+    ) -> Result<(), Failure> {
+        let keys = &self.core.storage.keys;
+        for entry in entries {
+            if entry.position == Position(0) {
+                writer.push_point(StateFacts::default(), None);
+            } else if entry.position == self.log.segment_start(entry.position) {
+                match self.snapshots.fetch(entry.position).await? {
+                    Some(bytes) => {
+                        let snapshot = BoundarySnapshot::decode(bytes)?;
+                        writer.push_point(state_facts(keys, &snapshot)?, Some(&snapshot));
+                    }
+                    None if entry.position.0 == writer.written().first_position => {
+                        return Err(
+                            "retention has removed the log's first segment meanwhile".into()
+                        );
+                    }
+                    // A full disk has left this segment without its snapshot.
+                    None => {}
+                }
+            }
+            writer.push(entry);
+        }
+        for entry in entries.iter().rev() {
+            if let Some(stored_ms) = store_timestamp_ms(keys, entry)? {
+                present.last_stored_ms = stored_ms;
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn publish(&self, writer: &Writer, end: Position, complete_at: Option<Instant>) {
+        let manifest = writer.written();
+        let segments = Position(manifest.first_position)
+            ..self.log.segment_start(Position(manifest.blocks_end));
+        let mut status = self.core.storage.status.lock();
+        status.written = Some(Written { run: writer.run().name().to_owned(), segments, end });
+        status.complete_at = complete_at.or(status.complete_at);
+        note(&mut status.archive_failure, None, "the archive fails");
+    }
+}
+
+/// Has the leader give up the moments that are older than `archiveReservedTime`.
+pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
+    let reserved_ms = core.extras.added.archive_reserved_time_hours.saturating_mul(HOUR_MS);
+    if reserved_ms == 0 {
+        return;
+    }
+    loop {
+        sleep(PRUNE_PERIOD).await;
+        if core.serving()
+            && let Err(error) = archive.prune(core.replica.now_ms() - reserved_ms).await
+        {
+            core.storage.status.lock().failures += 1;
+            tracing::warn!(%error, "the archive is not pruned; that is tried again in an hour");
+        }
+    }
+}

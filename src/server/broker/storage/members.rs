@@ -1,0 +1,45 @@
+//! Asks the other members what they have, before the leader does something that a member without it cannot follow.
+
+use futures_util::future::join_all;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::body::KvTable;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_replication::MemberName;
+use tokio::time::Duration;
+
+use super::report::SEEN_RUNS;
+use crate::broker::core::Core;
+
+const ASKED_FOR: Duration = Duration::from_secs(2);
+
+/// For each other member, whether a list in its runtime information has an item; none if the member does not answer.
+pub(super) async fn who_lists(
+    core: &Core,
+    list: &str,
+    item: &str,
+) -> Vec<(MemberName, Option<bool>)> {
+    let peers = core.status.borrow().peers.clone();
+    let ask = async |address: Option<String>| {
+        let question = RemotingCommand::request(request::GET_BROKER_RUNTIME_INFO);
+        let answer = core.client.invoke(&address?, question, ASKED_FOR).await.ok()?;
+        let answer = Some(answer).filter(|answer| answer.code == response::SUCCESS)?;
+        let table = KvTable::decode(&answer.body).ok()?.table;
+        Some(table.get(list).is_some_and(|list| list.split(',').any(|listed| listed == item)))
+    };
+    let names = Vec::from_iter(peers.iter().map(|peer| MemberName(peer.id)));
+    let asked = Vec::from_iter(peers.into_iter().map(|peer| ask(peer.client_addr)));
+    names.into_iter().zip(join_all(asked).await).collect()
+}
+
+/// Why members must not remove what a run has; none if a majority sees the run, and no member says otherwise. A
+/// directory that only this machine has would be the only copy.
+pub async fn doubt_of_members(core: &Core, run: &str) -> Option<String> {
+    let answers = who_lists(core, SEEN_RUNS, run).await;
+    if let Some((member, _)) = answers.iter().find(|(_, sees)| *sees == Some(false)) {
+        return Some(format!("{member} does not see the leader's archive"));
+    }
+    let seeing = 1 + answers.iter().filter(|(_, sees)| sees.is_some()).count();
+    (2 * seeing <= answers.len() + 1)
+        .then(|| "too few members say that they see the archive".to_owned())
+}

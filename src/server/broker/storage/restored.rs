@@ -1,0 +1,55 @@
+//! Keeps consumers that ran through a restore from skipping messages.
+//!
+//! A restore gives queue offsets out again, and such a consumer may stand behind the end of its queue. Groups with
+//! committed offsets are reset by the restore. Others, such as broadcast consumers, are found out only while they ask
+//! for an offset that does not exist. So at first the group takes no messages, and delivers none that wait.
+
+use raft_log::Position;
+use raftmq_engine::state::Command;
+
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+
+/// For so long, an offset beyond the end of a queue is taken for one from before the restore.
+const SUSPECTED_MS: i64 = 86_400_000;
+
+impl Core {
+    /// The entry that begins the quiet time after a restore, if the log lacks it. It removes nothing.
+    pub fn entry_to_resume(&self) -> Option<Command> {
+        let restore = self.view.with_state(|state| state.last_restore())?;
+        restore.resumed_ms.is_none().then(|| Command::retain(Position(0)))
+    }
+
+    /// Refuses a message during the quiet time.
+    pub fn check_not_quiet(&self) -> Result<(), Failure> {
+        let Some(restore) = self.view.with_state(|state| state.last_restore()) else {
+            return Ok(());
+        };
+        let now_ms = self.replica.now_ms();
+        let quiet_ms = self.extras.added.restore_quiet_ms;
+        match restore.resumed_ms.unwrap_or(now_ms).saturating_add(quiet_ms) - now_ms {
+            left_ms @ 1.. => Err(Failure::unavailable(format!(
+                "this broker group was restored, and takes messages in {left_ms} ms, when running consumers have \
+                 gone back (restoreQuietMs)"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Where a consumer goes on that is beyond the end of a queue, if a restore explains that.
+    pub fn offset_after_restore(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
+        let restore = self.view.with_state(|state| state.last_restore())?;
+        if restore.resumed_ms.is_some_and(|at_ms| self.replica.now_ms() - at_ms > SUSPECTED_MS) {
+            return None;
+        }
+        let offset = self.view.offset_behind(topic, queue_id, Position(restore.position)).ok()?;
+        tracing::warn!(
+            group,
+            topic,
+            queue_id,
+            offset,
+            "a consumer was ahead of the restored queue and goes back"
+        );
+        Some(offset)
+    }
+}

@@ -1,0 +1,119 @@
+//! The operator's key file, and the former keys that a member stores beside its log.
+//!
+//! Invariant: no error and no line of the log shows a key.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use raft_log::{Disk, DiskFile as _, FormerKeysFile, LogError};
+use raftmq_base::text_file;
+use raftmq_encryption::{Cipher, KeyError, Keys, Seal};
+use raftmq_replication::machine::FormerKeys;
+
+use crate::config::BrokerSettings;
+
+/// A file with a thousand keys is shorter.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Why the keys cannot be loaded or stored.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyFileError {
+    /// The key file cannot be read.
+    #[error("encryptionKeyFile {0}: {1}; name a file that this user may read")]
+    Unread(PathBuf, io::Error),
+    /// The key file holds something else.
+    #[error("encryptionKeyFile {0}: {1}")]
+    Content(PathBuf, KeyError),
+    /// The file with the former keys fails.
+    #[error(transparent)]
+    Former(#[from] LogError),
+}
+
+/// The keys of a member. It has none if no key file is configured.
+pub struct KeyFile<D: Disk> {
+    disk: D,
+    path: Option<PathBuf>,
+    cipher: Cipher,
+    keys: Arc<Keys>,
+    former: FormerKeysFile<D>,
+    /// What `former` holds.
+    stored: Mutex<Vec<u8>>,
+}
+
+impl<D: Disk> KeyFile<D> {
+    /// Reads both files, and writes nothing.
+    ///
+    /// # Errors
+    /// When a key file is configured and cannot be used.
+    pub fn open(disk: D, settings: &BrokerSettings) -> Result<KeyFile<D>, KeyFileError> {
+        let added = &settings.extras.added;
+        let path = Some(added.encryption_key_file.clone()).filter(|it| !it.as_os_str().is_empty());
+        let former =
+            FormerKeysFile::new(disk.clone(), &settings.config.store_path_dledger_commit_log);
+        let stored = Mutex::new(if path.is_some() { former.load()? } else { Vec::new() });
+        let (cipher, keys) = (added.encryption_cipher, Arc::default());
+        let file = KeyFile { disk, path, cipher, keys, former, stored };
+        file.read()?;
+        Ok(file)
+    }
+
+    /// The keys.
+    pub fn keys(&self) -> &Arc<Keys> {
+        &self.keys
+    }
+
+    /// The first key of the file, and the configured cipher.
+    pub fn seal(&self) -> Option<Seal> {
+        Some(Seal { key: self.keys.current()?, cipher: self.cipher })
+    }
+
+    /// Reads the key file again.
+    ///
+    /// # Errors
+    /// When it cannot be used. The keys are then as before.
+    pub fn read(&self) -> Result<(), KeyFileError> {
+        let Some(path) = &self.path else { return Ok(()) };
+        let read = || {
+            let file = self.disk.open_to_read(path)?;
+            let mut bytes = vec![0; file.len()?.min(FILE_BYTES_MAX) as usize];
+            file.read_at(&mut bytes, 0)?;
+            text_file::decode(&bytes).map(std::borrow::Cow::into_owned)
+        };
+        let text = read().map_err(|error| KeyFileError::Unread(path.clone(), error))?;
+        let loaded = self.keys.load(&text, &self.stored.lock(), self.cipher);
+        loaded.map_err(|error| KeyFileError::Content(path.clone(), error))
+    }
+
+    /// Stores the former keys if they have changed. The caller has the log open.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub fn store(&self) -> Result<(), KeyFileError> {
+        let mut stored = self.stored.lock();
+        let wrapped = self.keys.wrapped();
+        // Under a wrong key nothing opens, and the file has to stay for the right one.
+        let all = stored.chunks(Keys::WRAP_BYTES);
+        let unopened = all.filter(|wrap| !wrapped.chunks(Keys::WRAP_BYTES).any(|it| it == *wrap));
+        let unopened = unopened.filter(|wrap| wrap.len() == Keys::WRAP_BYTES);
+        let content = Vec::from_iter(wrapped.iter().chain(unopened.flatten()).copied());
+        if content != *stored {
+            self.former.store(&content)?;
+            *stored = content;
+        }
+        Ok(())
+    }
+}
+
+impl<D: Disk> FormerKeys for KeyFile<D> {
+    fn wrapped(&self) -> Vec<u8> {
+        self.keys.wrapped()
+    }
+
+    fn hear(&self, wrapped: &[u8]) {
+        self.keys.hear(wrapped);
+        // The broker tries again each second, and reports the failure then.
+        let _ = self.store();
+    }
+}

@@ -1,0 +1,102 @@
+//! Findings about a group's directories, its archive and its encryption.
+
+use super::examine::{Finding, Group, error, information, warning};
+
+/// An archive that is so many intervals and seconds behind does not keep up.
+const BEHIND_INTERVALS: u64 = 3;
+const BEHIND_SECONDS: u64 = 30;
+
+impl Group<'_> {
+    pub(super) fn storage(&self, findings: &mut Vec<Finding>) {
+        for (member, (_, said)) in &self.said {
+            let place = || self.place(*member);
+            let fact = |key: &str| said.runtime.get(key);
+            let number = |key: &str| fact(key).and_then(|text| text.parse::<u64>().ok());
+            if let Some(directories) = fact("unusedDirectories") {
+                let what = format!("it cannot write to {directories}");
+                let advice = "mount the disk or correct its permissions, and restart the member";
+                findings.push(warning(place(), what, advice));
+            }
+            let usual_s = BEHIND_INTERVALS * number("archiveIntervalMs").unwrap_or(0) / 1_000;
+            let behind_s = number("archiveBehindSeconds");
+            if let Some(failure) = fact("archiveFailure") {
+                let advice = "mend the store or the keys objectStore* and tieredStoreFilePath: until then a restore \
+                              lacks the newest entries";
+                findings.push(warning(
+                    place(),
+                    format!("it cannot use the archive: {failure}"),
+                    advice,
+                ));
+            }
+            if let Some(behind_s) = behind_s.filter(|behind_s| *behind_s > usual_s + BEHIND_SECONDS)
+            {
+                let behind_mib = number("archiveBehindBytes").unwrap_or(0) >> 20;
+                let what = format!("the archive is {behind_s} s and {behind_mib} MiB behind");
+                let advice = "see that the store takes data as fast as it is sent: segments stay on the disks meanwhile";
+                findings.push(warning(place(), what, advice));
+            }
+            if let Some(failure) = fact("archiveReadFailure") {
+                let what = format!("it cannot read archived messages: {failure}");
+                let advice =
+                    "mend the store or this member's settings: consumers of those messages wait";
+                findings.push(error(place(), what, advice));
+            } else if let Some(bytes) = number("tieredUnindexedBytes") {
+                let what =
+                    format!("it still has to index {} MiB of the archive", bytes.div_ceil(1 << 20));
+                let advice =
+                    "let another member lead until then: this one cannot serve those messages";
+                findings.push(information(place(), what, advice));
+            }
+            if let Some(obstacle) = fact("tieredObstacle") {
+                let what = format!("archived segments stay on the disks: {obstacle}");
+                let advice = "give all members the same archive and the newest feature level, before the disks fill";
+                findings.push(warning(place(), what, advice));
+            }
+            if let Some(failure) = fact("encryptionFileFailure") {
+                let what = format!("it cannot renew its keys: {failure}");
+                findings.push(warning(
+                    place(),
+                    what,
+                    "correct the file: the member will not start with it",
+                ));
+            }
+            if let Some(obstacle) = fact("encryptionObstacle") {
+                let what =
+                    format!("the group does not encrypt as its leader is configured: {obstacle}");
+                let advice = "give all members the same key file and the newest feature level";
+                findings.push(warning(place(), what, advice));
+            } else if let Some(key) =
+                fact("encryptionFileKey").filter(|key| fact("encryptionKey") != Some(key))
+            {
+                let what =
+                    format!("its key file begins with key {key}, which the group does not use yet");
+                let advice = "give all members the same key file and the newest feature level";
+                findings.push(warning(place(), what, advice).doctor_only());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::examine::Severity;
+    use super::super::examine::tests::with;
+
+    #[test]
+    fn each_trouble_of_the_storage_is_named_with_its_cause() {
+        for (key, value, severity) in [
+            ("unusedDirectories", "/b/dledger-g-n0", Severity::Warning),
+            ("archiveFailure", "connection refused", Severity::Warning),
+            ("archiveBehindSeconds", "31", Severity::Warning),
+            ("archiveReadFailure", "connection refused", Severity::Error),
+            ("tieredUnindexedBytes", "1", Severity::Information),
+            ("tieredObstacle", "n1 does not see it", Severity::Warning),
+            ("encryptionFileFailure", "line 1 is no key", Severity::Warning),
+            ("encryptionObstacle", "n1 lacks key 00ab", Severity::Warning),
+            ("encryptionFileKey", "00ab", Severity::Warning),
+        ] {
+            let finding = with(|said| drop(said.runtime.insert(key.into(), value.into())));
+            assert!(finding.severity == severity && finding.what.contains(value), "{finding:?}");
+        }
+    }
+}
