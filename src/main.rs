@@ -63,6 +63,12 @@ enum Command {
     Recover(raftmq_tools::recover::RecoverArgs),
     /// Declares a group new, although its name is still in use.
     Init(raftmq_tools::recover::InitArgs),
+    /// Makes, lists, checks and prunes copies of a group's log.
+    Backup(raftmq_tools::backup::BackupArgs),
+    /// Writes a member's store from a backup, as of a time or an entry.
+    Restore(raftmq_tools::backup::RestoreArgs),
+    /// Drains or replaces a disk of a stopped member whose log has several.
+    Disk(raftmq_tools::disk::DiskArgs),
     /// Looks at a cluster and changes it.
     Admin(Tool<admin::AdminLine>),
     /// Serves a page on which to look at a cluster and to change it.
@@ -188,6 +194,9 @@ fn main() -> ExitCode {
         Command::Inspect(arguments) => raftmq_tools::inspect::run(&arguments),
         Command::Recover(arguments) => raftmq_tools::recover::run(&arguments),
         Command::Init(arguments) => raftmq_tools::recover::init(&arguments),
+        Command::Backup(arguments) => raftmq_tools::backup::run(&arguments),
+        Command::Restore(arguments) => raftmq_tools::backup::restore(&arguments),
+        Command::Disk(arguments) => raftmq_tools::disk::run(&arguments),
         Command::Admin(tool) => tool.run(admin::run_line),
         Command::Bench(tool) => tool.run(bench::run),
         Command::Console(tool) => tool.run(raftmq_tools::console::run),

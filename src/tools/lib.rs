@@ -9,8 +9,10 @@
 )]
 
 pub mod admin;
+pub mod backup;
 pub mod bench;
 pub mod console;
+pub mod disk;
 pub mod import;
 pub mod inspect;
 pub mod mirror;
