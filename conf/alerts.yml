@@ -83,3 +83,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has given messages up."
+      - alert: RaftmqArchiveBehind
+        expr: max by (cluster, node_id) (raftmq_archive_behind_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.node_id }} is more than five minutes behind."

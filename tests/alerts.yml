@@ -34,6 +34,8 @@ tests:
         values: 1000x60
       - series: 'rocketmq_send_to_dlq_messages_total{cluster="C",node_id="a",consumer_group="g"}'
         values: 2x60
+      - series: 'raftmq_archive_behind_seconds{cluster="C",node_id="a"}'
+        values: 2x60
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 30m, exp_samples: []}
   - name: a group with every fault
@@ -69,6 +71,8 @@ tests:
         values: 700000x60
       - series: 'rocketmq_send_to_dlq_messages_total{cluster="C",node_id="a",consumer_group="g"}'
         values: 0+1x60
+      - series: 'raftmq_archive_behind_seconds{cluster="C",node_id="a"}'
+        values: 0+60x60
     alert_rule_test:
       - alertname: RaftmqNoLeader
         eval_time: 30m
@@ -140,3 +144,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", consumer_group: "g"}
             exp_annotations: {summary: "g has given messages up."}
+      - alertname: RaftmqArchiveBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
+            exp_annotations: {summary: "The archive of a is more than five minutes behind."}

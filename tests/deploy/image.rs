@@ -8,6 +8,7 @@ use std::process::Command;
 use super::{Problems, expect, kubernetes, read, root};
 
 const BUILT: &str = "/build/target/release/raftmq";
+const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 pub fn check(text: &str) -> Problems {
     let mut problems = Problems::new();
@@ -20,7 +21,10 @@ pub fn check(text: &str) -> Problems {
     let (from_builder, from_here): (Vec<&str>, Vec<&str>) =
         all("COPY").into_iter().partition(|copied| copied.starts_with("--from="));
     check_sources(&from_here, &mut problems);
-    let installed: Vec<&str> = from_builder.iter().flat_map(|copied| copied.split(' ')).collect();
+    let programs = from_builder.iter().filter(|copied| !copied.contains(AUTHORITIES));
+    let installed: Vec<&str> = programs.flat_map(|copied| copied.split(' ')).collect();
+    let has_authorities = from_builder.iter().any(|copied| copied.contains(AUTHORITIES));
+    expect(&mut problems, has_authorities, || format!("no {AUTHORITIES}"));
     let right = matches!(installed[..], ["--from=builder", BUILT, _]);
     expect(&mut problems, right, || format!("installs {installed:?}, not {BUILT}"));
 
