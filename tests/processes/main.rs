@@ -59,6 +59,7 @@ mod rolling_upgrade;
 mod rust_client;
 mod rust_producer;
 mod search;
+mod storage;
 #[path = "../support/mod.rs"]
 mod support;
 mod timers;

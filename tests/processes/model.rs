@@ -6,6 +6,7 @@ use raftmq_model::sockets::Sockets;
 use raftmq_model::sweep::Sweep;
 use raftmq_model::{BROKER_SETTINGS, Setup};
 
+use crate::storage::Vault;
 use crate::support::cluster::{Cluster, GRPC_PORT};
 
 const SEEDS: Range<u64> = 0..300;
@@ -16,7 +17,21 @@ const CASES_MIN: usize = 60;
 
 #[test]
 fn the_model_allows_every_answer() {
-    let cluster = Cluster::start_with(&format!("grpcServerPort={GRPC_PORT}\n{BROKER_SETTINGS}"));
+    play("");
+}
+
+#[test]
+fn it_does_so_when_the_log_is_encrypted_and_most_of_it_is_only_in_the_archive() {
+    let vault = Vault::new();
+    let tiers = "mappedFileSizeCommitLog=65536\ntieredStorageLevel=NOT_IN_DISK\ntieredStoreLocalBytesMax=1\n\
+                 archiveIntervalMs=100\ncleanResourceInterval=200\n";
+    let cluster = play(&format!("{tiers}{}{}", vault.archive_line(), vault.key_line()));
+    assert!(cluster.admin(&["brokerStatus", "-c", "RaftCluster"]).contains("tieredBytes"));
+}
+
+fn play(settings: &str) -> Cluster {
+    let cluster =
+        Cluster::start_with(&format!("grpcServerPort={GRPC_PORT}\n{BROKER_SETTINGS}{settings}"));
     let grpc = cluster.grpc_addresses().iter().map(ToString::to_string).collect();
     let (sockets, setup) = (Sockets::default(), Setup::new(cluster.name_servers(), grpc));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -30,4 +45,5 @@ fn the_model_allows_every_answer() {
     assert_eq!(summary.failed, 0);
     assert!(summary.cases.len() >= CASES_MIN, "{:?}", summary.cases);
     assert!(summary.unknown * 20 < summary.calls, "too many outcomes are unknown");
+    cluster
 }

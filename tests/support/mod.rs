@@ -20,6 +20,7 @@ pub mod pop;
 pub mod ports;
 pub mod process;
 pub mod restless;
+pub mod s3;
 pub mod steady;
 pub mod steady_clients;
 pub mod wire;

@@ -2,6 +2,7 @@
 
 mod page;
 mod site;
+mod storage;
 
 use std::path::Path;
 

@@ -32,7 +32,12 @@ pub struct Site {
 impl Site {
     /// `None` if the machine has no Java.
     pub fn open(program: &Path) -> Option<Site> {
-        let cluster = Cluster::start_of(program, &format!("{STEADY}{SETTINGS}"));
+        Site::open_with(program, "")
+    }
+
+    /// Like `open`, with more lines in each broker's file.
+    pub fn open_with(program: &Path, settings: &str) -> Option<Site> {
+        let cluster = Cluster::start_of(program, &format!("{STEADY}{SETTINGS}{settings}"));
         let mut java = SteadyClients::java("5.5.0", &cluster)?;
         java.envs([PATIENT, ("STEADY_ROUTE_MS", "500")]);
         let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-r", "2", "-w", "2"]);

@@ -1,0 +1,155 @@
+//! The procedures for disks, backups and keys.
+
+use std::time::Duration;
+
+use super::page::blocks;
+use super::site::{BROKER_FILES, Site};
+use crate::storage::{SMALL_SEGMENTS, files_below};
+use crate::support::cluster::built;
+use crate::support::load::{Acknowledged, Load};
+use crate::support::poll;
+
+const LIMIT: Duration = Duration::from_secs(120);
+const TOPIC: &str = "Bulk";
+const QUEUES: i32 = 4;
+
+fn open() -> Option<Site> {
+    let mut site = Site::open_with(built(), &format!("{SMALL_SEGMENTS}restoreQuietMs=1000\n"))?;
+    let here = site.cluster.directory().display().to_string();
+    site.names.extend([
+        ("/disk".to_owned(), format!("{here}/disk")),
+        ("/mnt/".to_owned(), format!("{here}/")),
+        ("-c n0.conf".to_owned(), format!("-c {}", BROKER_FILES[0])),
+        ("=214748364800".to_owned(), "=3145728".to_owned()),
+    ]);
+    site.run(&format!(
+        "raftmq admin updateTopic -c RaftCluster -t {TOPIC} -r {QUEUES} -w {QUEUES}"
+    ));
+    Some(site)
+}
+
+/// Fills some segments through another member than the first, beside the stock clients. `step` runs meanwhile.
+fn under_load(site: &mut Site, all: &mut Acknowledged, step: impl FnOnce(&mut Site)) {
+    let load = Load::start(site.cluster.address(1), TOPIC, QUEUES, all.len());
+    step(site);
+    poll::until("segments are filled", LIMIT, || (load.acknowledged() > 6_000).then_some(()));
+    load.finish(all);
+}
+
+fn stop_first(site: &mut Site) {
+    site.run("raftmq admin waitUntilStoppable -g broker-a -m n0");
+    site.cluster.process_mut(0).terminate();
+    assert!(site.cluster.process_mut(0).wait().success());
+}
+
+fn start_first(site: &mut Site) {
+    site.cluster.restart(0);
+    site.run("raftmq admin waitUntilBack");
+}
+
+#[test]
+fn of_three_disks_one_is_drained_and_one_is_destroyed_and_replaced() {
+    let Some(mut site) = open() else { return };
+    let mut all = Acknowledged::default();
+    let segments = |site: &Site, disk: &str| files_below(&site.path(disk)).len().saturating_sub(1);
+    let [three] = blocks("disks.md", "Add disks");
+    site.add(BROKER_FILES[0], &three);
+    site.restart(0, built());
+    under_load(&mut site, &mut all, |_| {});
+    site.run("raftmq admin waitUntilBack");
+    assert!(["disk1", "disk2", "disk3"].iter().all(|disk| segments(&site, disk) > 0));
+    assert!(site.run("raftmq admin brokerStatus -c RaftCluster").contains("commitLogDiskRatio_/"));
+
+    let [read_only, drain] = blocks("disks.md", "Drain a disk");
+    let two = three.replace("/disk1/raftmq,", "");
+    stop_first(&mut site);
+    under_load(&mut site, &mut all, |site| {
+        site.add(BROKER_FILES[0], &two);
+        assert!(site.try_run("raftmq broker -c n0.conf").1.contains("is no longer configured"));
+        site.add(BROKER_FILES[0], &read_only);
+        site.run(&drain);
+        assert_eq!(segments(site, "disk1"), 0);
+        site.add(BROKER_FILES[0], "readOnlyCommitLogStorePaths=");
+        std::fs::remove_dir_all(site.path("disk1")).unwrap();
+    });
+    start_first(&mut site);
+    site.finish("drain a disk");
+
+    let [replace] = blocks("disks.md", "Replace a disk");
+    site.run("raftmq admin waitUntilStoppable -g broker-a -m n0");
+    under_load(&mut site, &mut all, |site| {
+        site.cluster.kill(0);
+        std::fs::remove_dir_all(site.path("disk2")).unwrap();
+        let (_, said) = site.try_run("raftmq broker -c n0.conf || echo exit $?");
+        assert!(said.contains("raftmq disk replace") && said.ends_with("exit 6\n"), "{said}");
+        assert!(!site.run(&replace).contains(" 0 segments"));
+    });
+    start_first(&mut site);
+    site.finish("replace a disk");
+    site.clients.stop();
+    site.cluster.await_equal_logs(LIMIT);
+    all.assert_stored(&mut site.cluster.connect(0), TOPIC, QUEUES);
+    assert!(segments(&site, "disk2") > 0);
+    site.cluster.kill(0);
+    site.run("raftmq inspect store-n0 --check");
+}
+
+#[test]
+fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
+    let Some(mut site) = open() else { return };
+    let mut all = Acknowledged::default();
+    under_load(&mut site, &mut all, |_| {});
+    let [make_key, key_line] = blocks("encryption.md", "Turn it on");
+    let [directory, _] = blocks("backup.md", "Turn the archive on");
+    let [tiers] = blocks("backup.md", "Tiered storage");
+    site.run(&format!("{make_key}mkdir /mnt/archive"));
+    site.round_of_brokers(&format!("{key_line}{directory}{tiers}"));
+    let key = |site: &Site| {
+        let keys =
+            site.run("raftmq admin brokerStatus -c RaftCluster | grep ' encryptionKey ' || true");
+        Some(keys).filter(|keys| keys.lines().count() == 3)
+    };
+    let first = poll::until("the group encrypts", LIMIT, || key(&site));
+    site.finish("encryption, archive and tiers on");
+
+    let [both_keys, new_key] = blocks("encryption.md", "Replace the key");
+    site.run(&both_keys);
+    poll::until("the key changes", LIMIT, || {
+        key(&site).filter(|now| now.lines().all(|it| !first.contains(it)))
+    });
+    // This cluster has no accounts, so `doctor` always has something to say.
+    site.run(&new_key.replace("until raftmq admin doctor", "while raftmq admin doctor | grep key"));
+    site.restart(0, built());
+    under_load(&mut site, &mut all, |_| {});
+    site.finish("a master key");
+
+    site.clients.stop();
+    let [look] = blocks("backup.md", "List, verify and prune");
+    let [by_hand] = blocks("backup.md", "Make a backup by hand");
+    poll::until("the archive has all", LIMIT, || {
+        let behind = "raftmq admin brokerStatus -c RaftCluster | grep 'archiveBehindBytes *: 0$'";
+        site.try_run(behind).0.then_some(())
+    });
+    assert!(site.run(&format!("{look}{by_hand}")).contains("are intact"));
+    site.cluster.kill_all();
+    site.run("rm -r store-n0 store-n1 store-n2");
+    let [restore, add] = blocks("backup.md", "# Restore");
+    site.run(&restore);
+    site.cluster.restart(0);
+    site.run("raftmq admin waitUntilBack -g broker-a");
+    site.cluster.restart_all(&[1, 2]);
+    site.run(&format!("{add}raftmq admin waitUntilBack"));
+    for member in 0..3 {
+        poll::until("the member has its indexes", LIMIT, || {
+            let address = site.cluster.address(member);
+            let said = site.run(&format!("raftmq admin brokerStatus -b {address}"));
+            (said.contains("tieredBytes") && !said.contains("tieredUnindexedBytes")).then_some(())
+        });
+        all.assert_stored(&mut site.cluster.connect(member), TOPIC, QUEUES);
+    }
+    poll::until("the quiet time is over", LIMIT, || {
+        site.try_run("raftmq admin sendMessage -t OrdersAnew -p x").0.then_some(())
+    });
+    site.clients.ask("start");
+    site.finish("restore");
+}

@@ -1,0 +1,54 @@
+//! All machines are destroyed under load. The official Java client compares restored moments with what it saw then.
+
+use super::*;
+use crate::support::official;
+use crate::support::steady_clients::SteadyClients;
+
+const SETTINGS: &str = "mappedFileSizeCommitLog=262144\nextentBytes=65536\nrestoreQuietMs=6000\n\
+                        transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=100\n";
+
+#[test]
+fn four_moments_are_restored_after_all_machines_were_destroyed() {
+    let vault = Vault::new();
+    let mut cluster =
+        Cluster::start_with(&format!("{SETTINGS}{}{}", vault.archive_line(), vault.key_line()));
+    let Some(home) = official::prepared_java() else { return };
+    let java = official::java(&home, "Restored", cluster.directory(), &cluster.name_servers());
+    let mut clients = SteadyClients::of(java, &cluster, TOPIC, &["-r", "2", "-w", "2"]);
+    cluster.admin(&["updateSubGroup", "-c", "RaftCluster", "-g", "poppers"]);
+    cluster.admin(&[
+        "setConsumeMode",
+        "-c",
+        "RaftCluster",
+        "-t",
+        TOPIC,
+        "-g",
+        "poppers",
+        "-m",
+        "POP",
+        "-q",
+        "0",
+    ]);
+    clients.ask("start");
+    let moments = [(); 4].map(|()| clients.ask("moment"));
+    poll::until("the archive has the third moment", LIMIT, || {
+        let listed = raftmq(&cluster, &["backup", "list", "-c", "broker-n0.conf", "-o", "json"]);
+        let runs: serde_json::Value = serde_json::from_str(&listed.printed).ok()?;
+        let (_, third_ms) = moments[2].split_once(' ')?;
+        (runs[0]["last"]["storedMs"].as_i64()? > third_ms.parse().ok()?).then_some(())
+    });
+    destroy(&mut cluster);
+    clients.ask("halt");
+    let earlier = moments[..3].iter().rev().map(|moment| moment.split_once(' ').unwrap().0);
+    for to in ["last"].into_iter().chain(earlier) {
+        destroy(&mut cluster);
+        let said = raftmq(&cluster, &["restore", "-c", "broker-n0.conf", "--to", to]);
+        assert!(said.success(), "{said:?}");
+        let restored = said.printed.split(' ').nth(4).unwrap();
+        start_restored(&mut cluster);
+        let compared =
+            clients.ask(&format!("compare {}", if to == "last" { restored } else { to }));
+        official::say(&format!("restored to {to}: {compared}"));
+        assert!(compared.starts_with("differences=0 "), "{compared}");
+    }
+}
