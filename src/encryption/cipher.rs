@@ -7,6 +7,7 @@ use aes_gcm::aes::Aes256;
 use aes_gcm::{AeadInOut as _, AesGcm, KeyInit as _};
 use ctr::Ctr32BE;
 use ctr::cipher::{KeyIvInit as _, StreamCipher as _, StreamCipherSeek as _};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, UnboundKey};
 use sm4::Sm4;
 
 pub(crate) type Key = [u8; 32];
@@ -45,12 +46,16 @@ impl Cipher {
     }
 
     pub(crate) fn encrypt(self, key: &Key, nonce: &Nonce, bound: &[u8], text: &mut [u8]) -> Tag {
-        let (nonce, text) = (nonce.into(), text.into());
-        let tag = match self {
-            Cipher::Aes256Gcm => aes(key).encrypt_inout_detached(nonce, bound, text),
-            Cipher::Sm4Gcm => sm4(key).encrypt_inout_detached(nonce, bound, text),
-        };
-        tag.expect(TEXT_FITS).into()
+        match self {
+            Cipher::Aes256Gcm => {
+                let tag = aes(key).seal_in_place_separate_tag(once(nonce), Aad::from(bound), text);
+                tag.expect(TEXT_FITS).as_ref().try_into().expect("GCM's tag has 16 bytes")
+            }
+            Cipher::Sm4Gcm => {
+                let tag = sm4(key).encrypt_inout_detached(nonce.into(), bound, text.into());
+                tag.expect(TEXT_FITS).into()
+            }
+        }
     }
 
     /// False if the tag does not match.
@@ -62,10 +67,13 @@ impl Cipher {
         text: &mut [u8],
         tag: &Tag,
     ) -> bool {
-        let (nonce, text, tag) = (nonce.into(), text.into(), tag.into());
         match self {
-            Cipher::Aes256Gcm => aes(key).decrypt_inout_detached(nonce, bound, text, tag).is_ok(),
-            Cipher::Sm4Gcm => sm4(key).decrypt_inout_detached(nonce, bound, text, tag).is_ok(),
+            Cipher::Aes256Gcm => aes(key)
+                .open_in_place_separate_tag(once(nonce), Aad::from(bound), (*tag).into(), text, 0..)
+                .is_ok(),
+            Cipher::Sm4Gcm => sm4(key)
+                .decrypt_inout_detached(nonce.into(), bound, text.into(), tag.into())
+                .is_ok(),
         }
     }
 
@@ -89,8 +97,12 @@ impl Cipher {
     }
 }
 
-fn aes(key: &Key) -> AesGcm<Aes256, U12> {
-    AesGcm::new(key.into())
+fn aes(key: &Key) -> LessSafeKey {
+    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("a key has 32 bytes"))
+}
+
+fn once(nonce: &Nonce) -> ring::aead::Nonce {
+    ring::aead::Nonce::assume_unique_for_key(*nonce)
 }
 
 fn sm4(key: &Key) -> AesGcm<Sm4, U12> {
