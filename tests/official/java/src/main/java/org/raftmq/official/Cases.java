@@ -83,7 +83,7 @@ final class Cases {
             try {
                 attempt.run();
                 return;
-            } catch (Exception problem) {
+            } catch (Exception | AssertionError problem) {
                 if (System.nanoTime() > end) {
                     throw problem;
                 }
