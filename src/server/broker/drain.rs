@@ -58,6 +58,7 @@ fn goes_by_route(code: i32) -> bool {
             | request::PULL_MESSAGE
             | request::LITE_PULL_MESSAGE
             | request::POP_MESSAGE
+            | request::POP_LITE_MESSAGE
     )
 }
 
