@@ -7,7 +7,6 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::names::TOOLS_CONSUMER_GROUP;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::sysflag::pull;
-use raftmq_protocol::topic::permission;
 
 use super::admin::{Admin, StoredMessage, stored_messages};
 use super::error::ClientError;
@@ -61,16 +60,7 @@ impl Admin {
     /// When the topic has no route. The calls below also fail when the queue's group has no leader, or when the
     /// leader refuses.
     pub async fn readable_queues(&self, topic: &str) -> Result<Vec<MessageQueue>, ClientError> {
-        let route = self.route(topic).await?;
-        let readable = route.queue_datas.iter().filter(|data| permission::is_readable(data.perm));
-        let queues = readable.flat_map(|data| {
-            (0..data.read_queue_nums).map(|queue_id| MessageQueue {
-                broker_name: data.broker_name.clone(),
-                queue_id,
-                topic: topic.to_owned(),
-            })
-        });
-        Ok(queues.collect())
+        Ok(self.route(topic).await?.readable_queues(topic))
     }
 
     /// The offset of the oldest message in a queue, and the offset that the next message gets.

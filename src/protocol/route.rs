@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::fastjson::JsonBody;
 use super::lenient;
-use super::topic::TopicConfig;
+use super::queue::MessageQueue;
+use super::topic::{TopicConfig, permission};
 
 /// The id under which every client knows a broker group's leader.
 pub const MASTER_ID: i64 = 0;
@@ -46,6 +47,20 @@ impl TopicRouteData {
     /// The addresses of the masters. Broker names without a master are left out.
     pub fn masters(&self) -> impl Iterator<Item = &str> {
         self.broker_datas.iter().filter_map(BrokerData::master)
+    }
+
+    /// The queues for consumers, by broker name and id.
+    pub fn readable_queues(&self, topic: &str) -> Vec<MessageQueue> {
+        let readable = self.queue_datas.iter().filter(|data| permission::is_readable(data.perm));
+        let mut queues = Vec::from_iter(readable.flat_map(|data| {
+            (0..data.read_queue_nums).map(|queue_id| MessageQueue {
+                broker_name: data.broker_name.clone(),
+                queue_id,
+                topic: topic.to_owned(),
+            })
+        }));
+        queues.sort_by(|a, b| (&a.broker_name, a.queue_id).cmp(&(&b.broker_name, b.queue_id)));
+        queues
     }
 }
 

@@ -14,7 +14,6 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::names;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::route::TopicRouteData;
-use raftmq_protocol::topic::permission;
 use tokio::time::Duration;
 
 use crate::broker::answer::{Failure, Outcome, success};
@@ -59,7 +58,8 @@ pub async fn set_mode(core: &Core, wanted: &RequestModeBody) -> Outcome {
 pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
     let QueryAssignmentBody { consumer_group: group, topic, client_id, .. } = asked;
     let sharing = core.view.with_state(|state| state.request_modes().popped(group, topic));
-    let Some(queues) = queues_of(core, topic).await else { return AssignmentBody::default() };
+    let Some(route) = route_of(core, topic).await else { return AssignmentBody::default() };
+    let queues = route.readable_queues(topic);
     let consumers: Vec<String> = core.clients.consumer_ids(group).into_iter().collect();
     let queues = match &*asked.message_model {
         "BROADCASTING" => Some(queues),
@@ -84,22 +84,6 @@ pub async fn route_of(core: &Core, topic: &str) -> Option<TopicRouteData> {
         }
     }
     None
-}
-
-/// All queues of a topic, on every broker, as a name server knows them.
-async fn queues_of(core: &Core, topic: &str) -> Option<Vec<MessageQueue>> {
-    let route = route_of(core, topic).await?;
-    let readable = route.queue_datas.iter().filter(|data| permission::is_readable(data.perm));
-    let queues = readable.flat_map(|data| {
-        (0..data.read_queue_nums).map(|queue_id| MessageQueue {
-            broker_name: data.broker_name.clone(),
-            queue_id,
-            topic: topic.to_owned(),
-        })
-    });
-    let mut queues: Vec<_> = queues.collect();
-    queues.sort_by(|a, b| (&a.broker_name, a.queue_id).cmp(&(&b.broker_name, b.queue_id)));
-    Some(queues)
 }
 
 /// The consumer's part of the sorted queues. None if the consumer is not known, or its strategy.
