@@ -5,11 +5,13 @@
 
 use bytes::Bytes;
 use raftmq_protocol::compression::read_all;
+use raftmq_protocol::exactly_once::{self, InputName};
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::names;
 use raftmq_protocol::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::record::RecordView;
+use raftmq_protocol::retention;
 use raftmq_protocol::sysflag;
 
 use super::error::ClientError;
@@ -83,6 +85,37 @@ impl Message {
         let mut message = self.without_property(name);
         message.properties.push((name.to_owned(), value.to_owned()));
         message
+    }
+
+    /// Makes the message the output of an input that `group` has consumed. It is stored once, however often the input
+    /// is delivered, and the first attempt wins. An input has one output for each topic and `number`.
+    ///
+    /// If the input had its output already, the send succeeds with the queue offset -1.
+    #[must_use]
+    pub fn as_output_of(self, group: &str, input: &ReceivedMessage, number: u8) -> Message {
+        let name = InputName {
+            group,
+            broker_name: &input.broker_name,
+            position: input.physical_offset.cast_unsigned(),
+            message_id: &input.message_id(),
+        };
+        let message = self.with_property(exactly_once::OUTPUT_OF, &name.to_string());
+        match number {
+            0 => message.without_property(exactly_once::OUTPUT_NUMBER),
+            _ => message.with_property(exactly_once::OUTPUT_NUMBER, &number.to_string()),
+        }
+    }
+
+    /// Sets the key by which a topic with `dedup=true` recognises copies, in place of the unique id.
+    #[must_use]
+    pub fn with_dedup_key(self, key: &str) -> Message {
+        self.with_property(exactly_once::DEDUP_KEY, key)
+    }
+
+    /// Makes the message delete its key in a compacted topic.
+    #[must_use]
+    pub fn as_deletion(self) -> Message {
+        self.with_property(retention::DELETED, "true")
     }
 
     /// The message without a property.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use raftmq_base::clock;
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::exactly_once::OUTPUT_OF;
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::{batch, names, properties, sysflag};
@@ -78,6 +79,8 @@ struct Inner {
 /// The content of a send: one message, or several as a batch.
 struct Payload<'a> {
     topic: &'a str,
+    /// The name of the input, if the message or the first one of the batch is an output.
+    input: Option<&'a str>,
     properties: String,
     flag: i32,
     sys_flag: i32,
@@ -312,7 +315,8 @@ impl Producer {
         let payload = self.inner.payload(message)?;
         let shared = &self.inner.client.shared;
         let route = shared.routes.for_sending(&message.topic).await?;
-        let queue = self.inner.selector.next(&route.publish, None);
+        let of_input = payload.input.and_then(|input| route.queue_for_output(payload.topic, input));
+        let queue = of_input.as_ref().or_else(|| self.inner.selector.next(&route.publish, None));
         let queue = queue.ok_or_else(|| ClientError::NoRoute(message.topic.clone()))?;
         let address = route.leader(&queue.broker_name)?;
         shared.remote.tell(address, &self.inner.ask(&payload, queue));
@@ -349,6 +353,7 @@ impl Inner {
         self.check_body(message.body.len())?;
         Ok(Payload {
             topic: &message.topic,
+            input: message.property(OUTPUT_OF),
             properties: message.encode_properties(&unique_id)?,
             flag: message.flag,
             sys_flag: 0,
@@ -375,6 +380,7 @@ impl Inner {
         }
         Ok(Payload {
             topic: &stored.topic,
+            input: None,
             properties: again.encode_properties(&unique_id)?,
             flag: message.flag,
             sys_flag: message.compression(),
@@ -409,6 +415,7 @@ impl Inner {
         self.check_body(body.len())?;
         Ok(Payload {
             topic: &first.topic,
+            input: first.property(OUTPUT_OF),
             // The batch has no unique id of its own, because Apache's broker would append it to the properties of
             // every message.
             properties: format!("{}\u{1}true\u{2}", properties::WAIT),
@@ -469,7 +476,9 @@ impl Inner {
         let route = shared.routes.for_sending(payload.topic).await?;
         tried.generation = route.generation;
         let avoid = tried.broker_name.as_deref();
-        let queue = fixed.or_else(|| self.selector.next(&route.publish, avoid));
+        let of_input = payload.input.and_then(|input| route.queue_for_output(payload.topic, input));
+        let queue =
+            fixed.or(of_input.as_ref()).or_else(|| self.selector.next(&route.publish, avoid));
         let queue = queue.ok_or_else(|| ClientError::NoRoute(payload.topic.to_owned()))?;
         tried.broker_name = Some(queue.broker_name.clone());
         let address = route.leader(&queue.broker_name)?;

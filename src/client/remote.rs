@@ -9,6 +9,7 @@ use bytes::Bytes;
 use raftmq_net::remoting::Shortcut;
 use raftmq_net::remoting::{InvokeError, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::response;
+use raftmq_protocol::static_topic::IS_LOGICAL;
 
 use super::error::ClientError;
 
@@ -59,6 +60,10 @@ impl Ask {
         let mut command = RemotingCommand::request(self.code);
         for (name, place) in &self.fields {
             command.ext_fields.insert(name, &self.values[place.clone()]);
+        }
+        if self.fields.iter().any(|(name, _)| matches!(*name, "queueId" | "e")) {
+            // This client uses the physical queues of a static topic, although it reports Java's language.
+            command.ext_fields.insert(IS_LOGICAL, false);
         }
         command.body = self.body.clone();
         command

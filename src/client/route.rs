@@ -10,10 +10,12 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use raftmq_protocol::alias;
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::exactly_once::InputName;
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::route::{BrokerData, TopicRouteData};
+use raftmq_protocol::tags::java_string_hash;
 use raftmq_protocol::topic::permission;
 use tokio::sync::watch;
 
@@ -68,6 +70,20 @@ impl TopicRoute {
         }
         let publish = if led.is_empty() { leaderless } else { led };
         TopicRoute { data, publish, subscribe, provisional, generation }
+    }
+
+    /// A queue for an output in the broker group of its input, which the value of its property names. None if the topic
+    /// has no such queue: then any broker refuses the output, and says why.
+    pub fn queue_for_output(&self, topic: &str, input: &str) -> Option<MessageQueue> {
+        let broker_name = InputName::parse(input)?.broker_name;
+        let queues = self.data.queue_datas.iter().find(|it| it.broker_name == broker_name)?;
+        let count = if self.provisional { 1 } else { queues.write_queue_nums };
+        let queue_id = java_string_hash(input).checked_rem_euclid(count)?;
+        Some(MessageQueue {
+            broker_name: broker_name.to_owned(),
+            queue_id,
+            topic: topic.to_owned(),
+        })
     }
 
     fn broker(&self, broker_name: &str) -> Option<&BrokerData> {
