@@ -10,6 +10,7 @@ use raftmq_protocol::outline::Outline;
 use raftmq_protocol::record::{self, RecordView};
 use smallvec::SmallVec;
 
+use super::carried::Whereabouts;
 use super::light_queues::is_at;
 use super::select::Chosen;
 use super::verdicts::Selection;
@@ -162,7 +163,14 @@ impl GroupView {
             return Ok(empty(FetchStatus::NoMessageInQueue, 0, bounds));
         }
         if offset < min {
-            return Ok(empty(FetchStatus::OffsetTooSmall, min, bounds));
+            // The reader of a compacted topic has missed nothing.
+            let is_compacted = offset >= 0 && self.rules(topic).is_some_and(|it| it.is_compacted);
+            let status = if is_compacted {
+                FetchStatus::NoMatchedMessage
+            } else {
+                FetchStatus::OffsetTooSmall
+            };
+            return Ok(empty(status, min, bounds));
         }
         if offset == max {
             return Ok(empty(FetchStatus::OffsetOverflowOne, offset, bounds));
@@ -170,14 +178,24 @@ impl GroupView {
         if offset > max {
             return Ok(empty(FetchStatus::OffsetOverflowBadly, max, bounds));
         }
-        let found = self.find(queue, offset, bounds, limits, wanted, may_read)?;
-        if let Some(found) = found {
-            return Ok(found);
-        }
-        // Either the index was damaged after its check, or the log is damaged.
-        self.shared.extents.doubt();
-        if let Some(found) = self.find(queue, offset, bounds, limits, wanted, may_read)? {
-            return Ok(found);
+        for _ in 0..2 {
+            let found = match self.whereabouts(queue, offset) {
+                Whereabouts::Carried(stretch) => {
+                    self.fetch_carried((queue, stretch), offset, bounds, limits, wanted, may_read)?
+                }
+                Whereabouts::InPlace(next) if next >= max => {
+                    Some(empty(FetchStatus::NoMatchedMessage, max, bounds))
+                }
+                Whereabouts::InPlace(next) => {
+                    self.find(queue, next, bounds, limits, wanted, may_read)?
+                }
+            };
+            match found {
+                Some(found) if queue.is_light() => return Ok(self.without_expired(found)),
+                Some(found) => return Ok(found),
+                // The index was damaged after its check, the log is damaged, or the messages were carried meanwhile.
+                None => self.shared.extents.doubt(),
+            }
         }
         Err(self.damage_at(queue, offset)?)
     }

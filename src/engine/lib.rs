@@ -20,7 +20,10 @@ extern crate raftmq_base;
 
 pub mod access;
 mod archived;
+mod carried;
+mod carry;
 mod checkpointer;
+mod compaction;
 mod dedup;
 mod delivery;
 mod effects;
@@ -42,6 +45,7 @@ mod new_timers;
 pub mod observe;
 mod old_timers;
 mod open;
+mod outputs;
 mod overlay;
 mod popped;
 mod postpone;
@@ -64,6 +68,8 @@ mod view;
 mod tests;
 
 pub use self::archived::Reindexing;
+pub use self::carry::{Carried, Keeps};
+pub use self::compaction::KeyTable;
 pub use self::dedup::{
     DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, KeyedProposal, MessageKey, deduplicates,
     may_deduplicate,
@@ -78,6 +84,7 @@ pub use self::old_timers::OldTimers;
 pub use self::open::{
     Group, GroupOptions, StateSnapshot, StorageOptions, newest_snapshot, open, open_with,
 };
+pub use self::proposal::carry::{CarriedPart, CarryProposal};
 pub use self::proposal::delivery::Copies;
 pub use self::proposal::delivery::Revival;
 pub use self::proposal::delivery::{
@@ -85,6 +92,7 @@ pub use self::proposal::delivery::{
 };
 pub use self::proposal::delivery::{TimersAdvance, TimersRead};
 pub use self::proposal::messages::{MessagesProposal, NewMessage, SendOutcome, SendReply, Stored};
+pub use self::proposal::outputs::{Input, OutputsProposal};
 pub use self::proposal::transaction::{
     PlacedMessage, TransactionChange, TransactionOutcome, TransactionProposal, TransactionReply,
 };

@@ -3,12 +3,15 @@
 //! Invariant: a position that a client names is used only if a record below the applied end begins there and
 //! names that position itself. A message found by the hash of a key is returned only if it has the key.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use raft_log::{LogIndex, Position, Term};
 use raftmq_protocol::outline::Outline;
 use raftmq_protocol::properties::Indexed;
 use raftmq_protocol::record::{RecordView, place_of};
 
+use super::carried::{Whereabouts, from_offset};
 use super::light_queues::is_at;
 use super::view::{GroupView, QueueBounds};
 use crate::store::StoreError;
@@ -94,7 +97,8 @@ impl GroupView {
         })
     }
 
-    /// The store time of the message at an offset; none when the message is not kept.
+    /// The store time of the message at an offset, or of the next one if it was compacted away; none when the message
+    /// is not kept.
     ///
     /// # Errors
     /// As [`GroupView::offset_by_time`].
@@ -127,6 +131,12 @@ impl GroupView {
             return Ok(Default::default());
         };
         let from = from.max(bounds.min);
+        let from = match self.whereabouts(queue, from) {
+            Whereabouts::Carried(stretch) => {
+                return Ok((bounds, self.carried_units(queue, stretch, (from, count))?));
+            }
+            Whereabouts::InPlace(next) => next,
+        };
         let until = from.saturating_add(count).min(bounds.max);
         let mut units = Vec::new();
         if from < until {
@@ -176,10 +186,12 @@ impl GroupView {
         };
         let size = read(SIZE_BYTES)?.and_then(|size| size.first_chunk().copied());
         let Some(size) = size else { return Ok(None) };
-        let names_its_place = |bytes: &Bytes| {
-            RecordView::parse(bytes).is_ok_and(|it| it.physical_offset == position.0.cast_signed())
+        let is_visible = |bytes: &Bytes| {
+            RecordView::parse(bytes).is_ok_and(|it| {
+                it.physical_offset == position.0.cast_signed() && !self.has_expired(&it)
+            })
         };
-        Ok(read(u32::from_be_bytes(size))?.filter(names_its_place))
+        Ok(read(u32::from_be_bytes(size))?.filter(is_visible))
     }
 
     /// Messages with a key, newest first.
@@ -193,7 +205,12 @@ impl GroupView {
             last_position: self.max_position(),
         };
         let Some(topic) = self.topic(query.topic) else { return Ok(result) };
-        let range = (query.begin_ms, query.end_ms);
+        // A carried message is indexed under the time at which it was carried, and also where it lay before.
+        let is_carried =
+            self.with_state(|state| state.kept_queues().carried_bytes(query.topic) > 0);
+        let range = (query.begin_ms, if is_carried { i64::MAX } else { query.end_ms });
+        let mut places = BTreeSet::new();
+        let mut is_new = |bytes: &Bytes| !is_carried || places.insert(place_of(bytes));
         let mut damage = None;
         self.shared.extents.find_key(query.topic, query.key, range, &mut |position| {
             if result.records.len() >= query.messages {
@@ -203,7 +220,9 @@ impl GroupView {
                 return false;
             }
             match self.read_message_at(position) {
-                Ok(found) => result.records.extend(found.filter(|bytes| matches(bytes, &query))),
+                Ok(found) => result
+                    .records
+                    .extend(found.filter(|bytes| matches(bytes, &query) && is_new(bytes))),
                 Err(error) => damage = Some(error),
             }
             damage.is_none()
@@ -225,6 +244,7 @@ impl GroupView {
         timestamp_ms: i64,
     ) -> Result<Option<i64>, StoreError> {
         if self.shared.tiered.reaches_below()
+            && matches!(self.whereabouts(queue, offset), Whereabouts::InPlace(next) if next == offset)
             && let Some(unit) = self.shared.extents.unit(queue, offset)?
             && unit.position < self.shared.log.first_position()
             && let Some((first_ms, last_ms)) =
@@ -233,10 +253,21 @@ impl GroupView {
         {
             return Ok(Some(first_ms));
         }
-        self.store_time_of(queue, offset)
+        // No message follows an offset at the end of its queue that was compacted away.
+        let is_past_last = || matches!(self.whereabouts(queue, offset), Whereabouts::InPlace(next) if next > offset);
+        Ok(self.store_time_of(queue, offset)?.or_else(|| is_past_last().then_some(i64::MAX)))
     }
 
     fn store_time_of(&self, queue: QueueKey<'_>, offset: i64) -> Result<Option<i64>, StoreError> {
+        let offset = match self.whereabouts(queue, offset) {
+            Whereabouts::Carried(stretch) => {
+                let stored = self.read_stretch(queue, stretch)?;
+                return Ok(from_offset(&stored, offset)
+                    .next()
+                    .map(|record| record.store_timestamp_ms));
+            }
+            Whereabouts::InPlace(next) => next,
+        };
         let head_of = |unit: Unit| {
             self.shared.log.read(unit.position, STORE_TIME_END.min(unit.size as usize))
         };

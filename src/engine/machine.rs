@@ -377,6 +377,9 @@ impl RecordSink for Candidate<'_> {
 
 impl RecordSink for RunCollector {
     fn record(&mut self, record: &RecordFacts<'_>) {
+        if record.is_carried() {
+            return;
+        }
         if record.topic == TIMER_TOPIC {
             self.timer(record);
         }

@@ -215,6 +215,8 @@ pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<G
     let shared = Arc::new(Shared {
         state: RwLock::new(state),
         topics: RwLock::default(),
+        rules: RwLock::default(),
+        output_copies: AtomicU64::new(0),
         extents,
         log,
         tiered,

@@ -4,6 +4,7 @@
 //! applied state plus the leader's entries in flight. For all others no entry is in flight, and the applied
 //! state is right.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raft_log::{LogIndex, Position};
@@ -55,6 +56,8 @@ struct TopicOverlay {
     used: Vec<bool>,
     /// The next queue for messages that name no queue.
     turn: u32,
+    /// The queues that take messages, if an entry of this term gives the topic a mapping.
+    led_queues: Option<BTreeSet<i32>>,
 }
 
 impl Overlay {
@@ -80,6 +83,7 @@ impl Overlay {
             deleted_by: LogIndex(0),
             used: Vec::new(),
             turn: 0,
+            led_queues: None,
         });
         self.ids.insert(name, id);
         id
@@ -102,6 +106,12 @@ impl Overlay {
     /// Notes the entry that deletes a topic.
     pub(super) fn note_deleted(&mut self, id: u32, entry: LogIndex) {
         self.topics[id as usize].deleted_by = entry;
+    }
+
+    /// Whether an entry of this term moves a static topic's queue to another group. Its consumers go on there as soon
+    /// as they have read all that is here, so no message may follow.
+    pub(super) fn has_moved(&self, id: u32, queue_id: i32) -> bool {
+        self.topics[id as usize].led_queues.as_ref().is_some_and(|led| !led.contains(&queue_id))
     }
 
     /// The queue for a message: the queue that the message names, or the next in turn.
@@ -206,6 +216,14 @@ impl Overlay {
                 let id = self.topic(&settings.topic, || known(&settings.topic));
                 self.create(id, write_queue_nums(&settings.config_json), true, continues);
             }
+            Some(Kind::SetTopicRules(set)) => {
+                let id = self.topic(&set.settings.topic, || known(&set.settings.topic));
+                self.create(id, write_queue_nums(&set.settings.config_json), true, continues);
+                if let Some(mapping) = set.rules.mapping() {
+                    let led = mapping.led_queues().map(|(_, queue_id)| queue_id);
+                    self.topics[id as usize].led_queues = Some(led.collect());
+                }
+            }
             Some(Kind::CreateTopicIfAbsent(settings)) => {
                 let id = self.topic(&settings.topic, || known(&settings.topic));
                 self.create(id, write_queue_nums(&settings.config_json), false, continues);
@@ -214,6 +232,7 @@ impl Overlay {
                 let id = self.topic(&delete.topic, || known(&delete.topic));
                 let topic = &mut self.topics[id as usize];
                 topic.exists = false;
+                topic.led_queues = None;
                 if !continues {
                     topic.begin_anew();
                 }

@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use prost::Message as _;
-use raft_log::{Position, Term};
+use raft_log::{LogIndex, Position, Term};
 use raftmq_base::hash::FastMap;
 use raftmq_encryption::ENVELOPE_BYTES;
+use raftmq_protocol::record;
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
@@ -19,8 +20,10 @@ use super::dedup::KeysInFlight;
 use super::encryption::Encryptor;
 use super::in_flight::{CopiesInFlight, PoppedInFlight};
 use super::light_overlay::{Ahead, NUMBER_BYTES_MAX, renumber};
+use super::outputs::InputsInFlight;
 use super::overlay::Overlay;
 use super::postpone::postpone;
+use super::proposal::carry::CarriedPart;
 use super::proposal::messages::{MessagesProposal, NewMessage, SendOutcome, Stored, records_bytes};
 use super::proposal::{CommandOutcome, GroupPending, NotedProposal, Proposal};
 use super::shared::Shared;
@@ -40,6 +43,9 @@ pub struct GroupSequencer {
     pub(super) keys_in_flight: KeysInFlight,
     pub(super) popped: PoppedInFlight,
     pub(super) copies_in_flight: CopiesInFlight,
+    pub(super) inputs_in_flight: InputsInFlight,
+    /// The last entry that was applied when this term began, or the last one that carries messages.
+    pub(super) carried_by: LogIndex,
     last_store_timestamp_ms: i64,
     /// The next entry is the first one with a payload in the group's log.
     founds_group: bool,
@@ -55,6 +61,10 @@ pub(super) struct Plan {
     sends: Vec<PlannedSend>,
     records_bytes: usize,
     record_count: usize,
+    /// The entry gets the command that marks inputs.
+    marks_inputs: bool,
+    /// Carried records, which have an entry to themselves.
+    carried: Option<Vec<u8>>,
     pub(super) pending: GroupPending,
 }
 
@@ -115,6 +125,8 @@ impl GroupSequencer {
             keys_in_flight: KeysInFlight::default(),
             popped: PoppedInFlight::default(),
             copies_in_flight: CopiesInFlight::new(),
+            inputs_in_flight: InputsInFlight::default(),
+            carried_by: LogIndex(0),
             last_store_timestamp_ms: 0,
             founds_group: false,
             encryptor: Encryptor::default(),
@@ -124,7 +136,12 @@ impl GroupSequencer {
 
     pub(super) fn take(&mut self, plan: &mut Plan, proposal: Proposal, slot: &Slot<'_>) -> Taken {
         match proposal {
-            Proposal::Messages(messages) => self.take_messages(plan, messages, slot),
+            Proposal::Messages(messages) => match self.take_messages(plan, messages, slot) {
+                Some(messages) => Taken::NextEntry(Proposal::Messages(messages)),
+                None => Taken::Yes,
+            },
+            Proposal::Outputs(outputs) => self.take_outputs(plan, *outputs, slot),
+            Proposal::Carry(carry) => self.take_carry(plan, carry, slot),
             Proposal::Delivery(delivery) => self.take_delivery(plan, delivery, slot),
             Proposal::Transaction(transaction) => self.take_transaction(plan, transaction, slot),
             Proposal::Copies(copies) => self.take_copies(plan, *copies, slot),
@@ -224,27 +241,26 @@ impl GroupSequencer {
         }
     }
 
-    fn take_messages(
+    /// Plans messages or refuses them. Gives them back if they belong to the next entry.
+    pub(super) fn take_messages(
         &mut self,
         plan: &mut Plan,
         mut messages: MessagesProposal,
         slot: &Slot<'_>,
-    ) -> Taken {
+    ) -> Option<MessagesProposal> {
         let MessagesProposal { topic, queue_id, messages: new, .. } = &mut messages;
         postpone(topic, queue_id, new, self.store_timestamp_ms(slot));
         let light_bytes = self.address(topic, new, &mut Ahead::default());
         let MessagesProposal { topic, create_topics, messages: new, .. } = &messages;
         match self.fit(plan, (topic, create_topics, new), light_bytes, slot) {
-            Fit::Yes(place) => {
-                self.place_fitting(plan, place, messages);
-                Taken::Yes
+            Fit::Yes(place) if self.overlay.has_moved(place.topic, messages.queue_id) => {
+                (messages.reply)(SendOutcome::NOT_PROPOSED);
             }
-            Fit::NextEntry => Taken::NextEntry(Proposal::Messages(messages)),
-            Fit::No(outcome) => {
-                (messages.reply)(outcome);
-                Taken::Yes
-            }
+            Fit::Yes(place) => _ = self.place_fitting(plan, place, messages),
+            Fit::NextEntry => return Some(messages),
+            Fit::No(outcome) => (messages.reply)(outcome),
         }
+        None
     }
 
     /// Whether messages fit the entry, together with `more_bytes` bytes. Their topic may have to be created.
@@ -350,6 +366,8 @@ impl Sequencer for GroupSequencer {
         self.keys_in_flight = KeysInFlight::default();
         self.popped = PoppedInFlight::default();
         self.copies_in_flight.clear();
+        self.inputs_in_flight = InputsInFlight::default();
+        self.carried_by = self.applied();
         let state = self.shared.state.read();
         self.last_store_timestamp_ms = state.last_store_timestamp_ms();
         self.founds_group = state.is_untouched();
@@ -385,14 +403,19 @@ impl Sequencer for GroupSequencer {
         };
         let mut plan = Plan::new(queue.len());
         self.ordinals.clear();
-        while let Some(proposal) = queue.pop_front() {
+        while plan.carried.is_none()
+            && let Some(proposal) = queue.pop_front()
+        {
             if let Taken::NextEntry(proposal) = self.take(&mut plan, proposal, slot) {
                 queue.push_front(proposal);
                 break;
             }
         }
-        if plan.sends.is_empty() && plan.commands.is_empty() {
+        if plan.is_empty() {
             return None;
+        }
+        if plan.marks_inputs {
+            plan.commands.push(self.inputs_in_flight.command(slot.index));
         }
         self.last_store_timestamp_ms = self.store_timestamp_ms(slot);
         mistake!(TimeGoesBack => self.last_store_timestamp_ms = raftmq_base::clock::now_ms());
@@ -406,13 +429,14 @@ impl Sequencer for GroupSequencer {
 
     fn urgency(proposal: &Proposal) -> Urgency {
         match proposal {
-            Proposal::Messages(_) | Proposal::Copies(_) => Urgency::Ordinary,
+            Proposal::Messages(_) | Proposal::Copies(_) | Proposal::Outputs(_) => Urgency::Ordinary,
+            Proposal::Carry(_) => Urgency::MakesRoom,
             Proposal::Delivery(delivery) => delivery.urgency(),
             Proposal::Transaction(transaction) => transaction.urgency(),
             Proposal::Keyed(keyed) => Self::urgency(&keyed.proposal),
             Proposal::Noted(_) => Urgency::Small,
             Proposal::Command { command, .. } => match command.kind {
-                Some(Kind::Retain(_) | Kind::Offload(_)) => Urgency::MakesRoom,
+                Some(Kind::Retain(_) | Kind::Offload(_) | Kind::Expire(_)) => Urgency::MakesRoom,
                 _ => Urgency::Small,
             },
         }
@@ -435,20 +459,39 @@ impl Plan {
             sends: Vec::with_capacity(proposals),
             records_bytes: 0,
             record_count: 0,
+            marks_inputs: false,
+            carried: None,
             pending: GroupPending::default(),
         }
     }
 
     /// Whether `bytes` more would exceed a bound, on their own (`alone`) or together with the planned content.
     pub(super) fn exceeds(&self, bytes: usize, bound: usize, alone: bool) -> bool {
-        let empty = self.sends.is_empty() && self.commands.is_empty();
-        let planned = match (alone, empty) {
+        let planned = match (alone, self.is_empty()) {
             (true, _) => BATCH_OVERHEAD_BYTES,
             // The first proposal of an entry may exceed the target.
             (false, true) => return false,
             (false, false) => self.command_bytes + self.records_bytes,
         };
         payload::PREFIX_BYTES + planned + bytes > bound
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.sends.is_empty() && self.commands.is_empty() && !self.marks_inputs
+    }
+
+    /// Leaves room for the command that marks inputs. It comes last, behind the creation of the outputs' topics.
+    pub(super) fn mark_inputs(&mut self, bytes: usize) {
+        self.marks_inputs = true;
+        self.command_bytes += bytes;
+    }
+
+    /// Fills the empty entry with carried records.
+    pub(super) fn carry(&mut self, part: CarriedPart) {
+        assert!(self.is_empty(), "carried records have an entry to themselves");
+        (self.records_bytes, self.record_count) = (part.records.len(), part.record_count);
+        self.command(Kind::Carry(part.carry).into());
+        self.carried = Some(part.records);
     }
 
     /// The number of sends in the entry.
@@ -484,14 +527,24 @@ impl Plan {
         );
         let entering = entering_light_queues(&self.sends);
         self.commands.extend(entering);
-        let batch = CommandBatch { commands: self.commands, store_timestamp_ms };
+        let mut batch = CommandBatch { commands: self.commands, store_timestamp_ms };
         let mark = if founds_group { &payload::FOUNDING_MARK[..] } else { &[] };
         let records_start =
             payload.len() + payload::PREFIX_BYTES + mark.len() + batch.encoded_len();
         let total = records_start + self.records_bytes;
         let base = (slot.place)(total);
         payload.reserve(total - payload.len());
+        let records_position = base.0 + records_start as u64;
+        if let [Command { kind: Some(Kind::Carry(carry)) }] = &mut batch.commands[..]
+            && let Some(stretch) = &mut carry.stretch
+        {
+            stretch.position = records_position;
+        }
         payload::begin_with(mark, &batch, self.record_count, payload);
+        if let Some(mut records) = self.carried {
+            record::set_positions(&mut records, records_position);
+            payload.extend_from_slice(&records);
+        }
         self.pending.sends.reserve(self.sends.len());
         for send in self.sends {
             let stored = send.encode(base, store_timestamp_ms, payload);

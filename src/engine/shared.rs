@@ -3,6 +3,7 @@
 //! Invariant: only the machine changes it. For each entry, the machine adds the records to the extents first and
 //! to the state afterwards. So every offset below a queue's next offset is indexed.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -17,7 +18,7 @@ use super::lease_clock::LeaseClock;
 use super::marks::Marks;
 use super::new_timers::NewTimers;
 use super::verdicts::Verdicts;
-use crate::state::State;
+use crate::state::{State, TopicRules};
 use crate::store::extent::Extents;
 use crate::store::tiered::TieredLog;
 use crate::store::void::VoidingLog;
@@ -39,6 +40,10 @@ pub(super) struct Shared {
     /// A copy of the state's topics. Every send and pull looks topics up here, so that lookups never wait for an
     /// entry that is being applied.
     pub(super) topics: RwLock<FastMap<Arc<str>, Arc<TopicRef>>>,
+    /// The same for the rules of those topics that have any.
+    pub(super) rules: RwLock<BTreeMap<Arc<str>, Arc<TopicRules>>>,
+    /// Outputs that this member left out as leader, because their inputs were done.
+    pub(super) output_copies: AtomicU64,
     pub(super) extents: Extents,
     pub(super) log: Arc<VoidingLog>,
     /// The layer of that log that knows the archive.
@@ -75,6 +80,13 @@ impl Shared {
     /// Copies changed topics from the state.
     pub(super) fn publish_topics(&self, names: &[Arc<str>]) {
         let state = self.state.read();
+        // The rules come first, so that no send finds a new topic without them.
+        for name in names {
+            match state.topics().get(name).and_then(|topic| topic.rules()) {
+                Some(rules) => drop(self.rules.write().insert(Arc::clone(name), Arc::new(rules))),
+                None => drop(self.rules.write().remove(name)),
+            }
+        }
         let mut topics = self.topics.write();
         for name in names {
             match state.topics().get(name) {
@@ -94,6 +106,7 @@ impl Shared {
     /// Copies all topics from the state.
     pub(super) fn publish_all_topics(&self) {
         self.topics.write().clear();
+        self.rules.write().clear();
         let names: Vec<Arc<str>> =
             self.state.read().topics().iter().map(|(name, _)| Arc::clone(name)).collect();
         self.publish_topics(&names);

@@ -2,6 +2,7 @@
 //! there.
 #![allow(clippy::unwrap_used)]
 
+mod carried;
 mod dedup;
 mod delivery;
 mod derived;
@@ -11,6 +12,7 @@ mod leases;
 mod light_queues;
 mod lives;
 mod mirrored;
+mod outputs;
 mod popped;
 mod queues;
 mod real_log;

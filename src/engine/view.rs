@@ -3,6 +3,7 @@
 //! Invariant: answers contain applied entries and nothing else. No call waits for the disk while it holds a lock
 //! that the applying task needs.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use super::dedup::DedupFigures;
 use super::marks::{Mark, Verdict};
 use super::shared::{Shared, TopicRef};
-use crate::state::{QueueLock, QueueProgress, State};
+use crate::state::{QueueLock, QueueProgress, State, TopicRules};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 use crate::traffic::Traffic;
@@ -79,6 +80,26 @@ impl GroupView {
     pub fn topic(&self, topic: &str) -> Option<Arc<TopicRef>> {
         let known = self.shared.topics.read().get(topic).cloned();
         known.or_else(|| self.light_topic(topic))
+    }
+
+    /// The rules of a topic, if it has any.
+    pub fn rules(&self, topic: &str) -> Option<Arc<TopicRules>> {
+        self.shared.rules.read().get(topic).cloned()
+    }
+
+    /// Whether any topic has rules.
+    pub fn has_rules(&self) -> bool {
+        !self.shared.rules.read().is_empty()
+    }
+
+    /// The topics that have rules, by name.
+    pub fn all_rules(&self) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
+        self.shared.rules.read().clone()
+    }
+
+    /// How many outputs this member has left out as leader, because their inputs were done.
+    pub fn output_copies(&self) -> u64 {
+        self.shared.output_copies.load(Ordering::Relaxed)
     }
 
     /// All topics by name, and their version.
@@ -294,7 +315,7 @@ impl GroupView {
         topic: &'a str,
         queue_id: i32,
     ) -> Result<Option<(QueueKey<'a>, QueueBounds)>, StoreError> {
-        let (created, first, max, bound) = {
+        let (created, first, max, bound, kept) = {
             let state = self.shared.state.read();
             let Some(known) = state.topics().get(topic) else {
                 drop(state);
@@ -306,7 +327,8 @@ impl GroupView {
             if !exists {
                 return Ok(None);
             }
-            (known.created_position, first, max, self.shared.kept_from_in(&state, topic))
+            let bound = self.shared.kept_from_in(&state, topic);
+            (known.created_position, first, max, bound, self.kept_bounds(&state, topic, queue_id))
         };
         let key = QueueKey { topic, queue_id, created };
         let min = if bound <= created || max == first {
@@ -315,6 +337,7 @@ impl GroupView {
         } else {
             self.shared.first_kept_offset(key, bound, first)?.map_or(max, |first| first.min(max))
         };
+        let min = kept.map_or(min, |kept| kept.min_offset(min).min(max));
         Ok(Some((key, QueueBounds { min, max })))
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Invariant: a value that passes the check does what RocketMQ's documentation says.
 
+use super::{exactly_once, retention};
+
 /// Why an attribute cannot be set.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AttributeError {
@@ -23,6 +25,7 @@ enum Values {
     Flag,
     OneOf(&'static [&'static str]),
     Between(i64, i64),
+    Hours,
 }
 
 /// An attribute.
@@ -53,7 +56,7 @@ pub struct Attributes(&'static [Attribute]);
 
 const MESSAGE_TYPES: &[&str] =
     &["NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED", "UNSPECIFIED"];
-const BY_AGE: &str = "all messages are kept for fileReservedTime of the broker";
+const BY_AGE: &str = "a lite topic ends when retention has removed its last message";
 const KEEPS_OFFSET: &str = "a group keeps its offset in a lite topic until an operator resets it";
 const NO_LIMIT: i64 = -1;
 
@@ -61,20 +64,17 @@ const NO_LIMIT: i64 = -1;
 pub const OF_TOPICS: Attributes = Attributes(&[
     works("message.type", Values::OneOf(MESSAGE_TYPES)),
     works("dedup", Values::Flag),
-    fixed("cleanup.policy", Values::OneOf(&["DELETE", "COMPACTION"]), "DELETE", BY_AGE),
-    fixed("reserve.time", Values::Between(NO_LIMIT, i64::MAX), "-1", BY_AGE),
+    works(retention::CLEANUP_POLICY, Values::OneOf(&["DELETE", "COMPACTION"])),
+    works(retention::RESERVE_TIME, Values::Hours),
     fixed("lite.topic.expiration", Values::Between(NO_LIMIT, 43_200), "-1", BY_AGE),
-    fixed(
-        "queue.type",
-        Values::OneOf(&["SimpleCQ", "BatchCQ"]),
-        "SimpleCQ",
-        "a batch is stored as single messages",
-    ),
+    // Clients see the same messages and offsets with both, so each message of a batch is indexed in either case.
+    works("queue.type", Values::OneOf(&["SimpleCQ", "BatchCQ"])),
 ]);
 
 /// The attributes of consumer groups.
 pub const OF_GROUPS: Attributes = Attributes(&[
     works("priority.factor", Values::Between(0, 100)),
+    works(exactly_once::GROUP_ATTRIBUTE, Values::Flag),
     works("lite.bind.topic", Values::Text),
     works("lite.sub.model", Values::OneOf(&["Shared", "Exclusive"])),
     works("lite.sub.client.quota", Values::Between(NO_LIMIT, i64::MAX)),
@@ -135,6 +135,9 @@ impl Values {
                 let is_known = words.iter().any(|word| word.eq_ignore_ascii_case(value));
                 (!is_known).then(|| format!("one of {}", words.join(", ")))
             }
+            Values::Hours => retention::parse_reserve_ms(value)
+                .is_none()
+                .then(|| "a number of hours, a number with s, m, h or d, or -1".to_owned()),
             Values::Between(least, most) => {
                 let fits = value.parse().is_ok_and(|number: i64| (least..=most).contains(&number));
                 (!fits).then(|| format!("a whole number from {least} to {most}"))
@@ -167,10 +170,10 @@ mod tests {
             (OF_TOPICS, "dedup=TRUE", "value"),
             (OF_TOPICS, "reserve.time=-1", "works"),
             (OF_TOPICS, "reserve.time=soon", "value"),
-            (OF_TOPICS, "reserve.time=720", "no effect"),
+            (OF_TOPICS, "reserve.time=720", "works"),
             (OF_TOPICS, "cleanup.policy=DELETE", "works"),
-            (OF_TOPICS, "cleanup.policy=COMPACTION", "no effect"),
-            (OF_TOPICS, "queue.type=BatchCQ", "no effect"),
+            (OF_TOPICS, "cleanup.policy=COMPACTION", "works"),
+            (OF_TOPICS, "lite.topic.expiration=60", "no effect"),
             (OF_TOPICS, "priority.factor=1", "unknown"),
             (OF_GROUPS, "priority.factor=0", "works"),
             (OF_GROUPS, "priority.factor=101", "value"),

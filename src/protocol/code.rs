@@ -112,6 +112,7 @@ pub mod request {
         QUERY_TOPICS_BY_CONSUMER = 343,
         QUERY_SUBSCRIPTION_BY_CONSUMER = 345,
         GET_TOPIC_CONFIG = 351,
+        UPDATE_AND_CREATE_STATIC_TOPIC = 513,
         GET_SUBSCRIPTIONGROUP_CONFIG = 352,
         /// Same header and behaviour as [`PULL_MESSAGE`].
         LITE_PULL_MESSAGE = 361,

@@ -77,7 +77,6 @@ pub fn place_of(records: &[u8]) -> Option<(i32, i64, usize)> {
 }
 
 /// Writes its position into each of `records`, which are whole and lie in the log from `first` on.
-#[cfg(not(madsim))]
 pub fn set_positions(records: &mut [u8], first: u64) {
     let mut at = 0;
     while let Some((_, _, length)) = place_of(&records[at..]) {

@@ -37,8 +37,8 @@ async fn a_topic_with_an_attribute_that_has_no_effect_is_not_created() {
     for (change, code) in [
         ("+dedupe=true", response::INVALID_PARAMETER),
         ("+message.type=FIFOO", response::INVALID_PARAMETER),
-        ("+reserve.time=720", response::INVALID_PARAMETER),
-        ("+cleanup.policy=COMPACTION", response::INVALID_PARAMETER),
+        ("+reserve.time=soon", response::INVALID_PARAMETER),
+        ("+lite.topic.expiration=10", response::INVALID_PARAMETER),
         ("+cleanup.policy=DELETE", response::SUCCESS),
     ] {
         let fields = [

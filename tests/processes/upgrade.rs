@@ -36,7 +36,7 @@ const LEVEL_OF_TRANSACTIONS: u64 = 2;
 /// From this feature level on, a store has what [`make_more`] writes.
 const LEVEL_OF_MEMBERS: u64 = 6;
 /// The highest feature level of this version.
-const LEVEL: u64 = 10;
+const LEVEL: u64 = 11;
 const ARCHIVE_BYTES_MAX: u64 = 300 * 1024;
 const ORDERS: &str = "Orders";
 const QUEUES: i32 = 2;
@@ -167,6 +167,32 @@ fn a_group_of_an_earlier_version_can_go_back_until_its_time_is_over() {
     drop(member);
     let (member, _) = Member::start(folder.path(), "");
     assert_eq!(member.feature_level(), LEVEL, "for good");
+}
+
+#[test]
+fn outputs_keys_and_rules_are_refused_until_the_level_rises() {
+    let folder = tempfile::tempdir().unwrap();
+    tar(&["-xzf", fixtures().join(ARCHIVES[4].0).to_str().unwrap()], folder.path());
+    let (member, mut wire) = Member::start(folder.path(), "");
+    let before = wire.max_offset("Probe", 0).unwrap();
+    for property in ["RAFTMQ_OUTPUT_OF", "RAFTMQ_DEDUP_KEY"] {
+        wire.request_send_with("Probe", 0, &[(property, "g:broker-a:1:id")], b"x").unwrap();
+        let answer = wire.receive().unwrap();
+        assert!(answer.code == 3 && answer.remark.contains("feature level 11"), "{answer:?}");
+    }
+    assert_eq!(wire.max_offset("Probe", 0).unwrap(), before);
+    for attribute in ["+reserve.time=1", "+cleanup.policy=COMPACTION"] {
+        let answer = admin::run(&[
+            "updateTopic",
+            "-b",
+            &member.address.to_string(),
+            "-t",
+            "Probe",
+            "-a",
+            attribute,
+        ]);
+        assert!(answer.problem.contains("feature level 11"), "{answer:?}");
+    }
 }
 
 /// The only member of a group. Its store is in `store` below the folder.

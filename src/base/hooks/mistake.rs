@@ -138,6 +138,20 @@ mistakes! {
     SavesPlainSnapshots = "saves-plain-snapshots",
     /// A leader encrypts with a key that other members may lack.
     EncryptsUnasked = "encrypts-unasked",
+    /// An output is stored although an entry in flight holds the output of the same input.
+    MissesOutputsInFlight = "misses-outputs-in-flight",
+    /// Retention forgets all inputs that are done.
+    ForgetsInputsEarly = "forgets-inputs-early",
+    /// An application's key does not count for deduplication.
+    IgnoresDedupKeys = "ignores-dedup-keys",
+    /// A message that has expired in its topic is still found by its id.
+    ShowsExpired = "shows-expired",
+    /// Retention does not wait until messages that are to stay were carried.
+    RetainsBeforeCarry = "retains-before-carry",
+    /// Compaction keeps the values that were replaced.
+    CarriesOldestValues = "carries-oldest-values",
+    /// A consumer of a static topic goes on in the next physical queue before it has read the former one.
+    LeavesMovedQueueEarly = "leaves-moved-queue-early",
 }
 
 impl Mistake {
@@ -150,6 +164,17 @@ impl Mistake {
         Mistake::RestoresWithoutResets,
         Mistake::SavesPlainSnapshots,
         Mistake::EncryptsUnasked,
+    ];
+
+    /// Those that need outputs, or topics with rules. The simulation of pipelines finds them, and no drawn run can.
+    pub const OF_PIPELINES: [Mistake; 7] = [
+        Mistake::MissesOutputsInFlight,
+        Mistake::ForgetsInputsEarly,
+        Mistake::IgnoresDedupKeys,
+        Mistake::ShowsExpired,
+        Mistake::RetainsBeforeCarry,
+        Mistake::CarriesOldestValues,
+        Mistake::LeavesMovedQueueEarly,
     ];
 }
 

@@ -66,6 +66,15 @@ impl Asker {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, PUB).map(drop))
     }
 
+    /// Checks the right to consume as a member of a group.
+    ///
+    /// # Errors
+    /// The missing right.
+    pub fn may_consume_as(&self, group: &str) -> Result<(), Denied> {
+        // A group's retry topic stands for the group.
+        self.0.as_ref().map_or(Ok(()), |user| user.rule(&names::retry_topic(group), SUB).map(drop))
+    }
+
     /// Checks the right to change a topic.
     ///
     /// # Errors

@@ -155,7 +155,9 @@ impl<'a> Gatherer<'a> {
                 self.topic(self.field("topic"), UPDATE);
             }
             request::RESUME_CHECK_HALF_MESSAGE => self.topic(self.field("topic"), UPDATE),
-            request::UPDATE_AND_CREATE_TOPIC => self.topic(self.field("topic"), CREATE),
+            request::UPDATE_AND_CREATE_TOPIC | request::UPDATE_AND_CREATE_STATIC_TOPIC => {
+                self.topic(self.field("topic"), CREATE)
+            }
             request::REGISTER_TOPIC_IN_NAMESRV => self.topic(self.routed_topic(), CREATE),
             request::DELETE_TOPIC_IN_BROKER => self.topic(self.field("topic"), DELETE),
             request::DELETE_TOPIC_IN_NAMESRV => self.topic(self.routed_topic(), DELETE),

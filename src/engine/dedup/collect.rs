@@ -71,7 +71,7 @@ impl KeyCollector {
 
     /// Notes the key of a message, if its topic deduplicates.
     pub fn record(&mut self, record: &RecordFacts<'_>) {
-        if self.topics.is_empty() {
+        if self.topics.is_empty() || record.is_carried() {
             return;
         }
         let is_half = record.topic == names::TRANSACTION_HALF_TOPIC;

@@ -1,5 +1,6 @@
 //! The key by which copies of a message are recognised.
 
+use raftmq_protocol::exactly_once::DEDUP_KEY;
 use raftmq_protocol::properties::{self, UNIQ_KEY};
 use sha2::{Digest as _, Sha256};
 
@@ -11,17 +12,30 @@ const KEY_BYTES: usize = 16;
 pub struct MessageKey([u8; KEY_BYTES]);
 
 impl MessageKey {
-    /// The key of a message for `topic` with these properties. `None` if the message has no unique key.
+    /// The key of a message for `topic` with these properties. The application's key counts before the
+    /// unique key. `None` if the message has neither.
     pub fn of(topic: &str, properties: &[u8]) -> Option<MessageKey> {
-        let named = |(name, _): &(&[u8], &[u8])| *name == UNIQ_KEY.as_bytes();
-        let (_, unique_key) = properties::iter(properties).filter(named).last()?;
+        let (mut own_key, mut unique_key) = (None, None);
+        for (name, value) in properties::iter(properties) {
+            if name == UNIQ_KEY.as_bytes() {
+                unique_key = Some(value);
+            } else if name == DEDUP_KEY.as_bytes() {
+                own_key = Some(value);
+            }
+        }
+        mistake!(IgnoresDedupKeys => let own_key = None);
+        Some(MessageKey::of_text(topic, own_key.is_some(), own_key.or(unique_key)?))
+    }
+
+    pub(crate) fn of_text(topic: &str, is_applications: bool, key: &[u8]) -> MessageKey {
         let mut hash = Sha256::new();
         // The length separates the topic from the key.
         hash.update((topic.len() as u64).to_be_bytes());
         hash.update(topic.as_bytes());
-        hash.update(unique_key);
+        hash.update([u8::from(is_applications)]);
+        hash.update(key);
         let digest = hash.finalize();
-        Some(MessageKey(*digest.first_chunk().expect("SHA-256 gives 32 bytes")))
+        MessageKey(*digest.first_chunk().expect("SHA-256 gives 32 bytes"))
     }
 
     /// A part of the key, for hash tables.
@@ -44,5 +58,10 @@ mod tests {
         assert_ne!(first, key("u", "UNIQ_KEY\u{1}a\u{2}"));
         assert_ne!(key("ta", "UNIQ_KEY\u{1}b\u{2}"), key("t", "UNIQ_KEY\u{1}ab\u{2}"));
         assert_eq!(key("t", "KEYS\u{1}a\u{2}"), None);
+        let own = |unique: &str| {
+            MessageKey::of("t", format!("{DEDUP_KEY}\u{1}a\u{2}UNIQ_KEY\u{1}{unique}").as_bytes())
+        };
+        assert_eq!(own("b"), own("c"));
+        assert_ne!(own("a"), first, "an application's key is no unique key");
     }
 }

@@ -112,7 +112,7 @@ impl Dedup {
             let outcome = match self.places(&copy.keys) {
                 Some(places) => self.answer(&places, places.len()),
                 // The entry was void, so nothing is stored. The send begins anew.
-                None => not_proposed(),
+                None => SendOutcome::NOT_PROPOSED,
             };
             (copy.reply)(outcome);
         }
@@ -121,7 +121,7 @@ impl Dedup {
     /// Gives all waiting copies back, because this member no longer leads. Nothing was written for them.
     pub fn give_back(&self) {
         for copy in self.take_waiting(None) {
-            (copy.reply)(not_proposed());
+            (copy.reply)(SendOutcome::NOT_PROPOSED);
         }
     }
 
@@ -141,9 +141,4 @@ impl Dedup {
         known.waiting_bytes -= taken.iter().map(|copy| copy.bytes).sum::<usize>();
         taken
     }
-}
-
-/// The outcome after which a broker looks for the leader and proposes the send there.
-fn not_proposed() -> SendOutcome {
-    SendOutcome::Refused(Refusal::NotLeader { leader: None })
 }

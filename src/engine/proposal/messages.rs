@@ -82,6 +82,12 @@ pub struct Stored {
     pub is_copy: bool,
 }
 
+impl SendOutcome {
+    /// Nothing was written. The broker looks for the leader, which checks and proposes the send anew.
+    pub(crate) const NOT_PROPOSED: SendOutcome =
+        SendOutcome::Refused(Refusal::NotLeader { leader: None });
+}
+
 impl Stored {
     /// Position of each message.
     pub fn positions(&self) -> impl Iterator<Item = Position> + '_ {

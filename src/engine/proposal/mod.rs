@@ -3,8 +3,10 @@
 //! Invariant: the `reply` of each proposal is called exactly once. It gets the outcome after this member applied
 //! the entry, or a refusal. Only [`Refusal::Unknown`] leaves open whether the proposal took effect.
 
+pub(crate) mod carry;
 pub(crate) mod delivery;
 pub(crate) mod messages;
+pub(crate) mod outputs;
 pub(crate) mod transaction;
 
 use std::sync::Arc;
@@ -13,10 +15,12 @@ use prost::Message as _;
 use raft_log::LogIndex;
 use raftmq_replication::machine::Refusal;
 
+use self::carry::CarryProposal;
 use self::delivery::{Copies, DeliveryOutcome, DeliveryProposal};
 use self::messages::{
     MessagesProposal, NewMessage, OVERHEAD_BYTES, SendOutcome, SendReply, Stored,
 };
+use self::outputs::OutputsProposal;
 use self::transaction::{TransactionChange, TransactionOutcome, TransactionProposal};
 use super::dedup::key::MessageKey;
 use crate::state::Command;
@@ -37,6 +41,10 @@ pub enum Proposal {
     Keyed(KeyedProposal),
     /// Stores the copies that a mirror brings.
     Copies(Box<Copies>),
+    /// Stores messages, unless their inputs have their outputs already.
+    Outputs(Box<OutputsProposal>),
+    /// Stores messages again before retention removes them.
+    Carry(Box<CarryProposal>),
     /// Changes the state for an operator.
     Noted(Box<NotedProposal>),
     /// Changes the state.
@@ -111,6 +119,10 @@ impl Proposal {
             Proposal::Copies(copies) => {
                 copies.due.messages.iter().map(NewMessage::weight).sum::<usize>() + OVERHEAD_BYTES
             }
+            Proposal::Outputs(outputs) => {
+                outputs.messages.messages.iter().map(|it| it.weight() + OVERHEAD_BYTES).sum()
+            }
+            Proposal::Carry(carry) => carry.part.records.len() + OVERHEAD_BYTES,
             Proposal::Noted(noted) => {
                 noted.command.encoded_len() + noted.note.encoded_len() + OVERHEAD_BYTES
             }
@@ -128,6 +140,8 @@ impl Proposal {
             }
             Proposal::Keyed(keyed) => keyed.proposal.refused(refusal),
             Proposal::Copies(copies) => (copies.reply)(DeliveryOutcome::Refused(refusal)),
+            Proposal::Outputs(outputs) => (outputs.messages.reply)(SendOutcome::Refused(refusal)),
+            Proposal::Carry(carry) => (carry.reply)(CommandOutcome::Refused(refusal)),
             Proposal::Noted(noted) => (noted.reply)(CommandOutcome::Refused(refusal)),
             Proposal::Command { reply, .. } => reply(CommandOutcome::Refused(refusal)),
         }

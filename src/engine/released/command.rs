@@ -187,13 +187,15 @@ pub fn parse(payload: &Bytes) -> Result<Payload, PayloadError> {
     let payload::Payload { batch, record_count, records_start, records } = payload::parse(payload)?;
     // Nothing that the release shows depends on these. A command without a kind would make the entry void.
     let is_shown = |command: &state::Command| {
-        use state::Kind::{MarkRestored, Offload, SetRetired, SetSubscription};
-        !matches!(
-            command.kind,
-            Some(SetSubscription(_) | SetRetired(_) | Offload(_) | MarkRestored(_))
-        )
+        command.level() < state::level::SUBSCRIPTIONS
+            || matches!(command.kind, Some(state::Kind::RaiseLevel(_)))
     };
-    let commands = batch.commands.into_iter().filter(is_shown).map(Command::of).collect();
+    let without_rules = |command: state::Command| match command.kind {
+        Some(state::Kind::SetTopicRules(set)) => state::Kind::UpsertTopic(set.settings).into(),
+        _ => command,
+    };
+    let commands = batch.commands.into_iter().map(without_rules).filter(is_shown);
+    let commands = commands.map(Command::of).collect();
     let batch = CommandBatch { commands, store_timestamp_ms: batch.store_timestamp_ms };
     Ok(Payload { batch, record_count, records_start, records })
 }

@@ -103,7 +103,11 @@ impl Proposal {
                 let proposal = Box::new(Proposal::of(*proposal));
                 Proposal::Keyed(KeyedProposal { topic, keys, proposal })
             }
-            crate::Proposal::Copies(_) => unreachable!("no released proposal turns into copies"),
+            crate::Proposal::Copies(_)
+            | crate::Proposal::Outputs(_)
+            | crate::Proposal::Carry(_) => {
+                unreachable!("no released proposal turns into a later one")
+            }
             crate::Proposal::Noted(noted) => {
                 let crate::NotedProposal { command, note, reply } = *noted;
                 Proposal::Noted(Box::new(NotedProposal {

@@ -7,8 +7,11 @@ use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
 
 use super::audit::AuditRecord;
+use super::done_inputs::MarkInputs;
+use super::kept_queues::{Carry, Expire};
 use super::storage::{MarkRestored, Tier};
 use super::subscriptions::KeptSubscription;
+use super::topic_rules::SetTopicRules;
 
 /// All commands of one entry, with the time the leader gave it.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -27,7 +30,7 @@ pub struct Command {
     /// Absent only when a newer version wrote a kind that this one does not know.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73"
     )]
     pub kind: Option<Kind>,
 }
@@ -140,6 +143,18 @@ pub enum Kind {
     /// The log before this entry was restored from a backup, and its continuation of that time is given up.
     #[prost(message, tag = "65")]
     MarkRestored(MarkRestored),
+    /// Notes the inputs whose outputs this entry holds.
+    #[prost(message, tag = "70")]
+    MarkInputs(MarkInputs),
+    /// Creates the topic or replaces its settings, and gives it rules of its own.
+    #[prost(message, tag = "71")]
+    SetTopicRules(SetTopicRules),
+    /// Gives up the oldest messages of a topic's queues.
+    #[prost(message, tag = "72")]
+    Expire(Expire),
+    /// The records of this entry replace a part of their queue. They keep their offsets.
+    #[prost(message, tag = "73")]
+    Carry(Carry),
 }
 
 /// A topic's settings in the JSON that the admin protocol uses: one codec wherever they are kept.

@@ -8,7 +8,8 @@ use super::command::{
     AckMessages, AckedBatch, AdvanceSchedule, CheckTransactions, Command, CommitOffsets,
     CommittedOffset, DeleteGroup, DeleteTopic, EndTransaction, EnterLightQueues, ForgetLightQueues,
     ForgetTopics, KeepTransaction, Kind, LockQueues, OpenTransaction, QueueName, RaiseLevel,
-    ReleaseLocks, Retain, SetAccount, SetSubscription, group_settings, topic_settings,
+    ReleaseLocks, Retain, SetAccount, SetSubscription, TopicSettings, group_settings,
+    topic_settings,
 };
 use super::level;
 use crate::access::Account;
@@ -116,11 +117,15 @@ impl Command {
 
     /// Whether it creates the topic if that does not exist.
     pub fn creates(&self, topic: &str) -> bool {
-        match &self.kind {
-            Some(Kind::UpsertTopic(settings) | Kind::CreateTopicIfAbsent(settings)) => {
-                settings.topic == topic
-            }
-            _ => false,
+        self.topic_settings().is_some_and(|settings| settings.topic == topic)
+    }
+
+    /// The settings with which it creates or changes a topic.
+    pub fn topic_settings(&self) -> Option<&TopicSettings> {
+        match self.kind.as_ref()? {
+            Kind::UpsertTopic(settings) | Kind::CreateTopicIfAbsent(settings) => Some(settings),
+            Kind::SetTopicRules(set) => Some(&set.settings),
+            _ => None,
         }
     }
 
@@ -149,6 +154,8 @@ impl Command {
             Some(Kind::SetSubscription(_)) => level::SUBSCRIPTIONS,
             Some(Kind::SetRetired(_)) => level::RETIREMENT,
             Some(Kind::Offload(_) | Kind::MarkRestored(_)) => level::ARCHIVE,
+            Some(Kind::MarkInputs(_)) => level::EXACTLY_ONCE,
+            Some(Kind::SetTopicRules(_) | Kind::Expire(_) | Kind::Carry(_)) => level::TOPIC_RULES,
             _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
             _ => 0,
         }

@@ -231,10 +231,10 @@ fn decides_fit(command: &Command) -> bool {
 
 /// The topic that a command creates, changes or deletes.
 fn topic_of(command: &Command) -> Option<&str> {
+    if let Some(settings) = command.topic_settings() {
+        return Some(&settings.topic);
+    }
     match &command.kind {
-        Some(Kind::UpsertTopic(settings) | Kind::CreateTopicIfAbsent(settings)) => {
-            Some(&settings.topic)
-        }
         Some(Kind::DeleteTopic(delete)) => Some(&delete.topic),
         _ => command.queue_begin().map(|begin| begin.topic),
     }

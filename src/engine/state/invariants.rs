@@ -63,6 +63,10 @@ impl State {
                 }),
                 "a light queue has had a message, and its positions rise",
             ),
+            Key::KeptQueue(topic, queue_id, last) => holds(
+                self.is_kept_in_order(topic, *queue_id, *last),
+                "stretches have a topic, and do not overlap",
+            ),
             Key::Transactions(piece) => self.transactions.check_piece(*piece),
             Key::RecalledTimers => {
                 let progress = self.timers.progress();

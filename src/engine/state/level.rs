@@ -17,12 +17,13 @@
 //! | 8 | the begin of a queue and the progress of a mirror are commands of their own |
 //! | 9 | the state holds the subscriptions that a member needs before a heartbeat; a group can be retired |
 //! | 10 | entries can be encrypted; a part of the log can be only in the archive; a restore is marked |
+//! | 11 | outputs name their inputs; applications name copies; retention by topic; compacted and static topics |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 10;
+pub const LEVEL: u32 = 11;
 
 /// From this level on, a topic that is created again goes on with its queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -84,3 +85,10 @@ pub const ENCRYPTION: u32 = 10;
 
 /// From this level on, a part of the log can be only in the archive, and a restore is marked in the log.
 pub const ARCHIVE: u32 = 10;
+
+/// From this level on, the state knows which inputs have their outputs, and every member knows an application's key for
+/// deduplication.
+pub const EXACTLY_ONCE: u32 = 11;
+
+/// From this level on, a topic can have its own retention, be compacted, or be static.
+pub const TOPIC_RULES: u32 = 11;

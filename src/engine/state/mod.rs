@@ -10,9 +10,11 @@ pub mod command;
 mod constructors;
 mod continued_queues;
 mod defaults;
+mod done_inputs;
 mod fit;
 mod groups;
 mod invariants;
+mod kept_queues;
 pub mod level;
 mod light_queues;
 mod locks;
@@ -29,6 +31,7 @@ mod snapshot;
 mod storage;
 mod subscriptions;
 mod timers;
+mod topic_rules;
 mod topics;
 mod transaction_pieces;
 mod transactions;
@@ -57,8 +60,10 @@ pub(crate) use self::continued_queues::QueueBegin;
 pub use self::defaults::{
     DefaultTopics, default_groups, default_topics, schedule_topic, trace_topic,
 };
+pub use self::done_inputs::{DoneInputs, InputState, MarkInputs, Pipeline, PipelineInputs};
 pub use self::fit::{Misfit, VoidEntries};
 pub use self::groups::Groups;
+pub use self::kept_queues::{Carry, Expire, KeptQueue, KeptQueues, Stretch};
 pub use self::level::LEVEL;
 pub use self::light_queues::{LIGHT_QUEUE_ID, LightQueue, LightQueues};
 pub use self::locks::{GroupLocks, LOCK_BELIEF_MS, LOCK_LIFE_MS, Locks, QueueLock};
@@ -72,6 +77,7 @@ pub use self::snapshot::{Change, SnapshotError};
 pub use self::storage::{MarkRestored, Restore, Tier};
 pub use self::subscriptions::{KeptSubscription, Subscriptions};
 pub use self::timers::{TimerPlace, TimerProgress, Timers};
+pub use self::topic_rules::{GivenRules, TopicRules};
 pub use self::topics::{Topic, Topics};
 pub use self::transactions::{Transaction, Transactions};
 
@@ -114,6 +120,8 @@ pub struct State {
     popped: Popped,
     request_modes: RequestModes,
     subscriptions: Subscriptions,
+    done_inputs: DoneInputs,
+    kept_queues: KeptQueues,
     accounts: Arc<Accounts>,
     audit: Audit,
     min_position: Position,
@@ -246,6 +254,8 @@ impl State {
                     self.storage.retain(self.min_position);
                     self.voids.forget_below(self.min_position);
                     self.retain_transactions(self.min_position);
+                    self.retain_done_inputs(self.min_position);
+                    self.retain_kept_queues(self.min_position);
                     effects.retain = Some(self.min_position);
                 }
             }
@@ -276,6 +286,10 @@ impl State {
             Some(Kind::SetRetired(command)) => self.set_retired(command),
             Some(Kind::Offload(tier)) => self.offload(tier),
             Some(Kind::MarkRestored(_)) => self.mark_restored(at),
+            Some(Kind::MarkInputs(mark)) => self.mark_inputs(at, mark),
+            Some(Kind::SetTopicRules(set)) => self.set_topic_rules(at, set, effects),
+            Some(Kind::Expire(expire)) => self.expire(expire),
+            Some(Kind::Carry(carry)) => self.carry(carry),
             Some(Kind::SetAccount(command)) => self.set_account(command),
             Some(Kind::NoteChange(record)) => self.note_change(record),
             None => panic!("{}", Misfit::Unknown),
@@ -334,6 +348,8 @@ impl State {
         self.end_popped_where(|queue| *queue.topic == *topic);
         self.forget_request_modes(|_, named| *named == *topic);
         self.forget_subscriptions_to(&name);
+        self.forget_kept_queues(&name);
+        self.forget_pipelines(|it| it.topic == topic || it.output_topic == topic);
         bump(&mut self.topics.version, self.last_store_timestamp_ms);
         self.changed.insert(Key::Topic(Arc::clone(&name)));
         effects.topics_changed.push(name);
@@ -399,6 +415,7 @@ impl State {
         self.forget_request_modes(|group, _| *group == *name);
         self.forget_subscriptions_of(&name);
         if delete.clean_offset {
+            self.forget_pipelines(|it| it.group == delete.group);
             for topic in self.offsets.remove_group(&name) {
                 self.changed.insert(Key::Offsets(Arc::clone(&name), topic));
             }
@@ -441,6 +458,7 @@ impl State {
                 continue;
             }
             self.set_offset(offset);
+            self.reopen_inputs(offset);
             let names = self.offsets.names(&offset.group, &offset.topic);
             self.offsets.stand(names.clone(), offset.queue_id, offset.offset);
             self.changed.insert(Key::Offsets(names.0.clone(), names.1.clone()));

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::command::{Command, CommandBatch, Kind};
-use super::level::{LEVEL, LIGHT_QUEUES};
+use super::level::{LEVEL, LIGHT_QUEUES, TOPIC_RULES};
 
 /// Bytes before the commands.
 pub const PREFIX_BYTES: usize = 8;
@@ -90,6 +90,19 @@ pub fn entering_light_queues(payload: &Bytes) -> Result<Vec<u32>, PayloadError> 
         _ => None,
     });
     Ok(entering.flatten().collect())
+}
+
+/// The entry's store timestamp, if its records are carried: they have their places in their queue already.
+///
+/// # Errors
+/// As [`parse`].
+pub fn carried_at_ms(payload: &Bytes) -> Result<Option<i64>, PayloadError> {
+    if level(payload) < TOPIC_RULES {
+        return Ok(None);
+    }
+    let batch = parse(payload)?.batch;
+    let carries = matches!(batch.commands[..], [Command { kind: Some(Kind::Carry(_)) }]);
+    Ok(carries.then_some(batch.store_timestamp_ms))
 }
 
 /// Where the records begin, and how many they are, without looking at the commands.

@@ -11,10 +11,12 @@ use raftmq_protocol::data_version::DataVersion;
 
 use super::State;
 use super::command::to_json;
+use super::done_inputs::Pipeline;
 use super::level::LEVEL;
 use super::locks::QueueLock;
 use super::popped::GroupQueue;
 use super::storage::Storage;
+use super::topic_rules::GivenRules;
 use super::topics::{Ended, Topic};
 
 /// The format at feature level 0. Each level has the next one, so that a program which does not know a level
@@ -43,6 +45,10 @@ pub(super) enum Key {
     LightQueuesBegin,
     Account(Arc<str>),
     Audit(u64),
+    /// With the number of a chunk, or for the rest.
+    DoneInputs(Arc<Pipeline>, Option<i64>),
+    /// With the last offset of a stretch, or for the rest.
+    KeptQueue(Arc<str>, i32, Option<i64>),
 }
 
 /// A snapshot or checkpoint that cannot be used.
@@ -122,6 +128,8 @@ struct TopicValue {
     next_offsets: Vec<i64>,
     #[prost(int64, repeated, tag = "4")]
     first_offsets: Vec<i64>,
+    #[prost(message, optional, boxed, tag = "5")]
+    given_rules: Option<Box<GivenRules>>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -194,8 +202,17 @@ impl Key {
             Key::LightQueuesBegin => vec![41],
             Key::Account(user) => [&[50], user.as_bytes()].concat(),
             Key::Audit(number) => [&[51], format!("{number:016x}").as_bytes()].concat(),
+            Key::DoneInputs(pipeline, number) => numbered(60, &pipeline.piece_name(), *number),
+            Key::KeptQueue(topic, queue_id, last) => {
+                numbered(61, &format!("{topic}\0{queue_id}"), *last)
+            }
         }
     }
+}
+
+fn numbered(kind: u8, name: &str, number: Option<i64>) -> Vec<u8> {
+    let number = number.map(|number| format!("\0{number:019}")).unwrap_or_default();
+    [&[kind], name.as_bytes(), number.as_bytes()].concat()
 }
 
 impl State {
@@ -269,7 +286,8 @@ impl State {
         let light = self.light_queues.names().map(|name| Key::LightQueue(Arc::clone(name)));
         let keys = keys.chain(light).chain([Key::LightQueuesBegin]);
         let accounts = self.accounts.iter().map(|(user, _)| Key::Account(Arc::clone(user)));
-        keys.chain(accounts).chain(self.audit.numbers().map(Key::Audit))
+        let keys = keys.chain(accounts).chain(self.audit.numbers().map(Key::Audit));
+        keys.chain(self.done_inputs.keys()).chain(self.kept_queues.keys())
     }
 
     /// Hands out the pieces changed since the last call.
@@ -301,6 +319,7 @@ impl State {
                     created_position: topic.created_position.0,
                     next_offsets: topic.queues.as_slice().to_vec(),
                     first_offsets: topic.begins.as_slice().to_vec(),
+                    given_rules: topic.given_rules.clone(),
                 };
                 value.encode_to_vec()
             }),
@@ -343,6 +362,10 @@ impl State {
             Key::LightQueuesBegin => self.light_queues.encode_begin(),
             Key::Account(user) => self.accounts.get(user).map(|account| account.encode(user)),
             Key::Audit(number) => self.audit.encode(*number),
+            Key::DoneInputs(pipeline, number) => self.done_inputs.encode(pipeline, *number),
+            Key::KeptQueue(topic, queue_id, last) => {
+                self.kept_queues.encode(topic, *queue_id, *last)
+            }
         }
     }
 
@@ -400,6 +423,7 @@ impl State {
                     created_position: Position(value.created_position),
                     queues: value.next_offsets.into(),
                     begins: value.first_offsets.into(),
+                    given_rules: value.given_rules,
                     dirty: false,
                 };
                 self.topics.by_name.insert(Arc::from(name), topic);
@@ -454,6 +478,8 @@ impl State {
                 let number = u64::from_str_radix(name, 16).map_err(decode_error)?;
                 self.audit.read(number, value).map_err(decode_error)?;
             }
+            60 => self.done_inputs.read(name, value)?,
+            61 => self.kept_queues.read(name, value)?,
             other => return Err(SnapshotError::Decode(format!("unknown kind {other}"))),
         }
         Ok(())
@@ -468,6 +494,6 @@ fn check_format(format: u32) -> Result<(), SnapshotError> {
     }
 }
 
-fn decode_error(error: impl std::fmt::Display) -> SnapshotError {
+pub(super) fn decode_error(error: impl std::fmt::Display) -> SnapshotError {
     SnapshotError::Decode(error.to_string())
 }

@@ -14,6 +14,7 @@ use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::topic::TopicConfig;
 
 use super::queues::QueueOffsets;
+use super::topic_rules::GivenRules;
 
 /// One topic.
 #[derive(Debug, Clone, PartialEq)]
@@ -26,6 +27,8 @@ pub struct Topic {
     pub queues: QueueOffsets,
     /// Where its queues began, if not at zero: behind a former topic of that name, or where a command said.
     pub(super) begins: QueueOffsets,
+    /// None for nearly all topics.
+    pub(super) given_rules: Option<Box<GivenRules>>,
     /// Changed since the last checkpoint. No part of the replicated state.
     pub(super) dirty: bool,
 }
@@ -135,6 +138,7 @@ impl Topics {
             created_position: at,
             queues: begins.clone(),
             begins,
+            given_rules: None,
             dirty: false,
         };
         self.by_name.insert(Arc::clone(name), topic);

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::data_version::DataVersion;
 use crate::fastjson::{self, BodyError, JsonBody};
 use crate::lenient;
+use crate::static_topic::RoutedMapping;
 use crate::topic::{TopicConfig, TopicFilterType};
 
 /// A topic takes about 200 bytes, so this is enough for half a million topics.
@@ -37,10 +38,10 @@ pub struct TopicConfigSerializeWrapper {
     /// Settings by topic name.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic_config_table: BTreeMap<String, TopicConfig>,
-    /// Static topics; stored unchanged.
+    /// The [`Mapping`](crate::static_topic::Mapping) of each static topic, for tools.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic_queue_mapping_detail_map: BTreeMap<String, serde_json::Value>,
-    /// Static topics; stored unchanged.
+    /// The [`RoutedMapping`] of each static topic, for name servers.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic_queue_mapping_info_map: BTreeMap<String, serde_json::Value>,
 }
@@ -109,8 +110,10 @@ impl RegisterBrokerBody {
             put_sized(&mut out, text.as_bytes());
         }
         put_sized(&mut out, serde_json::json!(self.filter_server_list).to_string().as_bytes());
-        // Static topics.
-        put_count(&mut out, 0);
+        put_count(&mut out, wrapper.topic_queue_mapping_info_map.len());
+        for mapping in wrapper.topic_queue_mapping_info_map.values() {
+            put_sized(&mut out, mapping.to_string().as_bytes());
+        }
         let mut encoder = ZlibEncoder::new(Vec::new(), Compression::fast());
         let written = encoder.write_all(&out).and_then(|()| encoder.finish());
         written.expect("memory takes all that is written").into()
@@ -139,7 +142,15 @@ impl RegisterBrokerBody {
         }
         let filter_server_list: Option<Vec<String>> =
             fastjson::decode(&sized(&mut rest)?, "list of filter servers")?;
-        // The rest describes static topics, which this name server does not support. The checksum follows it.
+        // Brokers before 5.0 end here.
+        for _ in 0..count(&mut rest).unwrap_or(0).min(topics) {
+            let text = sized(&mut rest)?;
+            let mapping: RoutedMapping = fastjson::decode(&text, "mapping of a static topic")?;
+            wrapper
+                .topic_queue_mapping_info_map
+                .insert(mapping.topic.clone(), serde_json::json!(mapping));
+        }
+        // The checksum follows the rest.
         io::copy(&mut rest, &mut io::sink())
             .map_err(|error| BodyError::Compressed(error.to_string()))?;
         Ok(Self {

@@ -72,6 +72,12 @@ fn change(view: &GroupView, command: &Command) -> Option<Change> {
             before: view.topic(&settings.topic).map(|topic| json(&*topic.config)),
             after: text(&settings.config_json),
         },
+        Kind::SetTopicRules(set) => {
+            let upsert = change(view, &Kind::UpsertTopic(set.settings.clone()).into())?;
+            // Mappings are long, and their epochs tell them apart.
+            let epoch = set.rules.mapping().map(|it| format!(", mapping of epoch {}", it.epoch));
+            Change { after: upsert.after.map(|after| after + &epoch.unwrap_or_default()), ..upsert }
+        }
         Kind::DeleteTopic(delete) => Change {
             resource: format!("Topic:{}", delete.topic),
             before: view.topic(&delete.topic).map(|topic| json(&*topic.config)),

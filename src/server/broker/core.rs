@@ -32,10 +32,12 @@ use super::current_accounts::CurrentAccounts;
 use super::disk::LogDisk;
 use super::drain::Drain;
 use super::lead::agreement::Agreement;
+use super::lead::kept_topics::KeptTopics;
 use super::lead::registrar::Registrar;
 use super::live::LiveSettings;
 use super::produce::Producing;
 use super::seen_callers::{DeniedLog, SeenUsers};
+use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
 use super::storage::Storage;
 use crate::config::{BrokerConfig, Extras};
@@ -94,6 +96,10 @@ pub struct Core {
     pub producing: Producing,
     /// The shared parts for serving consumers.
     pub consuming: Consuming,
+    /// What the leader knows of topics with a retention of their own.
+    pub kept_topics: KeptTopics,
+    /// The other groups of static topics.
+    pub static_topics: GroupAddresses,
     /// The disk that holds the log.
     pub disk: LogDisk,
     /// How full the disks are that the group needs, while this member leads.

@@ -28,7 +28,7 @@ use super::fields::{body, header};
 use super::forward::lead_or_forward;
 use super::{
     aliases, audit, auth, clients, consume, current_accounts, follower_read, lead, long_names,
-    operate, produce, repair_wait, stats,
+    operate, produce, repair_wait, static_topics, stats,
 };
 
 /// Handles the requests of clients, tools and other members to one broker.
@@ -75,6 +75,10 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
     };
     core.drain.note(command, &request.connection);
     long_names::shorten(command);
+    if let Some(logical) = static_topics::translate(core, command) {
+        auth::sent_by(command, &admitted);
+        return static_topics::serve(core, request, logical);
+    }
     let (code, duty) = (command.code, Duty::of(command.code));
     // The leader stores a send without a look at its sender, and should not pay for one.
     if duty.is_some() || !core.serving() {
@@ -82,7 +86,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
     }
     match (code, duty) {
         (request::SEND_MESSAGE | request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE, _) => {
-            produce::send::handle(core, request, &admitted.caller);
+            produce::send::handle(core, request, &admitted);
         }
         (request::PULL_MESSAGE | request::LITE_PULL_MESSAGE, _) => {
             consume::pull::handle(core, request, admitted.asker(core, code));
@@ -135,6 +139,7 @@ impl Duty {
             | request::GET_EARLIEST_MSG_STORETIME
             | request::UPDATE_AND_CREATE_TOPIC
             | request::UPDATE_AND_CREATE_TOPIC_LIST
+            | request::UPDATE_AND_CREATE_STATIC_TOPIC
             | request::DELETE_TOPIC_IN_BROKER
             | request::GET_TOPIC_STATS_INFO
             | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
@@ -361,6 +366,9 @@ async fn carry_out(
         }
         request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?).await,
         request::UPDATE_AND_CREATE_TOPIC_LIST => topic::update_all(core, body(command)?).await,
+        request::UPDATE_AND_CREATE_STATIC_TOPIC => {
+            static_topics::update(core, header(command)?, body(command)?).await
+        }
         request::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
         request::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,
         request::GET_ALL_TOPIC_CONFIG => topic::all(core),

@@ -44,12 +44,14 @@ use super::drain::Drain;
 use super::error::BrokerError;
 use super::lead::agreement::{Agreement, Distrust};
 use super::lead::duties::{self, Effects};
+use super::lead::kept_topics::KeptTopics;
 use super::lead::registrar::Registrar;
 use super::lead::{comparison, feature_level, history, name_servers, preferred_leader, retention};
 use super::live::LiveSettings;
 use super::produce::Producing;
 use super::secured::Secured;
 use super::seen_callers::{DeniedLog, SeenUsers};
+use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
 use super::{aliases, auth, disk_reserve, storage};
 use crate::config::{BrokerConfig, BrokerSettings, Extras};
@@ -259,6 +261,8 @@ impl Broker {
             admission: server.admission(),
             producing: Producing::new(address),
             consuming: Consuming::new(&config, host, long_polling, waiting_pops, lite),
+            kept_topics: KeptTopics::default(),
+            static_topics: GroupAddresses::default(),
             disk: LogDisk::new(host.disk_space()),
             client: RemotingClient::secured(
                 ClientOptions {

@@ -11,6 +11,7 @@
 //! | [`clients`] | the connected clients, and notices to consumers that their group changed |
 //! | [`lead`] | duties that no request triggers, mostly those of a leader |
 //! | [`operate`] | requests of operators |
+//! | [`static_topics`] | logical queues, which move between groups |
 //! | [`storage`] | the archive, and the keys of encryption |
 //! | [`stats`] | counters, metrics and the port for them |
 
@@ -34,6 +35,7 @@ mod error;
 mod fields;
 mod follower_read;
 mod forward;
+mod static_topics;
 mod stats;
 mod storage;
 // The simulation calls the gRPC front end without a port.

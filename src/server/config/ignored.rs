@@ -36,7 +36,6 @@ pub const PROXY_KEYS: &[IgnoredKeys] = &[TLS_ALWAYS_SO, TLS_FILE];
 pub const COSTLY_KEYS: &[&str] = &[
     "cleanFileForciblyEnable",
     "diskSpaceCleanForciblyRatio",
-    "enableCompaction",
     "encryptionKeyFile",
     "fileReservedTime",
     "flushDiskType",
@@ -55,6 +54,7 @@ pub const COSTLY_KEYS: &[&str] = &[
 const ALWAYS_ON: &[&str] = &[
     "brokerTopicEnable",
     "clusterTopicEnable",
+    "enableCompaction",
     "litePullMessageEnable",
     "messageIndexEnable",
     "notifyConsumerIdsChangedEnable",
@@ -83,7 +83,6 @@ pub(super) fn weigh(config: &BrokerConfig, properties: &Properties, remarks: &mu
                     properties.get("tieredStorageLevel").is_some_and(|it| !it.is_empty());
                 *missed = !(is_tiered && value.ends_with(".TieredMessageStore"));
             }
-            "enableCompaction" => *missed = !is_off,
             key if ALWAYS_ON.contains(&key) => *missed = is_off,
             _ => {}
         }
@@ -296,6 +295,7 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
         keys: &[
             "clusterTopicEnable",
             "brokerTopicEnable",
+            "enableCompaction",
             "notifyConsumerIdsChangedEnable",
             "realTimeNotifyConsumerChange",
             "litePullMessageEnable",
@@ -351,7 +351,6 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
             "maxMsgsNumBatch",
             "enableConsumeQueueExt",
             "bitMapLengthConsumeQueueExt",
-            "enableCompaction",
             "compactionScheduleInternal",
             "compactionThreadNum",
             "maxOffsetMapSize",

@@ -45,6 +45,20 @@ settings! {
              of a group the same value: the leader's counts.";
     }
 
+    "Exactly once" => {
+        exactly_once_bytes_max: u64 = "exactlyOnceBytesMax", "268435456", "bytes", Between(0, i64::MAX),
+            "Memory for the marks of inputs that have their outputs: at most 1.2 bits for each \
+             input that the log keeps. Above it, outputs that need more are refused.";
+    }
+
+    "Compacted topics" => {
+        compaction_live_bytes_max: u64 = "compactionLiveBytesMax", "1073741824", "bytes", Between(0, i64::MAX),
+            "When the newest messages of one topic's keys take so much, new keys and longer values \
+             are refused. The disk needs room for these bytes beside the log's.";
+        compaction_deletion_reserved_ms: i64 = "compactionDeletionReservedMs", "86400000", "ms", Between(0, i64::MAX),
+            "A message that deletes a key stays at least so long, so that consumers learn of it.";
+    }
+
     "Several disks" => {
         store_path_commit_log: Paths = "storePathCommitLog", "", "", Any,
             "Directories for new segments, with commas between; each segment goes to the emptiest. \

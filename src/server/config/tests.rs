@@ -348,7 +348,8 @@ fn a_plain_rocketmq_file_is_a_group_of_one() {
 
 #[test]
 fn keys_are_told_apart() {
-    let text = with("brokerRole=SLAVE\nenableCompaction=true\nbrokrName=x\nfrobnicate=1\na=1\na=2");
+    let text =
+        with("brokerRole=SLAVE\nenableCompaction=false\nbrokrName=x\nfrobnicate=1\na=1\na=2");
     let found = findings(&text);
     let of = |wanted: &str| {
         found.iter().find(|finding| match finding {

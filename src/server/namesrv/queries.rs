@@ -110,7 +110,9 @@ impl RouteTable {
     /// Adds queues of a topic for an operator. Queues of unknown brokers are left out.
     pub fn register_topic(&mut self, topic: &str, queues: Vec<QueueData>) {
         for data in queues {
-            if self.groups.contains_key(&data.broker_name) {
+            if let Some(group) = self.groups.get_mut(&data.broker_name) {
+                // A static topic comes with its group's whole list, so this one was made again as an ordinary topic.
+                group.mappings.remove(topic);
                 let known = self.topics.entry(topic.to_owned()).or_default();
                 known.insert(data.broker_name.clone(), data);
             }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::route::{MASTER_ID, QueueData};
+use raftmq_protocol::static_topic::RoutedMapping;
 
 use super::registration::Registration;
 
@@ -43,6 +44,8 @@ pub(super) struct Group {
     pub addresses: BTreeMap<i64, String>,
     /// The followers with an alias, as the last leader said. They outlive it, because producers need them then.
     pub alias_addresses: Vec<String>,
+    /// The mappings of its static topics.
+    pub mappings: BTreeMap<String, RoutedMapping>,
     /// Version of the leader's registration from which the queues were taken.
     pub topics_version: Option<DataVersion>,
 }

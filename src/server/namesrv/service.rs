@@ -26,6 +26,7 @@ use super::readiness::Readiness;
 use super::record::Change;
 use super::registration::Registration;
 use super::route_table::{ConnectionId, Departure, Outcome, RouteTable};
+use super::static_topics::ListedMappings;
 
 /// The field of a registration that carries the Raft term.
 pub const RAFT_TERM: &str = "raftTerm";
@@ -189,10 +190,13 @@ impl Service {
             let remark = format!("brokerAddr `{}` is not host:port", registration.broker_addr);
             return Err(Refusal::new(response::SYSTEM_ERROR, remark));
         }
+        let mut mappings = ListedMappings::default();
         if !command.body.is_empty() {
             let compressed = fields.get_bool("compressed")?.unwrap_or(false);
-            let body = RegisterBrokerBody::decode_any(&command.body, compressed)?;
-            registration = registration.with_topics(body.topic_config_serialize_wrapper);
+            let mut listed = RegisterBrokerBody::decode_any(&command.body, compressed)?
+                .topic_config_serialize_wrapper;
+            mappings = self.table.listed_mappings(&registration.broker_name, &mut listed);
+            registration = registration.with_topics(listed);
         }
         let name = registration.broker_name.clone();
         let address = registration.broker_addr.clone();
@@ -216,6 +220,7 @@ impl Service {
                 self.ended.forget(&name, &address);
                 if id == MASTER_ID {
                     self.table.set_aliases(&name, fields.get(alias::ADDRESSES).unwrap_or_default());
+                    self.table.set_mappings(&name, mappings);
                 }
                 if new_member {
                     self.readiness.member_joined(now_ms);
@@ -327,6 +332,10 @@ impl Service {
             let order =
                 self.kv.get(ORDER_TOPIC_CONFIG, &topic).map(|order| order.trim_matches(';'));
             route.order_topic_conf = order.filter(|order| !order.is_empty()).map(str::to_owned);
+        }
+        // Clients of a static topic send to the group that its mapping names, so aliases are of no use.
+        if let Some(route) = self.table.static_route(&topic, &route) {
+            return Ok(RemotingCommand::response(response::SUCCESS).with_body(route).into());
         }
         if command.ext_fields.get(alias::WITHOUT).is_none() {
             self.table.add_aliases(&topic, &mut route);

@@ -97,6 +97,12 @@ fn describe(command: &Command) -> (String, String) {
         Kind::UpsertTopic(topic) | Kind::CreateTopicIfAbsent(topic) => {
             format!("{} {}", topic.topic, String::from_utf8_lossy(&topic.config_json))
         }
+        Kind::SetTopicRules(set) => {
+            let mapping = set.rules.mapping_json.as_deref().unwrap_or_default();
+            let [config, mapping] =
+                [&set.settings.config_json[..], mapping].map(String::from_utf8_lossy);
+            format!("{} {config} {mapping}", set.settings.topic)
+        }
         Kind::UpsertGroup(group) | Kind::CreateGroupIfAbsent(group) => {
             format!("{} {}", group.group, String::from_utf8_lossy(&group.config_json))
         }

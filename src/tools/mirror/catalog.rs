@@ -11,8 +11,10 @@ use raftmq_base::output;
 use raftmq_client::ClientError;
 use raftmq_engine::DEDUP_ATTRIBUTE;
 use raftmq_protocol::attributes::{AttributeError, Attributes, OF_GROUPS, OF_TOPICS};
+use raftmq_protocol::exactly_once::GROUP_ATTRIBUTE;
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
+use raftmq_protocol::retention::RESERVE_TIME;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use tokio::task::JoinHandle;
 
@@ -149,7 +151,16 @@ fn taken_attributes<'a>(
     attributes: &'a BTreeMap<String, String>,
 ) -> impl Iterator<Item = (&'a String, &'a String)> {
     attributes.iter().filter(move |(key, value)| match known.check(key, value) {
-        Ok(()) => target.is_raftmq || *key != DEDUP_ATTRIBUTE,
+        Ok(()) if target.is_raftmq && *key == RESERVE_TIME => {
+            // At the source it may have no effect, or mean only the tiered store.
+            tracing::warn!(
+                name,
+                value,
+                "reserve.time is not copied: set it at the target if it is to count there"
+            );
+            false
+        }
+        Ok(()) => target.is_raftmq || ![DEDUP_ATTRIBUTE, GROUP_ATTRIBUTE].contains(&key.as_str()),
         Err(AttributeError::NoEffect { .. }) if !target.is_raftmq => true,
         Err(error) => {
             tracing::warn!(name, %error, "an attribute is not copied");

@@ -40,7 +40,7 @@ fn fields_of(code: i32) -> &'static str {
         29..=32 | 321 => "topic queueId timestamp=0 index=0 consumerGroup",
         35 => "clientID consumerGroup producerGroup",
         38 | 203 | 204 | 208 | 307 => "consumerGroup producerGroup clientId topic topicList",
-        17 => {
+        17 | 513 => {
             "topic defaultTopic readQueueNums=2 writeQueueNums=2 perm=6 topicFilterType=SINGLE_TAG"
         }
         105 | 202 | 215..=217 | 300 | 351 => "topic",
@@ -165,6 +165,7 @@ impl Draw<'_> {
 
     fn properties(&mut self) -> String {
         let tenants = self.tenants;
+        let (at, id) = self.one(&tenants.inputs);
         let mut pairs = vec![
             ("REAL_TOPIC", self.topic()),
             ("RETRY_TOPIC", self.topic()),
@@ -175,6 +176,8 @@ impl Draw<'_> {
             ("REAL_QID", "0".into()),
             ("TIMER_DELAY_MS", "1".into()),
             ("DELAY", "1".into()),
+            ("RAFTMQ_OUTPUT_OF", format!("{}:{GROUP}:{at}:{id}", self.group())),
+            ("RAFTMQ_FIRST_PLACE", format!("{}:0:0:{at}:{GROUP}", self.topic())),
         ];
         pairs.retain(|_| self.dice.one_in(5));
         properties(&Vec::from_iter(pairs.iter().map(|(name, value)| (*name, &**value))))
@@ -287,6 +290,10 @@ impl Draw<'_> {
             18 => {
                 json!({"topicConfigList": [{"topicName": topic, "readQueueNums": 2, "writeQueueNums": 2, "perm": 6}]})
             }
+            513 => json!({
+                "bname": GROUP, "epoch": 1, "scope": "__global__", "topic": self.tenants.topics[3], "totalQueues": 1,
+                "hostedQueues": {"0": [{"bname": GROUP}]},
+            }),
             200 => json!({"groupName": group, "retryMaxTimes": 1}),
             225 => json!({"groupConfigList": [{"groupName": group, "retryMaxTimes": 2}]}),
             217 => {

@@ -215,3 +215,38 @@ fn control_characters_of_a_message_do_not_reach_the_terminal() {
         );
     }
 }
+
+/// A mark hides the real output, so only who may consume an input as its group can set one.
+#[test]
+fn nobody_marks_the_inputs_of_another_group_or_topic() {
+    let site = site(1, &["-r Topic:News,Group:g -a Pub,Sub"]);
+    ["g", "other"]
+        .iter()
+        .for_each(|group| drop(site.order(&format!("updateSubGroup -c RaftCluster -g {group}"))));
+    site.order("updateTopic -c RaftCluster -t %RETRY%g -r 1 -w 1");
+    let mut broker = Remoting::to(site.broker(0));
+    let mut send = |signer, topic: &str, pairs: &[(&str, &str)]| {
+        broker.call(signer, request::SEND_MESSAGE_V2, sending(topic, &properties(pairs)), b"body")
+    };
+    let named = |group: &str, sent: &Frame| {
+        format!(
+            "{group}:{GROUP}:{}:{}",
+            position(&sent.fields["msgId"]),
+            sent.fields["transactionId"]
+        )
+    };
+    let (pay, news) = (send(ROOT, "Pay", &[]), send(ROOT, "News", &[]));
+    let place = format!("Pay:0:0:{}:{GROUP}", position(&pay.fields["msgId"]));
+    let forged = send(ANN, "%RETRY%g", &[("RAFTMQ_FIRST_PLACE", &place), ("RETRY_TOPIC", "News")]);
+    assert_eq!(forged.code, 0, "{forged:?}");
+    for name in [named("other", &news), named("g", &pay), named("g", &forged)] {
+        let refused = send(ANN, "News", &[("RAFTMQ_OUTPUT_OF", &name)]);
+        assert_eq!(refused.code, response::NO_PERMISSION, "{name}: {refused:?}");
+    }
+    for (signer, name) in
+        [(ANN, named("g", &news)), (ROOT, named("other", &news)), (ROOT, named("g", &pay))]
+    {
+        let stored = send(signer, "News", &[("RAFTMQ_OUTPUT_OF", &name)]);
+        assert!(stored.code == 0 && stored.fields["queueOffset"] != "-1", "{name}: {stored:?}");
+    }
+}

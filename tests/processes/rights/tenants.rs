@@ -48,6 +48,8 @@ pub struct Tenants {
     pub users: [String; 2],
     /// The ids of all messages, and their offsets in the queues in which they were stored.
     pub stored: Vec<(String, i64)>,
+    /// The position and the unique key of each message, by which an output names it.
+    pub inputs: Vec<(i64, String)>,
     pub halves: Vec<Half>,
     pub recall_handles: Vec<String>,
     /// The receipt handle of the first message of the first topic, which the first group has popped.
@@ -106,6 +108,7 @@ impl Tenants {
             holder: name("holder"),
             users: ["other", "new"].map(name),
             stored: Vec::new(),
+            inputs: Vec::new(),
             halves: Vec::new(),
             recall_handles: Vec::new(),
             receipt: String::new(),
@@ -196,6 +199,7 @@ impl Tenants {
         let sent = self.order(request::SEND_MESSAGE_V2, sending(topic, &text), marker.text());
         self.stored
             .push((sent.fields["msgId"].clone(), sent.fields["queueOffset"].parse().unwrap()));
+        self.inputs.push((position(&sent.fields["msgId"]), sent.fields["transactionId"].clone()));
         sent
     }
 

@@ -113,7 +113,7 @@ impl ExtentFile {
                 term: Term(be_u64(header, 68)),
                 position: Position(be_u64(header, 76)),
             },
-            store_times_ms: (count(3) > 0).then_some(times),
+            store_times_ms: (count(3) > 0 || count(4) > 0).then_some(times),
             topics,
             names,
             runs,

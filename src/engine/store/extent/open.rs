@@ -89,12 +89,16 @@ impl OpenExtent {
             size: record.size,
             tag_hash: record.tag_hash(&indexed),
         };
-        let topic = self.append(record.topic, record.queue_id, record.queue_offset, unit);
+        let seed = if record.is_carried() {
+            topic_seed(record.topic)
+        } else {
+            let topic = self.append(record.topic, record.queue_id, record.queue_offset, unit);
+            self.topics[topic as usize].seed
+        };
         let stored_ms = record.store_timestamp_ms;
         let (first_ms, last_ms) = self.store_times_ms.unwrap_or((stored_ms, stored_ms));
         self.store_times_ms = Some((first_ms.min(stored_ms), last_ms.max(stored_ms)));
         if indexed.unique_key.is_some() || indexed.keys.is_some() {
-            let seed = self.topics[topic as usize].seed;
             let distance = record.position.0 - self.start;
             for key in indexed.each_key().chain(indexed.unique_key) {
                 self.keys.push(u64::from(key_hash(seed, key)) << 32 | distance);

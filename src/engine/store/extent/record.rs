@@ -14,6 +14,9 @@ use raftmq_protocol::timer;
 
 use crate::store::StoreError;
 
+/// Stands for the queue of a carried record, which has its place in its queue already.
+const CARRIED_QUEUE_ID: i32 = i32::MIN;
+
 /// The indexed facts of one record.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordFacts<'a> {
@@ -56,6 +59,17 @@ impl<'a> RecordFacts<'a> {
             properties: record.properties,
             enters_light_queues: false,
         })
+    }
+
+    /// The facts of a record that an entry of this time carries. Only its keys are indexed, under that time, because
+    /// the times of extents tell retention how old the log is.
+    pub(super) fn carried_at(self, store_timestamp_ms: i64) -> RecordFacts<'a> {
+        RecordFacts { queue_id: CARRIED_QUEUE_ID, store_timestamp_ms, ..self }
+    }
+
+    /// Whether the record was stored again under its offset.
+    pub fn is_carried(&self) -> bool {
+        self.queue_id == CARRIED_QUEUE_ID
     }
 
     /// The light queues that the record entered, and its offset in each.

@@ -483,8 +483,11 @@ pub(super) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, Store
     if at != entry.payload.len() {
         return Err(bad(entry.payload_position, "bytes behind its last record".to_owned()));
     }
-    let light = payload::entering_light_queues(&entry.payload)
-        .map_err(|error| bad(entry.payload_position, error.to_string()))?;
+    let undecoded = |error: payload::PayloadError| bad(entry.payload_position, error.to_string());
+    if let Some(at_ms) = payload::carried_at_ms(&entry.payload).map_err(undecoded)? {
+        return Ok(records.into_iter().map(|record| record.carried_at(at_ms)).collect());
+    }
+    let light = payload::entering_light_queues(&entry.payload).map_err(undecoded)?;
     for number in light {
         if let Some(record) = records.get_mut(number as usize) {
             record.enters_light_queues = true;

@@ -57,13 +57,7 @@ impl CatchUp {
 
     /// The time at which a reader may read that many bytes; none if it may read at once. A reader that does not wait
     /// until then has no turn, and others go on without it.
-    pub(super) fn turn(
-        &self,
-        now: Instant,
-        sent: Totals,
-        bytes: usize,
-        waits: bool,
-    ) -> Option<Instant> {
+    pub fn turn(&self, now: Instant, sent: Totals, bytes: usize, waits: bool) -> Option<Instant> {
         let mut turns = self.turns.lock();
         let passed = now.saturating_duration_since(turns.window_began);
         if passed >= WINDOW {

@@ -60,7 +60,7 @@ pub struct Consuming {
     /// Where the queues stand that are consumed in order.
     pub standstills: stuck::Standstills,
     /// Limits the reads of consumers that are far behind.
-    catch_up: CatchUp,
+    pub catch_up: CatchUp,
     /// Permits for backward commits, which wait for a moment.
     commits_back: Arc<Semaphore>,
     /// A message within this distance of the log's end counts as recent, because memory is assumed to hold it.

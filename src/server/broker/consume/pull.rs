@@ -72,6 +72,10 @@ pub fn handle(core: &Arc<Core>, request: Request, asker: Asker) {
         }
         // A removed member gets no more messages, and clients may keep its address for half a minute.
         Ok(_) if !core.serving() && !core.is_member() => refused(core, request, asker, no_leader()),
+        // The consumer would be moved past messages that the leader has.
+        Ok(checked) if !core.serving() && lacks_carried(core, &checked.topic) => {
+            refused(core, request, asker, no_leader());
+        }
         Ok(mut checked) => {
             let connection_id = request.connection.id();
             let reset = checked.reset.take();
@@ -97,6 +101,11 @@ pub fn handle(core: &Arc<Core>, request: Request, asker: Asker) {
         }
         Err(failure) => refused(core, request, asker, failure),
     }
+}
+
+fn lacks_carried(core: &Core, topic: &str) -> bool {
+    core.view.rules(topic).is_some_and(|rules| rules.has_own_retention())
+        && core.view.lacks_kept_log()
 }
 
 /// The present offset of a group that was reset, if this consumer may not know of the reset.

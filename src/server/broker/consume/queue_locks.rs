@@ -18,6 +18,7 @@ use raftmq_engine::state::{Command, LOCK_BELIEF_MS, QueueLock, QueueName};
 use raftmq_protocol::body::{LockBatchRequest, LockBatchResponse};
 use raftmq_protocol::names;
 use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::static_topic::LOGICAL_BROKER_PREFIX;
 use tokio::time::{Duration, sleep};
 
 use crate::broker::answer::Failure;
@@ -176,6 +177,11 @@ fn name(queue: &MessageQueue) -> QueueName {
 /// Whether there is such a queue that can be locked. A light queue cannot.
 fn exists(core: &Core, queue: &MessageQueue) -> bool {
     let topic = name(queue).topic;
+    if queue.broker_name.starts_with(LOGICAL_BROKER_PREFIX) {
+        let rules = core.view.rules(&topic);
+        let mapping = rules.as_ref().and_then(|rules| rules.mapping.as_ref());
+        return mapping.is_some_and(|it| it.led_items(queue.queue_id).is_some());
+    }
     let queues =
         core.view.with_state(|state| Some(state.topics().get(&topic)?.config.queue_nums()));
     queues.is_some_and(|queues| (0..queues).contains(&queue.queue_id))

@@ -13,6 +13,7 @@ use raftmq_replication::machine::{Refusal, name_of};
 use tokio::time::{Duration, Instant, interval, sleep};
 
 use super::feature_level;
+use super::kept_topics;
 use super::registrar::Registrar;
 use super::revival;
 use super::schedule;
@@ -135,6 +136,8 @@ pub async fn follow_role(core: Arc<Core>) {
             if serving && (!served || term != before.2) {
                 tokio::spawn(feature_level::begin(core.clone(), term));
                 tokio::spawn(bootstrap(core.clone(), term));
+                tokio::spawn(kept_topics::follow_keys(core.clone(), term));
+                tokio::spawn(after_quiet(core.clone(), term, kept_topics::expire));
                 tokio::spawn(after_quiet(core.clone(), term, schedule::deliver));
                 tokio::spawn(after_quiet(core.clone(), term, revival::revive));
                 tokio::spawn(after_quiet(core.clone(), term, timers::deliver));
@@ -155,7 +158,7 @@ pub async fn follow_role(core: Arc<Core>) {
     }
 }
 
-/// Runs a duty that adds messages to queues. After a restore it waits as producers do.
+/// Runs a duty that adds messages to queues, or removes some. After a restore it waits as producers do.
 async fn after_quiet<F: Future<Output = ()>>(
     core: Arc<Core>,
     term: raft_log::Term,

@@ -6,6 +6,7 @@ pub mod due;
 pub mod duties;
 pub mod feature_level;
 pub mod history;
+pub mod kept_topics;
 pub mod members;
 pub mod name_servers;
 mod old_timers;

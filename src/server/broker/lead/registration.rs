@@ -166,14 +166,18 @@ async fn has_topics(core: &Core, address: &str) -> Result<bool, String> {
 fn flagged(core: &Core) -> BTreeSet<Arc<str>> {
     let (topics, _) = core.view.topics();
     let flagged = topics.into_iter().filter(|topic| topic.config.topic_sys_flag != 0);
-    flagged.map(|topic| topic.name).collect()
+    flagged.map(|topic| topic.name).filter(|topic| !is_static(core, topic)).collect()
 }
 
-/// Sends single topics. False if that is not enough: a topic was deleted, or the name server does not support such
-/// requests.
+fn is_static(core: &Core, topic: &str) -> bool {
+    core.view.rules(topic).is_some_and(|rules| rules.mapping.is_some())
+}
+
+/// Sends single topics. False if that is not enough: a topic was deleted or has a mapping, or the name server does not
+/// support such requests.
 async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Result<bool, String> {
     let known: Vec<_> = topics.iter().map_while(|topic| core.view.topic(topic)).collect();
-    if known.len() < topics.len() {
+    if known.len() < topics.len() || topics.iter().any(|topic| is_static(core, topic)) {
         return Ok(false);
     }
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);

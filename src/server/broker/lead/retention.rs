@@ -15,6 +15,7 @@
 //!   it applies the entry.
 //! - No waiting message is removed, however full the disk is. Timers and half messages are stored again first. Delayed
 //!   messages and messages in flight keep their segment until they have left it.
+//! - Messages that their topic keeps for longer are [carried](kept_topics) first.
 
 mod tiered;
 mod waiting;
@@ -30,7 +31,8 @@ use raftmq_replication::GroupDisks;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{old_timers, transactions};
+pub(super) use self::waiting::in_flight;
+use super::{kept_topics, old_timers, transactions};
 use crate::broker::core::Core;
 use crate::config::BrokerConfig;
 
@@ -235,6 +237,9 @@ async fn poll<D: Disk>(
         }
         return false;
     }
+    let Some((position, _turn)) = kept_topics::carry_below(core, position).await else {
+        return false;
+    };
     if !store_again(core, position).await {
         return false;
     }
@@ -299,7 +304,7 @@ fn choose<D: Disk>(
     (position > core.view.min_position()).then_some(choice)
 }
 
-fn reserved_ms(hours: u64) -> i64 {
+pub(super) fn reserved_ms(hours: u64) -> i64 {
     i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(HOUR_MS)
 }
 

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use raft_log::{Position, Term};
 use raftmq_engine::state::AckedBatch;
 use raftmq_engine::store::StoreError;
-use raftmq_engine::{Advance, DueMessages, FetchLimits, NewMessage, Revival};
+use raftmq_engine::{Advance, DueMessages, FetchLimits, FetchStatus, NewMessage, Revival};
 use raftmq_protocol::names;
 use raftmq_protocol::properties::{self, FIRST_POP_TIME, PROPERTIES_BYTES_MAX, RETRY_TOPIC};
 use raftmq_protocol::record::RecordView;
@@ -151,7 +151,12 @@ fn fetch(core: &Core, batch: &AckedBatch, offset: i64) -> Result<Option<Bytes>, 
     if offset < core.view.min_offset(topic, queue_id)? {
         return Ok(None);
     }
-    let stored = core.view.fetch(topic, queue_id, offset, ONE_MESSAGE, None)?.records;
+    let fetched = core.view.fetch(topic, queue_id, offset, ONE_MESSAGE, None)?;
+    if fetched.status == FetchStatus::NoMatchedMessage || fetched.next_begin_offset > offset + 1 {
+        // Compaction has removed it, so a newer message of its key follows.
+        return Ok(None);
+    }
+    let stored = fetched.records;
     let record = RecordView::parse(&stored).ok();
     if record.as_ref().is_some_and(|record| is_intact(record, topic, offset)) {
         return Ok(Some(stored));
@@ -177,8 +182,8 @@ async fn propose(core: &Core, revived: Revived, due_ms: i64) -> Duration {
     if lost > 0 {
         tracing::warn!(
             lost,
-            "popped messages were deleted before they were acknowledged; raise fileReservedTime above the longest \
-             invisible time"
+            "popped messages were deleted or compacted away before they were acknowledged; raise fileReservedTime \
+             above the longest invisible time"
         );
     }
     Duration::ZERO

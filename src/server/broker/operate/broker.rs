@@ -9,6 +9,7 @@ use raftmq_protocol::attributes::OF_TOPICS;
 use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus};
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::names;
+use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::MASTER_ID;
 use raftmq_replication::machine::Refusal;
 use raftmq_replication::{MemberName, ReplicaStatus};
@@ -189,13 +190,22 @@ pub async fn runtime_info(core: &Core) -> Outcome {
 
 /// The first attributes without effect that topics got from an earlier release or an import, as `topic:key`.
 fn ignored_attributes(core: &Core) -> String {
+    let rules = core.view.all_rules();
     core.view.with_state(|state| {
+        let unconfirmed = state.topics().iter().flat_map(|(name, topic)| {
+            let rules = rules.get(name);
+            let time = topic.config.reserve_ms() != rules.and_then(|rules| rules.reserve_ms);
+            let policy =
+                topic.config.is_compacted() != rules.is_some_and(|rules| rules.is_compacted);
+            let keys = [time.then_some(RESERVE_TIME), policy.then_some(CLEANUP_POLICY)];
+            keys.into_iter().flatten().map(move |key| format!("{name}:{key}"))
+        });
         let ignored = state.topics().iter().flat_map(|(name, topic)| {
             let attributes = topic.config.attributes.iter();
             let ignored = attributes.filter(|(key, value)| OF_TOPICS.check(key, value).is_err());
             ignored.map(move |(key, _)| format!("{name}:{key}"))
         });
-        Vec::from_iter(ignored.take(IGNORED_ATTRIBUTES_MAX)).join(",")
+        Vec::from_iter(unconfirmed.chain(ignored).take(IGNORED_ATTRIBUTES_MAX)).join(",")
     })
 }
 

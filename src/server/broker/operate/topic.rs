@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use futures_util::future::try_join_all;
-use raftmq_engine::state::{Command, CommittedOffset, level};
+use futures_util::future::{OptionFuture, try_join_all};
+use raftmq_engine::state::{Command, CommittedOffset, GivenRules, level};
 use raftmq_engine::{DEDUP_ATTRIBUTE, may_deduplicate};
 use raftmq_net::remoting::header::CreateTopicHeader;
 use raftmq_protocol::attributes::OF_TOPICS;
@@ -16,8 +16,11 @@ use raftmq_protocol::body::{
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::names;
 use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::TopicList;
 use raftmq_protocol::topic::{TopicConfig, TopicFilterType, permission};
+use serde_json::json;
+use tokio::sync::MutexGuard;
 
 use super::attributes::{self, Attributes};
 use crate::broker::answer::{Failure, Outcome, success, success_json, success_with};
@@ -34,8 +37,13 @@ const PERMISSION_MAX: i32 =
 
 /// Creates a topic or changes its settings.
 pub async fn update(core: &Core, wanted: CreateTopicHeader) -> Outcome {
-    let config = config(core, wanted)?;
-    store(core, &config).await?;
+    let turn =
+        turn_for(core, [&*wanted.topic], wanted.attributes.as_deref().is_some_and(names_rule))
+            .await;
+    let (config, rules) = changed(core, wanted)?;
+    check(core, &config, &rules)?;
+    store(core, &config, rules).await?;
+    drop(turn);
     core.registrar.tell_topics_now(&[config.topic_name.as_str().into()]).await;
     Ok(success())
 }
@@ -48,6 +56,10 @@ pub async fn update_all(core: &Core, list: TopicConfigList) -> Outcome {
         let remark = format!("the request has {count} topics, but at most {LIST_MAX} are allowed");
         return Err(Failure::invalid(remark));
     }
+    let wanted = &list.topic_config_list;
+    let may_get_rules =
+        wanted.iter().flat_map(|config| config.attributes.keys()).any(|key| names_rule(key));
+    let turn = turn_for(core, wanted.iter().map(|config| &*config.topic_name), may_get_rules).await;
     let mut configs = Vec::with_capacity(count);
     for mut config in list.topic_config_list {
         let changes = std::mem::take(&mut config.attributes);
@@ -56,18 +68,44 @@ pub async fn update_all(core: &Core, list: TopicConfigList) -> Outcome {
             known_attributes(core, &config.topic_name),
             &changes,
         )?;
-        check(core, &config)?;
-        configs.push(config);
+        let rules = confirmed(&config, |key| changes.contains_key(&format!("+{key}")));
+        check(core, &config, &rules)?;
+        configs.push((config, rules));
     }
-    try_join_all(configs.iter().map(|config| store(core, config))).await?;
+    try_join_all(configs.iter().map(|(config, rules)| store(core, config, rules.clone()))).await?;
+    drop(turn);
     let topics: Vec<Arc<str>> =
-        configs.iter().map(|topic| topic.topic_name.as_str().into()).collect();
+        configs.iter().map(|(topic, _)| topic.topic_name.as_str().into()).collect();
     core.registrar.tell_topics_now(&topics).await;
     Ok(success())
 }
 
-async fn store(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
-    core.propose(Command::upsert_topic(config)).await?;
+fn names_rule(changes: &str) -> bool {
+    changes.contains(RESERVE_TIME) || changes.contains(CLEANUP_POLICY)
+}
+
+/// Waits for the turn to change rules, if these topics have some or may get some.
+fn turn_for<'a>(
+    core: &Core,
+    topics: impl IntoIterator<Item = &'a str>,
+    may_get_rules: bool,
+) -> OptionFuture<impl Future<Output = MutexGuard<'_, ()>>> {
+    let is_needed =
+        may_get_rules || topics.into_iter().any(|topic| core.view.rules(topic).is_some());
+    is_needed.then(|| core.kept_topics.turn.lock()).into()
+}
+
+/// The attributes that count from now on, because a request has named them.
+fn confirmed(config: &TopicConfig, is_named: impl Fn(&str) -> bool) -> GivenRules {
+    GivenRules {
+        confirms_reserve_time: config.reserve_ms().is_some() && is_named(RESERVE_TIME),
+        confirms_cleanup_policy: config.is_compacted() && is_named(CLEANUP_POLICY),
+        mapping_json: None,
+    }
+}
+
+async fn store(core: &Core, config: &TopicConfig, rules: GivenRules) -> Result<(), Failure> {
+    core.propose(Command::upsert_topic_with(config, rules)).await?;
     tracing::info!(
         topic = config.topic_name,
         perm = config.perm,
@@ -78,7 +116,11 @@ async fn store(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
     Ok(())
 }
 
-fn config(core: &Core, wanted: CreateTopicHeader) -> Result<TopicConfig, Failure> {
+/// The settings of a topic after a request, and the attributes that the request confirms.
+pub fn changed(
+    core: &Core,
+    wanted: CreateTopicHeader,
+) -> Result<(TopicConfig, GivenRules), Failure> {
     let known = known_attributes(core, &wanted.topic);
     let changes = wanted.attributes.unwrap_or_default();
     let config = TopicConfig {
@@ -92,19 +134,43 @@ fn config(core: &Core, wanted: CreateTopicHeader) -> Result<TopicConfig, Failure
         topic_name: wanted.topic,
         topic_sys_flag: wanted.topic_sys_flag,
     };
-    check(core, &config)?;
-    Ok(config)
+    let is_named =
+        |key: &str| changes.split(',').any(|it| it.trim().starts_with(&format!("+{key}=")));
+    let rules = confirmed(&config, is_named);
+    Ok((config, rules))
 }
 
 fn known_attributes(core: &Core, topic: &str) -> Attributes {
     core.view.topic(topic).map(|known| known.config.attributes.clone()).unwrap_or_default()
 }
 
-/// Checks the settings of a topic.
-fn check(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
+/// Checks the settings of a topic whose mapping stays as it is, if it has one.
+fn check(core: &Core, config: &TopicConfig, given: &GivenRules) -> Result<(), Failure> {
+    check_settings(core, config, given)?;
+    match core.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
+        Some(_) if config.has_priorities() => {
+            Err(Failure::invalid("a static topic cannot have priorities"))
+        }
+        Some(mapping) => mapping
+            .check(config.read_queue_nums.min(config.write_queue_nums))
+            .map_err(Failure::invalid),
+        None if config.queue_nums() == 0 => {
+            Err(Failure::invalid("a topic needs at least one queue"))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Checks what holds for ordinary and for static topics.
+pub fn check_settings(
+    core: &Core,
+    config: &TopicConfig,
+    given: &GivenRules,
+) -> Result<(), Failure> {
     refuse_system_topic(&config.topic_name, names::is_system_topic)?;
     refuse_light_queue(core, &config.topic_name)?;
     check_dedup(core, config)?;
+    check_retention(core, config, given)?;
     let (read_queue_nums, write_queue_nums) = (config.read_queue_nums, config.write_queue_nums);
     for (name, queue_nums) in
         [("readQueueNums", read_queue_nums), ("writeQueueNums", write_queue_nums)]
@@ -113,9 +179,6 @@ fn check(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
             let remark = format!("{name} is {queue_nums}, but must be from 0 to {QUEUES_MAX}");
             return Err(Failure::invalid(remark));
         }
-    }
-    if read_queue_nums.max(write_queue_nums) == 0 {
-        return Err(Failure::invalid("a topic needs at least one queue"));
     }
     let perm = config.perm;
     if !(0..=PERMISSION_MAX).contains(&perm) {
@@ -137,6 +200,27 @@ fn check_dedup(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
         }
         _ => Ok(()),
     }
+}
+
+/// Checks the attributes that a request confirms.
+fn check_retention(core: &Core, config: &TopicConfig, given: &GivenRules) -> Result<(), Failure> {
+    if !given.confirms_reserve_time && !given.confirms_cleanup_policy {
+        return Ok(());
+    }
+    feature_level::require(core.view.level(), level::TOPIC_RULES, "a topic's own retention")?;
+    let is_for_queues =
+        config.has_lite_topics() || config.has_priorities() || !may_deduplicate(&config.topic_name);
+    let remark = match config.is_compacted() {
+        true if config.reserve_ms().is_some() => {
+            "a compacted topic keeps its keys for ever: remove reserve.time"
+        }
+        true if is_for_queues => "retry, dead letter, lite and priority topics cannot be compacted",
+        _ if config.has_lite_topics() => {
+            "lite topics are kept as long as the log: remove reserve.time"
+        }
+        _ => return Ok(()),
+    };
+    Err(Failure::invalid(remark))
 }
 
 fn refuse_system_topic(topic: &str, is_system: impl Fn(&str) -> bool) -> Result<(), Failure> {
@@ -262,7 +346,11 @@ pub async fn stats(core: &Core, topic: &str) -> Outcome {
 
 /// The settings of all topics.
 pub fn all(core: &Core) -> Outcome {
-    let wrapper = core.topic_table();
+    let mut wrapper = core.topic_table();
+    for (topic, rules) in core.view.all_rules() {
+        let mapping = rules.mapping.as_ref().map(|mapping| (topic.to_string(), json!(mapping)));
+        wrapper.topic_queue_mapping_detail_map.extend(mapping);
+    }
     let mut answer = success_with(wrapper.encode());
     answer.ext_fields.insert("totalTopicNum", wrapper.topic_config_table.len());
     Ok(answer)
@@ -271,7 +359,13 @@ pub fn all(core: &Core) -> Outcome {
 /// The settings of one topic.
 pub fn one(core: &Core, topic: &str) -> Outcome {
     let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
-    Ok(success_with(known.config.encode()))
+    let rules = core.view.rules(topic);
+    let Some(mapping) = rules.as_ref().and_then(|rules| rules.mapping.as_ref()) else {
+        return Ok(success_with(known.config.encode()));
+    };
+    let mut config = json!(*known.config);
+    config["mappingDetail"] = json!(mapping);
+    success_json(&config)
 }
 
 /// The system topics.
@@ -310,8 +404,13 @@ impl Core {
             let topic_name = self.whole_topic(&topic.name).into_owned();
             (topic_name.clone(), TopicConfig { topic_name, ..(*topic.config).clone() })
         });
+        // After the topics, so that their version is never newer than a mapping.
+        let routed = self.view.all_rules().into_iter().filter_map(|(topic, rules)| {
+            Some((topic.to_string(), json!(rules.mapping.as_ref()?.for_route())))
+        });
         TopicConfigSerializeWrapper {
             data_version: version,
+            topic_queue_mapping_info_map: routed.collect(),
             topic_config_table: named.collect(),
             ..TopicConfigSerializeWrapper::default()
         }

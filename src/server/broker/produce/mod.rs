@@ -4,12 +4,14 @@ pub mod delayed;
 pub mod ended_transaction;
 pub mod light_queues;
 pub(crate) mod mirrored;
+mod outputs;
 pub mod priority;
 pub mod recall;
 pub mod reply;
 pub mod send;
 pub mod send_back;
 pub mod timers;
+pub mod topic_rules;
 pub mod transactions;
 
 use std::net::SocketAddr;

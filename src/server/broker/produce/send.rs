@@ -6,24 +6,26 @@
 //! Invariant: success is answered only for messages that are committed and applied. If the outcome is unknown, the
 //! answer has a code on which clients send again.
 
+use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use raftmq_engine::access::Caller;
+use raftmq_engine::access::Asker;
 use raftmq_engine::state::level;
 use raftmq_engine::{
-    KeyedProposal, MessageKey, MessagesProposal, NewMessage, PlacedMessage, Proposal, SendOutcome,
-    SendReply, Stored, TransactionChange, TransactionOutcome, TransactionProposal, deduplicates,
+    Input, KeyedProposal, MessageKey, MessagesProposal, NewMessage, OutputsProposal, PlacedMessage,
+    Proposal, SendOutcome, SendReply, Stored, TransactionChange, TransactionOutcome,
+    TransactionProposal, deduplicates,
 };
 use raftmq_net::remoting::header::SendHeader;
 use raftmq_net::remoting::{ExtFields, ExtValue, ExtWriter, RemotingCommand, Request};
-use raftmq_protocol::batch;
 use raftmq_protocol::code::response;
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::names::{self, REGION};
 use raftmq_protocol::properties::{self, ORIGIN_GROUP, POP_CK, PROPERTIES_BYTES_MAX};
 use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_protocol::{batch, exactly_once};
 use raftmq_replication::machine::Refusal;
 use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
@@ -31,17 +33,21 @@ use tokio::time::Instant;
 
 use super::delayed::{self, Place};
 use super::light_queues;
+use super::outputs;
 use super::priority;
 use super::recall;
 use super::reply;
 use super::timers;
+use super::topic_rules::{self, LogicalQueue};
 use super::transactions;
 use crate::broker::answer::{Failure, Outcome, refuse, success};
+use crate::broker::auth::{self, Admitted};
 use crate::broker::consume::offsets::check_queue;
 use crate::broker::consume::retry_owner;
 use crate::broker::core::Core;
 use crate::broker::forward::{self, hand_over};
 use crate::broker::lead::feature_level;
+use crate::broker::{repair_wait, static_topics};
 
 /// The most messages in one batch.
 const BATCH_MESSAGES_MAX: usize = 65_536;
@@ -60,25 +66,37 @@ pub struct Sending<'a> {
     pub body: &'a Bytes,
     /// The address of the producer.
     pub born_host: SocketAddr,
+    /// The queue as the producer knows it, if the topic is static.
+    logical: Option<LogicalQueue>,
 }
 
 impl<'a> Sending<'a> {
-    fn read(command: &'a RemotingCommand, peer: SocketAddr) -> Result<Sending<'a>, Failure> {
+    fn read(
+        core: &Core,
+        command: &'a RemotingCommand,
+        peer: SocketAddr,
+    ) -> Result<Sending<'a>, Failure> {
         let header = SendHeader::decode(command.code, &command.ext_fields)?;
         let born_host = forward::born_host(command, peer);
-        Ok(Sending { header, body: &command.body, born_host })
+        let logical =
+            core.view.has_rules().then(|| static_topics::logical_queue(command)).flatten();
+        Ok(Sending { header, body: &command.body, born_host, logical })
     }
 }
+
+type Messages = SmallVec<[NewMessage; 1]>;
 
 /// A send that has passed all checks.
 pub struct Checked {
     topic: Arc<str>,
     create_topics: Vec<Arc<TopicConfig>>,
-    messages: SmallVec<[NewMessage; 1]>,
+    messages: Messages,
     queue_id: i32,
     keyed: Option<Keyed>,
     /// The change that opens a transaction, if this is a half message.
     opens: Option<TransactionChange>,
+    /// The input of each message; empty unless one is an output.
+    inputs: Vec<Option<Input>>,
     told: Told,
 }
 
@@ -87,24 +105,6 @@ struct Keyed {
     /// The topic to which the messages were sent, even if they wait elsewhere.
     topic: Arc<str>,
     keys: Vec<MessageKey>,
-}
-
-impl Checked {
-    /// Messages that go to their queue at once.
-    fn at_once(
-        topic: Arc<str>,
-        create_topics: Vec<Arc<TopicConfig>>,
-        messages: SmallVec<[NewMessage; 1]>,
-        queue_id: i32,
-        keyed: Option<Keyed>,
-    ) -> Checked {
-        let told = Told::default();
-        Checked { topic, create_topics, messages, queue_id, keyed, opens: None, told }
-    }
-
-    fn told(self, told: Told) -> Checked {
-        Checked { told, ..self }
-    }
 }
 
 /// The text of a unique key. Those of official clients need no allocation.
@@ -119,12 +119,13 @@ struct Told {
     transaction_id: Option<UniqueKey>,
     /// The handle by which a timed message can be recalled.
     recall_handle: Option<String>,
+    logical: Option<LogicalQueue>,
 }
 
 impl Told {
-    fn of(properties: &[u8]) -> Told {
+    fn of(properties: &[u8], logical: Option<LogicalQueue>) -> Told {
         let key = properties::get(properties, properties::UNIQ_KEY);
-        Told { transaction_id: key.map(|key| key.as_bytes().into()), ..Told::default() }
+        Told { transaction_id: key.map(|key| key.as_bytes().into()), logical, ..Told::default() }
     }
 }
 
@@ -135,6 +136,8 @@ struct Features {
     has_region: bool,
     /// Whether it has properties of an earlier delivery, because a consumer sends it on.
     was_delivered: bool,
+    /// Whether it has properties that only raftmq acts on.
+    has_own: bool,
     half: bool,
     timed: bool,
     /// The delivery time, if the message has to wait for one.
@@ -146,18 +149,26 @@ struct Features {
 }
 
 /// Handles a send request.
-pub fn handle(core: &Arc<Core>, request: Request, caller: &Caller) {
-    let read = Sending::read(&request.command, request.connection.peer_addr());
+pub fn handle(core: &Arc<Core>, request: Request, admitted: &Admitted) {
+    let read = Sending::read(core, &request.command, request.connection.peer_addr());
     if let Ok(sending) = &read
-        && let Err(failure) = reply::note_requester(core, &sending.header, &request, caller)
+        && let Err(failure) =
+            reply::note_requester(core, &sending.header, &request, &admitted.caller)
     {
         return refuse(request.responder, &failure);
     }
+    let code = request.command.code;
+    let asker = || admitted.asker(core, code);
+    let wait = |mut request: Request| {
+        auth::sent_by(&mut request.command, admitted);
+        send_later(core, request, asker());
+    };
     if !core.serving() {
-        return hand_over(core, request, Instant::now(), send_and_wait);
+        return wait(request);
     }
-    let mut checked = match read.and_then(|sending| check(core, &sending)) {
+    let mut checked = match read.and_then(|sending| check(core, &sending, asker)) {
         Ok(checked) => checked,
+        Err(failure) if failure.awaits_repair => return wait(request),
         Err(failure) => {
             core.stats.put_failed.count(1, 0);
             return refuse(request.responder, &failure);
@@ -174,9 +185,9 @@ pub fn handle(core: &Arc<Core>, request: Request, caller: &Caller) {
                 });
             }
             SendOutcome::Refused(Refusal::NotLeader { .. }) => {
-                // The time limit starts again here, because the message may still be stored even if the request is
-                // given up.
-                hand_over(&reply_core, request, Instant::now(), send_and_wait);
+                // The sender's rights were checked. The time limit starts again here, because the message may still be
+                // stored even if the request is given up.
+                send_later(&reply_core, request, Asker::UNRESTRICTED);
             }
             refused => {
                 reply_core.stats.put_failed.count(1, 0);
@@ -186,9 +197,22 @@ pub fn handle(core: &Arc<Core>, request: Request, caller: &Caller) {
     );
 }
 
-/// Handles a send request that already has a task of its own.
-async fn send_and_wait(core: Arc<Core>, command: RemotingCommand, peer: SocketAddr) -> Outcome {
-    let mut checked = check(&core, &Sending::read(&command, peer)?)?;
+/// Has a send carried out on a task of its own, by whichever member leads.
+fn send_later(core: &Arc<Core>, request: Request, asker: Asker) {
+    hand_over(core, request, Instant::now(), move |core, command, peer| {
+        send_and_wait(core, command, peer, asker.clone())
+    });
+}
+
+async fn send_and_wait(
+    core: Arc<Core>,
+    command: RemotingCommand,
+    peer: SocketAddr,
+    asker: Asker,
+) -> Outcome {
+    let sending = Sending::read(&core, &command, peer)?;
+    let mut checked =
+        repair_wait::carry_out(|| ready(check(&core, &sending, || asker.clone()))).await?;
     let told = std::mem::take(&mut checked.told);
     let (tell, heard) = oneshot::channel();
     propose(
@@ -211,10 +235,17 @@ async fn send_and_wait(core: Arc<Core>, command: RemotingCommand, peer: SocketAd
 
 /// Proposes a checked send. `reply` is called after the messages are committed and applied.
 pub fn propose(core: &Core, checked: Checked, reply: SendReply) {
-    let Checked { topic, create_topics, messages, queue_id, keyed, opens, told: _ } = checked;
+    let Checked { topic, create_topics, messages, queue_id, keyed, opens, inputs, told: _ } =
+        checked;
+    // An output is known by its input, and each attempt gives it another unique key.
+    let keyed = keyed.filter(|_| inputs.is_empty());
     let proposal = match opens {
         None => {
-            Proposal::Messages(MessagesProposal { topic, create_topics, messages, queue_id, reply })
+            let messages = MessagesProposal { topic, create_topics, messages, queue_id, reply };
+            match inputs.is_empty() {
+                true => Proposal::Messages(messages),
+                false => Proposal::Outputs(Box::new(OutputsProposal { inputs, messages })),
+            }
         }
         Some(change) => {
             let message = messages.into_iter().next();
@@ -278,8 +309,15 @@ fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &
     }
     // A copy may have been sent to another queue than the first message.
     let told_queue_id = told.real_queue_id.filter(|_| !stored.is_copy);
-    fields.set("queueId", told_queue_id.unwrap_or(stored.queue_id));
-    fields.set("queueOffset", stored.first_queue_offset);
+    let (queue_id, offset) = match (told.logical, stored.first_queue_offset) {
+        (None, offset) => (told_queue_id.unwrap_or(stored.queue_id), offset),
+        (Some(LogicalQueue { queue_id, logic_offset: first @ 0.. }), offset @ 0..) => {
+            (queue_id, first.saturating_add(offset))
+        }
+        (Some(LogicalQueue { queue_id, .. }), _) => (queue_id, -1),
+    };
+    fields.set("queueId", queue_id);
+    fields.set("queueOffset", offset);
     if let Some(Ok(transaction_id)) = told.transaction_id.as_deref().map(str::from_utf8) {
         fields.set("transactionId", transaction_id);
     }
@@ -290,8 +328,12 @@ fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &
     fields.set(properties::TRACE_ON, true);
 }
 
-/// Checks whether a send may be stored, and prepares its messages.
-pub fn check(core: &Core, sending: &Sending<'_>) -> Result<Checked, Failure> {
+/// Checks whether a send may be stored, and prepares its messages. Only outputs need the `asker`.
+pub fn check(
+    core: &Core,
+    sending: &Sending<'_>,
+    asker: impl Fn() -> Asker,
+) -> Result<Checked, Failure> {
     let header = &sending.header;
     core.check_accepts_messages()?;
     core.check_not_retired(header.topic)?;
@@ -308,36 +350,71 @@ pub fn check(core: &Core, sending: &Sending<'_>) -> Result<Checked, Failure> {
         let remark = format!("the topic[{topic}] sending message is forbidden");
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }
-    let queue_id = if exhausted.is_some() { 0 } else { header.queue_id };
+    let mut queue_id = if exhausted.is_some() { 0 } else { header.queue_id };
+    let rules = core.view.rules(&topic);
+    if let Some(mapping) = rules.as_ref().and_then(|rules| rules.mapping.as_ref()) {
+        queue_id = topic_rules::led_queue(mapping, queue_id, sending.logical.is_some())?;
+    }
     if queue_id >= 0 {
         check_queue(queue_id, config.queue_nums(), &topic)?;
     } else if config.write_queue_nums == 0 {
         return Err(Failure::invalid(format!("the topic[{topic}] has no queue to write to")));
     }
+    // Earlier releases stored messages without a body, and a consumer may give one back.
+    let may_be_empty =
+        names::is_retry_topic(header.topic) || rules.as_ref().is_some_and(|it| it.is_compacted);
+    let (mut messages, Features { half, delay_level, due_ms, has_own, .. }) = match header.batch {
+        true => batch_messages(core, sending)?,
+        false => single_message(core, sending, exhausted.is_some())?,
+    };
+    if !may_be_empty && messages.iter().any(|message| message.body.is_empty()) {
+        // Java consumers would get such a message with a body that is null.
+        return Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body"));
+    }
+    let waits = delay_level > 0 || half || due_ms.is_some();
+    if let Some(rules) = &rules {
+        topic_rules::check(core, rules, (&topic, queue_id), &messages, waits)?;
+    }
+    let inputs =
+        if has_own { outputs::take(core, &asker(), &config, &mut messages)? } else { Vec::new() };
+    let keyed = keyed(&topic, &config, &messages);
     if header.batch {
-        let mut messages = batch_messages(core, sending)?;
         for message in &mut messages {
             light_queues::prepare(core, &topic, &config, &mut message.properties)?;
         }
-        let keyed = keyed(&topic, &config, &messages);
-        let checked = Checked::at_once(topic, create_topics, messages, queue_id, keyed);
-        return Ok(checked.told(Told::of(header.properties.as_bytes())));
+        let told = Told::of(header.properties.as_bytes(), sending.logical);
+        return Ok(Checked {
+            topic,
+            create_topics,
+            messages,
+            queue_id,
+            keyed,
+            opens: None,
+            inputs,
+            told,
+        });
     }
-    let (mut message, Features { half, delay_level, due_ms, .. }) =
-        single_message(core, sending, exhausted.is_some())?;
+    let message = &mut messages[0];
     if let Some(group) =
         names::group_of_retry_topic(&topic).filter(|_| !names::is_shortened(&topic))
         && core.view.group(group).is_some()
     {
         retry_owner::mark(&mut message.properties, &topic, group);
     }
-    let keyed = keyed(&topic, &config, std::slice::from_ref(&message));
-    let mut told = Told::of(&message.properties);
-    if delay_level == 0 && !half && due_ms.is_none() {
+    let mut told = Told::of(&message.properties, sending.logical);
+    if !waits {
         light_queues::prepare(core, &topic, &config, &mut message.properties)?;
         let queue_id = priority::queue(&config, &message.properties).unwrap_or(queue_id);
-        let checked = Checked::at_once(topic, create_topics, smallvec![message], queue_id, keyed);
-        return Ok(checked.told(told));
+        return Ok(Checked {
+            topic,
+            create_topics,
+            messages,
+            queue_id,
+            keyed,
+            opens: None,
+            inputs,
+            told,
+        });
     }
     let real_queue_id = match queue_id {
         0.. => queue_id,
@@ -348,21 +425,20 @@ pub fn check(core: &Core, sending: &Sending<'_>) -> Result<Checked, Failure> {
     told.real_queue_id = Some(real_queue_id);
     let (opens, place) = if half {
         let group = header.producer_group;
-        let (opens, place) = transactions::park(core, &destination, group, &mut message, create)?;
+        let (opens, place) = transactions::park(core, &destination, group, message, create)?;
         (Some(opens), place)
     } else if let Some(due_ms) = due_ms {
-        let place = timers::park(core, &destination, due_ms, &mut message, create);
+        let place = timers::park(core, &destination, due_ms, message, create);
         told.recall_handle = recall::handle(core, &message.properties);
         (None, place)
     } else {
-        (None, delayed::park(core, &destination, delay_level, &mut message, create))
+        (None, delayed::park(core, &destination, delay_level, message, create))
     };
     check_properties(&message.properties)?;
     // A message that waits has no fewer properties than when it is delivered.
     light_queues::prepare(core, &destination.topic, &config, &mut message.properties)?;
     let Place { topic, queue_id } = place;
-    let messages = smallvec![message];
-    Ok(Checked { topic, create_topics, messages, queue_id, keyed, opens, told })
+    Ok(Checked { topic, create_topics, messages, queue_id, keyed, opens, inputs, told })
 }
 
 /// The keys of messages, if their topic deduplicates.
@@ -434,18 +510,14 @@ fn out_of_retries(core: &Core, header: &SendHeader<'_>) -> Result<Option<String>
     Ok(exhausted.then(|| names::kept_topic(names::dead_letter_topic(&group))))
 }
 
-/// A single message and its delay level, or zero for none.
+/// A single message, and the special treatment that it asks for.
 fn single_message(
     core: &Core,
     sending: &Sending<'_>,
     dead_letter: bool,
-) -> Result<(NewMessage, Features), Failure> {
+) -> Result<(Messages, Features), Failure> {
     let header = &sending.header;
     check_body(core, sending.body.len())?;
-    // Earlier releases stored messages without a body, and a consumer may give one back.
-    if !names::is_retry_topic(header.topic) {
-        refuse_empty(sending.body)?;
-    }
     let given = header.properties.as_bytes();
     check_properties(given)?;
     let mut features = features(given)?;
@@ -468,7 +540,7 @@ fn single_message(
     }
     check_properties(&properties)?;
     let content = (header.flag, sending.body.clone(), properties);
-    Ok((new_message(core, sending, content), features))
+    Ok((smallvec![new_message(core, sending, content)], features))
 }
 
 /// A message from the common fields of its request, and its own flag, body and properties.
@@ -490,17 +562,15 @@ fn new_message(
     }
 }
 
-fn batch_messages(
-    core: &Core,
-    sending: &Sending<'_>,
-) -> Result<SmallVec<[NewMessage; 1]>, Failure> {
+fn batch_messages(core: &Core, sending: &Sending<'_>) -> Result<(Messages, Features), Failure> {
     check_body(core, sending.body.len())?;
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
     let elements = batch::decode(sending.body.clone(), BATCH_MESSAGES_MAX)
         .map_err(|error| illegal(error.to_string()))?;
+    let mut has_own = false;
     let message = |element: batch::BatchElement| {
-        refuse_empty(&element.body)?;
         let features = features(&element.properties)?;
+        has_own |= features.has_own;
         if features.half {
             return Err(illegal("messages of a batch cannot be in a transaction".to_owned()));
         }
@@ -515,7 +585,8 @@ fn batch_messages(
         let content = (element.flag, element.body, properties);
         Ok(new_message(core, sending, content))
     };
-    elements.into_iter().map(message).collect()
+    let messages = elements.into_iter().map(message).collect::<Result<_, _>>()?;
+    Ok((messages, Features { has_own, ..Features::default() }))
 }
 
 pub(super) fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
@@ -530,14 +601,6 @@ pub(super) fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
         feature_level::require(core.view.level(), level::LARGE_MESSAGES, what)?;
     }
     Ok(())
-}
-
-/// Java consumers would get such a message with a body that is null.
-fn refuse_empty(body: &[u8]) -> Result<(), Failure> {
-    match body.is_empty() {
-        true => Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body")),
-        false => Ok(()),
-    }
 }
 
 fn check_properties(properties: &[u8]) -> Result<(), Failure> {
@@ -566,7 +629,7 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
                               send returned";
                 return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
             }
-            _ => {}
+            _ => features.has_own |= name.starts_with(exactly_once::PREFIX.as_bytes()),
         }
     }
     Ok(features)

@@ -15,6 +15,7 @@ use raftmq_engine::access::{Asker, Reading};
 use raftmq_engine::{MessagesProposal, NewMessage, Proposal, SendOutcome};
 use raftmq_net::remoting::header::SendBackHeader;
 use raftmq_protocol::code::response;
+use raftmq_protocol::exactly_once::{FIRST_PLACE, FirstPlace};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::names;
@@ -37,6 +38,8 @@ const FIRST_LEVEL: i32 = 3;
 const DEAD_LETTER_QUEUES: i32 = 1;
 /// From this version on, clients send the number of attempts themselves.
 const SAYS_ATTEMPTS_FROM_VERSION: i32 = 121;
+/// A copy names the place of its first message only if its properties have so much room.
+const ROOM_BYTES: usize = 2_048;
 
 /// Takes a message back and stores a copy for a later attempt, or in the dead letter topic.
 pub async fn take(
@@ -173,6 +176,11 @@ pub fn again(
     if dead {
         properties::append(&mut text, DLQ_ORIGIN_TOPIC, origin_topic);
         properties::append(&mut text, DLQ_ORIGIN_MESSAGE_ID, origin_id);
+    }
+    if !names::is_retry_topic(record.topic) && text.len() + ROOM_BYTES <= PROPERTIES_BYTES_MAX {
+        // The first message may be gone when an output names this copy.
+        let first = FirstPlace::of(record, &core.config.broker_name);
+        text = properties::with(&text, FIRST_PLACE, &first.to_string());
     }
     NewMessage {
         reconsume_times: record.reconsume_times.saturating_add(1),

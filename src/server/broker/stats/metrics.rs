@@ -6,6 +6,7 @@
 //! count this three times.
 
 mod archive;
+mod pipelines;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,6 +49,7 @@ pub fn page(core: &Core) -> String {
     raft(core, &own, &mut page);
     peers(core, &own, &mut page);
     dedup(core, &own, &mut page);
+    pipelines::write(core, &own, &mut page);
     work(core, &own, &mut page);
     archive::write(core, &own, &mut page);
     page.finish()

@@ -62,6 +62,7 @@ const RESERVED: &[&str] = &[
 const INTERNAL: &[&str] = &[
     "CHECK_IMMUNITY_TIME_IN_SECONDS",
     "ORIGIN_GROUP",
+    "RAFTMQ_FIRST_PLACE",
     "TRACE_CONTEXT",
     "TRANSACTION_CHECK_TIMES",
     "__LITE_TOPIC",

@@ -8,6 +8,7 @@ use raftmq_client::{Admin, ClientError, ConsumeMode};
 use raftmq_protocol::attributes::OF_TOPICS;
 use raftmq_protocol::body::{GroupConfigList, TopicConfigList};
 use raftmq_protocol::code::response;
+use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::topic::TopicConfig;
 use serde_json::json;
 
@@ -44,6 +45,19 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
         .into_iter()
         .partition(|topic| *all_topics || !depends_on_its_groups(topic));
 
+    let said = admin.runtime_info(&source.address).await?;
+    let ignored = said.get("ignoredTopicAttributes").into_iter().flat_map(|list| list.split(','));
+    let unconfirmed = Vec::from_iter(
+        ignored.filter(|it| it.ends_with(RESERVE_TIME) || it.ends_with(CLEANUP_POLICY)),
+    );
+    if !unconfirmed.is_empty() {
+        return Err(AdminError::Impossible(format!(
+            "these attributes have no effect in {}, and would have one in {broker_name}: {}; set them again or remove \
+             them with updateTopic -a",
+            source.broker_name,
+            unconfirmed.join(", ")
+        )));
+    }
     if users.iter().any(|user| user.password.is_none()) {
         let why = "only a super user can copy users: sign as one".to_owned();
         return Err(AdminError::Impossible(why));
@@ -116,6 +130,7 @@ fn depends_on_its_groups(topic: &TopicConfig) -> bool {
         || has("message.type", "FIFO")
         || has("message.type", "LITE")
         || has("dedup", "true")
+        || topic.is_compacted()
 }
 
 /// With how many others a consumer shares its queues, by the groups and topics that are popped.

@@ -36,16 +36,20 @@ impl Catalog {
     }
 }
 
-/// The topics of applications on a broker.
+/// The ordinary topics of applications on a broker. Static ones differ from group to group.
 pub async fn topics_of(
     admin: &Admin,
     address: &str,
 ) -> Result<BTreeMap<String, TopicConfig>, ClientError> {
     let own = admin.system_topics(address).await?.topic_list;
-    let mut topics = admin.all_topic_configs(address).await?.topic_config_table;
+    let all = admin.all_topic_configs(address).await?;
+    let (mut topics, mappings) = (all.topic_config_table, all.topic_queue_mapping_detail_map);
     topics.retain(|name, _| {
         let is_derived = names::is_retry_topic(name) || names::is_dead_letter_topic(name);
-        !is_derived && !names::is_system_topic(name) && !own.contains(name)
+        !is_derived
+            && !names::is_system_topic(name)
+            && !own.contains(name)
+            && !mappings.contains_key(name)
     });
     Ok(topics)
 }

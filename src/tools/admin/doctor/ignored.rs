@@ -20,8 +20,8 @@ impl Group<'_> {
             members.find_map(|(_, said)| listed(said, "ignoredTopicAttributes"))
         {
             let what = format!("topics have attributes without effect: {attributes}");
-            let advice = "all messages are kept for fileReservedTime; remove an attribute with raftmq admin \
-                          updateTopic -a -KEY";
+            let advice = "reserve.time and cleanup.policy count once they are set again with raftmq admin \
+                          updateTopic -a +KEY=VALUE; remove an attribute with -a -KEY";
             findings.push(warning(self.name, what, advice));
         }
     }

@@ -12,6 +12,7 @@ use super::{
     store_again, waiting,
 };
 use crate::broker::core::Core;
+use crate::broker::lead::kept_topics;
 use crate::broker::storage::doubt_of_members;
 use crate::config::TieredStorageLevel;
 
@@ -124,6 +125,7 @@ async fn expire<D: Disk>(core: &Core, log: &LogReader<D>) {
     if position <= first {
         return;
     }
+    let Some((position, _turn)) = kept_topics::carry_below(core, position).await else { return };
     core.disk.note_leaving_below(position);
     if has_no_flights(core, position).await && core.propose(Command::retain(position)).await.is_ok()
     {

@@ -40,7 +40,7 @@ pub fn first_in_flight(core: &Core) -> Option<Position> {
 
 /// The offsets of the messages in flight, by topic and queue. A message that was popped in order counts only while it
 /// is invisible. After that it is an unconsumed message of its queue like those behind it.
-fn in_flight(state: &State, now_ms: i64) -> BTreeMap<(String, i32), Vec<i64>> {
+pub fn in_flight(state: &State, now_ms: i64) -> BTreeMap<(String, i32), Vec<i64>> {
     let mut queues: BTreeMap<_, Vec<i64>> = BTreeMap::new();
     let (batches, _) = state.popped().visible_again(i64::MAX, usize::MAX);
     for batch in batches {

@@ -13,6 +13,7 @@ use futures_util::Stream;
 use raftmq_base::clock;
 use raftmq_client::{Answer, Ask, ClientError};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::exactly_once::{GROUP_ATTRIBUTE, INPUT, InputName};
 use raftmq_protocol::heartbeat::{ConsumeType, SubscriptionData};
 use raftmq_protocol::record::{RecordView, records};
 use tokio::sync::oneshot;
@@ -61,6 +62,8 @@ struct CheckedReceive {
     invisible_ms: i64,
     is_renewed: bool,
     is_in_order: bool,
+    /// Whether each message gets the name by which an output can name it.
+    names_inputs: bool,
     /// How often the group gets a message before it becomes a dead letter.
     attempts_max: i32,
     /// The client's id, if it receives from the lite topics below the topic.
@@ -124,7 +127,17 @@ impl Messages {
             invisible_ms: Some(checked.invisible_ms),
             earlier_attempts: parcel.earlier_attempts,
         };
-        let message = message::of_record(&parcel.parsed(), checked.resource.clone(), delivery);
+        let record = parcel.parsed();
+        let mut message = message::of_record(&record, checked.resource.clone(), delivery);
+        if checked.names_inputs {
+            let name = InputName {
+                group: &checked.group,
+                broker_name: &checked.broker_name,
+                position: record.physical_offset.cast_unsigned(),
+                message_id: &message::id_of(&record),
+            };
+            message.user_properties.insert(INPUT.to_owned(), name.to_string());
+        }
         if checked.is_renewed {
             self.front.renewals.add(&self.client_id, &checked.group, &checked.topic, parcel.handle);
         }
@@ -243,6 +256,7 @@ impl Front {
             invisible_ms,
             is_renewed: request.auto_renew,
             is_in_order: settings.consume_message_orderly,
+            names_inputs: settings.attributes.get(GROUP_ATTRIBUTE).is_some_and(|it| it == "true"),
             attempts_max: settings.retry_max_times.max(0).saturating_add(1),
             lite_client,
             attempt_id: request.attempt_id.unwrap_or_default(),

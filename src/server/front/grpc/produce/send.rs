@@ -3,10 +3,14 @@
 //! Invariant: messages of one message group are stored in one queue, in the order in which their sends arrive, whatever
 //! the language of their producers.
 
+use std::collections::BTreeSet;
+
 use futures_util::stream::{self, StreamExt as _};
 use raftmq_client::{Ask, ClientError, TopicRoute};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::exactly_once::{DEDUP_KEY, OUTPUT_NUMBER, OUTPUT_OF};
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
+use raftmq_protocol::properties::{self, KEYS};
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::tags::java_string_hash;
 use raftmq_protocol::topic::permission;
@@ -91,10 +95,7 @@ impl Front {
         if checked.kind == MessageType::Transaction {
             self.note_sender(call, topic);
         }
-        let queue = match &checked.message_group {
-            Some(group) => Some(queue_of_group(&*self.gateway.route(topic).await?, topic, group)?),
-            None => None,
-        };
+        let queue = self.fixed_queue(topic, &checked).await?;
         let client = self.client_of(call);
         let ask = |queue: &MessageQueue| client.named_in(ask(&checked, queue));
         let sent = self.gateway.send(topic, queue.as_ref(), call.deadline, ask).await;
@@ -111,6 +112,25 @@ impl Front {
             recall_handle: answer.text("recallHandle").unwrap_or_default().to_owned(),
         })
     }
+
+    /// The queue of a message that cannot go to any. Producers of this protocol do not choose queues.
+    async fn fixed_queue(
+        &self,
+        topic: &str,
+        message: &Checked,
+    ) -> Result<Option<MessageQueue>, Status> {
+        let properties = message.properties.as_bytes();
+        let key = match (&message.message_group, properties::get(properties, KEYS)) {
+            (Some(group), _) => Some(&**group),
+            (None, Some(key)) if self.gateway.topic(topic).await?.is_compacted() => Some(key),
+            _ => properties::get(properties, DEDUP_KEY),
+        };
+        Ok(match (key, properties::get(properties, OUTPUT_OF)) {
+            (Some(key), _) => Some(queue_of_group(&*self.gateway.route(topic).await?, topic, key)?),
+            (None, Some(input)) => self.gateway.route(topic).await?.queue_for_output(topic, input),
+            (None, None) => None,
+        })
+    }
 }
 
 /// The topic of all messages of a call.
@@ -121,6 +141,20 @@ fn topic_of(call: &Call, messages: &[Message]) -> Result<String, Status> {
     };
     if messages.iter().any(|message| message.topic != first.topic) {
         return Err(corrupted("the messages of a call need the same topic"));
+    }
+    // Each message is sent by itself, so the second output would pass for a repetition of the first.
+    let mut outputs = BTreeSet::new();
+    for own in messages
+        .iter()
+        .map(|message| &message.user_properties)
+        .filter(|own| own.contains_key(OUTPUT_OF))
+    {
+        if !outputs.insert((own.get(OUTPUT_OF), own.get(OUTPUT_NUMBER).map_or("0", String::as_str)))
+        {
+            return Err(corrupted(&format!(
+                "outputs of one input need different values of {OUTPUT_NUMBER}"
+            )));
+        }
     }
     call.topic(first.topic.as_ref())
 }

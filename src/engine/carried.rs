@@ -1,0 +1,196 @@
+//! Reads the queues of topics with a retention of their own; see [`crate::state::KeptQueues`].
+//!
+//! Invariant: a read at an offset that was compacted away goes on with the next message that exists. No way of reading
+//! finds a message that has expired.
+
+use std::sync::atomic::Ordering;
+
+use bytes::{Bytes, BytesMut};
+use raft_log::Position;
+use raftmq_protocol::record::{RecordView, records};
+
+use super::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted, empty};
+use super::view::{GroupView, QueueBounds};
+use crate::state::{KeptQueue, State, Stretch};
+use crate::store::StoreError;
+use crate::store::extent::{QueueKey, Unit};
+use crate::store::log::CommittedLog as _;
+
+/// What the state says of the beginning of such a queue.
+pub(super) struct KeptBounds {
+    expired_below: i64,
+    first_carried: i64,
+    carried_until: i64,
+}
+
+impl KeptBounds {
+    /// The queue's first offset, if `in_place` is the first one that lies where it was stored first.
+    pub(super) fn min_offset(&self, in_place: i64) -> i64 {
+        // If the topic had no rule for a while, the stretches no longer join the rest.
+        let first = if in_place <= self.carried_until { self.first_carried } else { in_place };
+        first.max(self.expired_below)
+    }
+}
+
+/// Where the first message from an offset on is.
+pub(super) enum Whereabouts {
+    /// In this stretch.
+    Carried(Stretch),
+    /// Where it was stored first, from this offset on.
+    InPlace(i64),
+}
+
+impl GroupView {
+    /// A start reads no stretch, because the archive may have it.
+    fn is_open(&self) -> bool {
+        self.shared.reads_archive.load(Ordering::Acquire)
+    }
+
+    pub(super) fn kept_bounds(
+        &self,
+        state: &State,
+        topic: &str,
+        queue_id: i32,
+    ) -> Option<KeptBounds> {
+        let queue = state.kept_queues().get(topic, queue_id)?;
+        let (kept_from, carried_until) = (self.shared.kept_from(state), queue.carried_until());
+        let lacks_log = kept_from > state.min_position();
+        let lacked = lacks_log.then(|| queue.behind_stretches_below(kept_from)).flatten();
+        let first = queue.stretches_from(0).next().filter(|_| self.is_open());
+        Some(KeptBounds {
+            expired_below: queue.expired_below().max(lacked.unwrap_or(0)),
+            first_carried: first.map_or(carried_until, |stretch| stretch.first_offset),
+            carried_until,
+        })
+    }
+
+    /// Whether the state names messages that this member's log lacks. So it is after a snapshot, until the member has
+    /// applied the entries that carry them.
+    pub fn lacks_kept_log(&self) -> bool {
+        let state = self.shared.state.read();
+        self.shared.kept_from(&state) > state.min_position()
+    }
+
+    pub(super) fn whereabouts(&self, queue: QueueKey<'_>, offset: i64) -> Whereabouts {
+        let state = self.shared.state.read();
+        let kept = state.kept_queues().get(queue.topic, queue.queue_id);
+        match kept.and_then(|kept| kept.stretches_from(offset).next()) {
+            Some(stretch) => Whereabouts::Carried(stretch),
+            None => Whereabouts::InPlace(offset.max(kept.map_or(0, KeptQueue::carried_until))),
+        }
+    }
+
+    /// The records of a stretch.
+    pub(super) fn read_stretch(
+        &self,
+        queue: QueueKey<'_>,
+        stretch: Stretch,
+    ) -> Result<Bytes, StoreError> {
+        let position = Position(stretch.position);
+        let stored = self.shared.log.read(position, stretch.bytes as usize)?;
+        let is_first = |record: RecordView<'_>| {
+            (record.topic, record.queue_id, record.queue_offset)
+                == (queue.topic, queue.queue_id, stretch.first_offset)
+        };
+        match RecordView::parse(&stored).is_ok_and(is_first) {
+            true => Ok(stored),
+            false => Err(StoreError::Record {
+                position,
+                message: "it is not the carried message".to_owned(),
+            }),
+        }
+    }
+
+    /// The wanted messages of a stretch from an offset on.
+    pub(super) fn fetch_carried(
+        &self,
+        (queue, stretch): (QueueKey<'_>, Stretch),
+        offset: i64,
+        bounds: QueueBounds,
+        limits: FetchLimits,
+        wanted: Wanted<'_>,
+        may_read: &dyn Fn(usize) -> bool,
+    ) -> Result<Option<FetchResult>, StoreError> {
+        let bytes = stretch.bytes as usize;
+        if self.shared.log.will_read(Position(stretch.position), bytes) && !may_read(bytes) {
+            return Ok(Some(empty(FetchStatus::NotYet, offset, bounds)));
+        }
+        let stored = match self.read_stretch(queue, stretch) {
+            Ok(stored) => stored,
+            Err(error @ StoreError::Damaged { .. }) => return Err(error),
+            Err(_) => return self.removed(queue, offset, bounds),
+        };
+        let (mut found, mut message_count, mut next_offset) = (BytesMut::new(), 0, offset);
+        let mut first_offset = None;
+        for record in from_offset(&stored, offset) {
+            // A pop names its messages by their distances from the first, in 32 bits.
+            let distance = record.queue_offset - *first_offset.get_or_insert(record.queue_offset);
+            let is_full =
+                message_count >= limits.messages || found.len() + record.bytes.len() > limits.bytes;
+            if (is_full && message_count > 0) || distance > i64::from(i32::MAX) {
+                break;
+            }
+            if wanted.accepts(&record) {
+                found.extend_from_slice(record.bytes);
+                message_count += 1;
+            }
+            next_offset = record.queue_offset + 1;
+        }
+        let status =
+            if message_count > 0 { FetchStatus::Found } else { FetchStatus::NoMatchedMessage };
+        let nothing = empty(status, next_offset, bounds);
+        Ok(Some(FetchResult { records: found.freeze(), message_count, ..nothing }))
+    }
+
+    /// Up to a number of units of a stretch from an offset on.
+    pub(super) fn carried_units(
+        &self,
+        queue: QueueKey<'_>,
+        stretch: Stretch,
+        (from, count): (i64, i64),
+    ) -> Result<Vec<Unit>, StoreError> {
+        let unit = |record: RecordView<'_>| Unit {
+            position: Position(record.physical_offset.cast_unsigned()),
+            size: record.bytes.len() as u32,
+            tag_hash: record.indexed().tags_code() as i32,
+        };
+        let stored = self.read_stretch(queue, stretch)?;
+        Ok(from_offset(&stored, from).take(usize::try_from(count).unwrap_or(0)).map(unit).collect())
+    }
+
+    /// Whether a record's topic has given it up before the log has.
+    pub(super) fn has_expired(&self, record: &RecordView<'_>) -> bool {
+        mistake!(ShowsExpired => return false);
+        let state = self.shared.state.read();
+        let queue = state.kept_queues().get(record.topic, record.queue_id);
+        queue.is_some_and(|queue| record.queue_offset < queue.expired_below())
+    }
+
+    /// Leaves out of a light queue's messages those that have expired in their own topic.
+    pub(super) fn without_expired(&self, found: FetchResult) -> FetchResult {
+        if found.status != FetchStatus::Found || self.shared.state.read().kept_queues().is_empty() {
+            return found;
+        }
+        let kept = records(&found.records).map_while(Result::ok).filter(|it| !self.has_expired(it));
+        let kept = Vec::from_iter(kept.map(|record| record.bytes));
+        let status =
+            if kept.is_empty() { FetchStatus::NoMatchedMessage } else { FetchStatus::Found };
+        FetchResult { status, message_count: kept.len(), records: kept.concat().into(), ..found }
+    }
+}
+
+impl Wanted<'_> {
+    fn accepts(&self, record: &RecordView<'_>) -> bool {
+        match self {
+            Wanted::All => true,
+            Wanted::Tags(accepts) => accepts(record.indexed().tags_code()),
+            Wanted::Properties(accepts) => accepts(record.properties),
+            Wanted::Selected(filter) => filter.selects(record.properties),
+        }
+    }
+}
+
+/// The records of one queue from an offset on.
+pub(super) fn from_offset(stored: &[u8], offset: i64) -> impl Iterator<Item = RecordView<'_>> {
+    records(stored).map_while(Result::ok).skip_while(move |record| record.queue_offset < offset)
+}

@@ -1,0 +1,227 @@
+//! Carries messages: stores them again under their offsets, before retention removes their segment.
+//!
+//! A queue is carried in the order of its offsets, one entry after the other. Each entry replaces whole stretches, or
+//! the oldest messages that are still in place, or both.
+//!
+//! Invariant: an entry is written only if its queue's stretches are still those that were read. A deletion leaves a
+//! queue only after every earlier message of its key: it is carried once, which puts it behind all of them in the log.
+
+use raft_log::Position;
+use raftmq_protocol::record::{RecordView, records};
+use raftmq_protocol::retention::is_deletion;
+use raftmq_replication::machine::{Refusal, Slot};
+
+use super::carried::{Whereabouts, from_offset};
+use super::compaction::{KeyTable, key_of};
+use super::dedup::MessageKey;
+use super::fetch::FetchLimits;
+use super::proposal::carry::{CarriedPart, CarryProposal};
+use super::proposal::{CommandOutcome, Proposal};
+use super::sequencer::{GroupSequencer, Plan, Taken, encoded_bytes};
+use super::view::GroupView;
+use crate::state::{Carry, Kind, Stretch};
+use crate::store::StoreError;
+use crate::store::extent::QueueKey;
+
+/// The longest stretch of several messages. A pull reads a whole one, and the state has a piece for each.
+const STRETCH_BYTES_MAX: usize = if cfg!(any(test, madsim)) { 4 << 10 } else { 128 << 10 };
+/// A stretch that is shorter joins the one before it, even if its own segment stays.
+const SHORT_BYTES: usize = STRETCH_BYTES_MAX / 4;
+/// The most that is read for one entry. Sends wait for a processor meanwhile.
+const READ_BYTES_MAX: usize = 2 * STRETCH_BYTES_MAX;
+
+/// The messages of a topic that stay.
+#[derive(Clone, Copy)]
+pub enum Keeps<'a> {
+    /// All that have not expired.
+    All,
+    /// The newest of each key.
+    Newest {
+        /// It has read at least all messages that were carried before.
+        table: &'a KeyTable,
+        /// Deletions that were stored later stay.
+        deleted_before_ms: i64,
+    },
+}
+
+/// The next entry of a queue.
+pub struct Carried {
+    /// What to propose.
+    pub part: CarriedPart,
+    /// The offset from which the queue is to be carried on.
+    pub until: i64,
+    /// The bytes that were read.
+    pub read_bytes: usize,
+    /// The bytes that are stored again.
+    pub bytes: usize,
+    /// For [`KeyTable::forget`], when the entry is applied.
+    pub deleted: Vec<(MessageKey, i64)>,
+}
+
+/// Gathers the records of one entry.
+struct Gatherer<'a> {
+    keeps: Keeps<'a>,
+    records: Vec<u8>,
+    offsets: Vec<i64>,
+    deleted: Vec<(MessageKey, i64)>,
+}
+
+impl Gatherer<'_> {
+    /// Adds what stays of these records: all of that, or nothing if it does not fit beside the others.
+    fn add<'r>(
+        &mut self,
+        source: impl Iterator<Item = RecordView<'r>>,
+        ends_deletions: bool,
+    ) -> bool {
+        let before = (self.records.len(), self.offsets.len(), self.deleted.len());
+        for record in source {
+            if self.stays(&record, ends_deletions) {
+                self.records.extend_from_slice(record.bytes);
+                self.offsets.push(record.queue_offset);
+            }
+        }
+        let fits = before.0 == 0 || self.records.len() <= STRETCH_BYTES_MAX.max(before.0);
+        if !fits {
+            self.records.truncate(before.0);
+            self.offsets.truncate(before.1);
+            self.deleted.truncate(before.2);
+        }
+        fits
+    }
+
+    fn stays(&mut self, record: &RecordView<'_>, ends_deletions: bool) -> bool {
+        let Keeps::Newest { table, deleted_before_ms } = self.keeps else { return true };
+        // A message from before the topic was compacted may have no key. It goes as it would have.
+        let Some(key) = key_of(record.properties) else { return false };
+        mistake!(CarriesOldestValues => return table.is_superseded(record, key));
+        if table.is_superseded(record, key) {
+            return false;
+        }
+        let is_over = ends_deletions
+            && record.store_timestamp_ms < deleted_before_ms
+            && is_deletion(record.body, record.properties);
+        if is_over {
+            self.deleted.push((key, record.queue_offset));
+        }
+        !is_over
+    }
+}
+
+impl GroupView {
+    /// Reads the next entry that a queue needs from an offset on, before the log below a position may be removed.
+    ///
+    /// # Errors
+    /// When the queue cannot be read now.
+    pub fn next_carried(
+        &self,
+        (topic, queue_id): (&str, i32),
+        offset: i64,
+        below: Position,
+        keeps: Keeps<'_>,
+    ) -> Result<Option<Carried>, StoreError> {
+        let read_at = self.applied();
+        let Some((queue, bounds)) = self.queue(topic, queue_id)? else { return Ok(None) };
+        let from = self.first_to_carry(queue, offset.max(bounds.min), below);
+        let mut gatherer =
+            Gatherer { keeps, records: Vec::new(), offsets: Vec::new(), deleted: Vec::new() };
+        let (mut until, mut read_bytes) = (from, 0);
+        while read_bytes < READ_BYTES_MAX {
+            let (next, bytes) = match self.whereabouts(queue, until) {
+                Whereabouts::Carried(stretch) => {
+                    let is_due = stretch.position < below.0;
+                    if !is_due && stretch.bytes as usize >= SHORT_BYTES {
+                        break;
+                    }
+                    let stored = self.read_stretch(queue, stretch)?;
+                    let fits = gatherer.add(from_offset(&stored, bounds.min), is_due);
+                    (if fits { stretch.last_offset + 1 } else { until }, stored.len())
+                }
+                Whereabouts::InPlace(next) if next >= bounds.max => break,
+                Whereabouts::InPlace(next) => {
+                    let (behind, bytes) =
+                        self.gather_in_place(queue, next, below, &mut gatherer)?;
+                    (behind.unwrap_or(until), bytes)
+                }
+            };
+            read_bytes += bytes;
+            if std::mem::replace(&mut until, next) == next {
+                break;
+            }
+        }
+        let Gatherer { records, offsets, deleted, .. } = gatherer;
+        let stretch = offsets.first().zip(offsets.last()).map(|(first, last)| Stretch {
+            first_offset: *first,
+            last_offset: *last,
+            position: 0,
+            bytes: records.len() as u32,
+        });
+        let carry = Carry { topic: topic.to_owned(), queue_id, from, until, stretch };
+        let (bytes, record_count) = (records.len(), offsets.len());
+        let part =
+            CarriedPart { carry, records, record_count, created_position: queue.created, read_at };
+        Ok((until > from).then_some(Carried { part, until, read_bytes, bytes, deleted }))
+    }
+
+    /// The first offset of the first stretch below a position, or else of the messages that are in place.
+    fn first_to_carry(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
+        let state = self.shared.state.read();
+        let Some(kept) = state.kept_queues().get(queue.topic, queue.queue_id) else {
+            return offset;
+        };
+        let due = kept.stretches_from(offset).find(|stretch| stretch.position < below.0);
+        due.map_or(offset.max(kept.carried_until()), |stretch| stretch.first_offset)
+    }
+
+    /// Gathers messages below a position. Returns the offset behind them if there were any, and the bytes read.
+    fn gather_in_place(
+        &self,
+        queue: QueueKey<'_>,
+        offset: i64,
+        below: Position,
+        gatherer: &mut Gatherer<'_>,
+    ) -> Result<(Option<i64>, usize), StoreError> {
+        if self.shared.extents.unit(queue, offset)?.is_some_and(|unit| unit.position >= below) {
+            return Ok((None, 0));
+        }
+        let limits = FetchLimits::of_pull(usize::MAX, SHORT_BYTES);
+        let stored = self.fetch(queue.topic, queue.queue_id, offset, limits, None)?.records;
+        let mut behind = None;
+        for record in records(&stored).map_while(Result::ok) {
+            let (offset, position) = (record.queue_offset, record.physical_offset.cast_unsigned());
+            if position >= below.0 || !gatherer.add(std::iter::once(record), false) {
+                break;
+            }
+            behind = Some(offset + 1);
+        }
+        Ok((behind, stored.len()))
+    }
+}
+
+impl GroupSequencer {
+    pub(super) fn take_carry(
+        &mut self,
+        plan: &mut Plan,
+        proposal: Box<CarryProposal>,
+        slot: &Slot<'_>,
+    ) -> Taken {
+        if !plan.is_empty() {
+            return Taken::NextEntry(Proposal::Carry(proposal));
+        }
+        let CarryProposal { part, reply } = *proposal;
+        let topic = self.known_topic(&part.carry.topic);
+        let is_settled = self.overlay.deleted_by(topic).max(self.carried_by) <= part.read_at;
+        let created =
+            self.shared.topics.read().get(&*part.carry.topic).map(|it| it.created_position);
+        let bytes = encoded_bytes(&Kind::Carry(part.carry.clone()).into()) + part.records.len();
+        if !is_settled || created != Some(part.created_position) {
+            reply(CommandOutcome::Refused(Refusal::NotLeader { leader: None }));
+        } else if plan.exceeds(bytes, slot.payload_bytes_limit, true) {
+            reply(CommandOutcome::Refused(Refusal::TooLarge));
+        } else {
+            self.carried_by = slot.index;
+            plan.carry(part);
+            plan.pending.commands.push(reply);
+        }
+        Taken::Yes
+    }
+}

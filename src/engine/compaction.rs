@@ -1,0 +1,128 @@
+//! The keys of a compacted topic, each with the offset of its newest message.
+//!
+//! Only the leader needs them, to choose what it carries and to bound the live bytes. It reads them from the topic, so
+//! no entry, checkpoint or snapshot contains them.
+//!
+//! Invariant: the table knows committed messages only. If it is behind, more is kept than needed, never less.
+
+use raft_log::Position;
+use raftmq_base::hash::FastMap;
+use raftmq_protocol::record::{RecordView, records};
+use raftmq_protocol::retention::compaction_key;
+
+use super::dedup::MessageKey;
+use super::fetch::FetchLimits;
+use super::view::GroupView;
+use crate::store::StoreError;
+
+/// How much is read at once.
+const STEP: FetchLimits = FetchLimits { messages: 1_024, bytes: 256 << 10, scanned: 1_024 };
+
+#[derive(Clone, Copy)]
+struct Newest {
+    offset: i64,
+    bytes: u32,
+    body_bytes: u32,
+}
+
+#[derive(Default)]
+struct QueueKeys {
+    /// The offset behind the messages that were read.
+    next_offset: i64,
+    newest: FastMap<MessageKey, Newest>,
+}
+
+/// See the module. A key takes 33 bytes, in a hash table that is at least 7/16 full.
+pub struct KeyTable {
+    created_position: Position,
+    /// By queue id.
+    queues: Vec<QueueKeys>,
+    live_bytes: u64,
+}
+
+pub(super) fn key_of(properties: &[u8]) -> Option<MessageKey> {
+    Some(MessageKey::of_text("", true, compaction_key(properties)?.as_bytes()))
+}
+
+impl KeyTable {
+    /// An empty table for the topic that was created at this position.
+    pub fn new(created_position: Position) -> KeyTable {
+        KeyTable { created_position, queues: Vec::new(), live_bytes: 0 }
+    }
+
+    /// The position at which its topic was created.
+    pub fn created_position(&self) -> Position {
+        self.created_position
+    }
+
+    /// The number of keys.
+    pub fn key_count(&self) -> usize {
+        self.queues.iter().map(|queue| queue.newest.len()).sum()
+    }
+
+    /// The bytes of the newest records of all keys.
+    pub fn live_bytes(&self) -> u64 {
+        self.live_bytes
+    }
+
+    /// The length of the newest body with the key that these properties have.
+    pub fn body_bytes(&self, queue_id: i32, properties: &[u8]) -> Option<usize> {
+        Some(self.newest(queue_id, key_of(properties)?)?.body_bytes as usize)
+    }
+
+    fn newest(&self, queue_id: i32, key: MessageKey) -> Option<Newest> {
+        self.queues.get(usize::try_from(queue_id).ok()?)?.newest.get(&key).copied()
+    }
+
+    /// Whether the table knows a later message with this key.
+    pub(super) fn is_superseded(&self, record: &RecordView<'_>, key: MessageKey) -> bool {
+        self.newest(record.queue_id, key).is_some_and(|newest| newest.offset > record.queue_offset)
+    }
+
+    /// Reads the next messages of a queue, unless it has read those below `until`. Returns their bytes.
+    ///
+    /// # Errors
+    /// When the queue cannot be read now.
+    pub fn read_on(
+        &mut self,
+        view: &GroupView,
+        (topic, queue_id): (&str, i32),
+        until: i64,
+    ) -> Result<Option<usize>, StoreError> {
+        let Ok(at) = usize::try_from(queue_id) else { return Ok(None) };
+        if self.queues.len() <= at {
+            self.queues.resize_with(at + 1, QueueKeys::default);
+        }
+        let queue = &mut self.queues[at];
+        if queue.next_offset >= until {
+            return Ok(None);
+        }
+        let fetched = view.fetch(topic, queue_id, queue.next_offset, STEP, None)?;
+        if fetched.next_begin_offset <= queue.next_offset {
+            // The topic was deleted meanwhile.
+            return Ok(None);
+        }
+        for record in records(&fetched.records).map_while(Result::ok) {
+            let Some(key) = key_of(record.properties) else { continue };
+            let (bytes, body_bytes) = (record.bytes.len() as u32, record.body.len() as u32);
+            let newest = Newest { offset: record.queue_offset, bytes, body_bytes };
+            self.live_bytes += u64::from(newest.bytes);
+            self.live_bytes -= queue.newest.insert(key, newest).map_or(0, |it| u64::from(it.bytes));
+        }
+        queue.next_offset = fetched.next_begin_offset;
+        Ok(Some(fetched.records.len()))
+    }
+
+    /// Forgets the keys whose deletions have left a queue, each with the offset of its deletion.
+    pub fn forget(&mut self, queue_id: i32, deleted: &[(MessageKey, i64)]) {
+        let Some(queue) = usize::try_from(queue_id).ok().and_then(|at| self.queues.get_mut(at))
+        else {
+            return;
+        };
+        for (key, offset) in deleted {
+            if queue.newest.get(key).is_some_and(|newest| newest.offset == *offset) {
+                self.live_bytes -= queue.newest.remove(key).map_or(0, |it| u64::from(it.bytes));
+            }
+        }
+    }
+}

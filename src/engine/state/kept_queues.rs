@@ -1,0 +1,249 @@
+//! The queues of topics with a retention of their own: what has expired early, and what was carried.
+//!
+//! Before retention removes a segment, the leader stores the messages again that are to stay. They keep their offsets.
+//! The records of one such entry are a stretch. A queue consists of its stretches up to some offset, and of messages at
+//! their first positions from there on. Offsets that no stretch has were compacted away.
+//!
+//! Invariant: the stretches of a queue do not overlap, and lie in the kept log. If retention takes one, the queue
+//! begins behind it, so no consumer passes a hole without being told.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use prost::Message as _;
+use raft_log::Position;
+
+use super::State;
+use super::snapshot::{Key, SnapshotError, decode_error};
+
+/// Carried records of one queue, back to back and in the order of their offsets.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Stretch {
+    /// The offset of the first.
+    #[prost(int64, tag = "1")]
+    pub first_offset: i64,
+    /// The offset of the last.
+    #[prost(int64, tag = "2")]
+    pub last_offset: i64,
+    /// The position of the first. Its length is fixed, because the entry's length decides it.
+    #[prost(fixed64, required, tag = "3")]
+    pub position: u64,
+    /// The length of all.
+    #[prost(uint32, tag = "4")]
+    pub bytes: u32,
+}
+
+/// See [`super::Kind::Carry`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Carry {
+    /// The topic.
+    #[prost(string, tag = "1")]
+    pub topic: String,
+    /// The queue.
+    #[prost(int32, tag = "2")]
+    pub queue_id: i32,
+    /// The first offset that is replaced. No stretch has offsets on both sides of it.
+    #[prost(int64, tag = "3")]
+    pub from: i64,
+    /// The offset behind the last one that is replaced.
+    #[prost(int64, tag = "4")]
+    pub until: i64,
+    /// The records; none if no message of these offsets stays.
+    #[prost(message, optional, tag = "5")]
+    pub stretch: Option<Stretch>,
+}
+
+/// See [`super::Kind::Expire`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Expire {
+    /// The topic.
+    #[prost(string, tag = "1")]
+    pub topic: String,
+    /// The position at which it was created. A later topic of its name is not meant.
+    #[prost(uint64, tag = "2")]
+    pub created_position: u64,
+    /// By queue id: the first offset that stays.
+    #[prost(btree_map = "int32, int64", tag = "3")]
+    pub offsets: BTreeMap<i32, i64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+struct Bounds {
+    /// Messages below this offset are given up.
+    #[prost(int64, tag = "1")]
+    expired_below: i64,
+    /// Messages below this offset are in the stretches, or nowhere.
+    #[prost(int64, tag = "2")]
+    carried_until: i64,
+}
+
+/// See the module.
+#[derive(Debug, Clone, Default)]
+pub struct KeptQueue {
+    bounds: Bounds,
+    /// By their last offsets.
+    stretches: BTreeMap<i64, Stretch>,
+}
+
+impl KeptQueue {
+    /// Messages below this offset are given up.
+    pub fn expired_below(&self) -> i64 {
+        self.bounds.expired_below
+    }
+
+    /// Messages below this offset are in the stretches, or nowhere.
+    pub fn carried_until(&self) -> i64 {
+        self.bounds.carried_until
+    }
+
+    /// The stretches that have an offset or later ones.
+    pub fn stretches_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = Stretch> + '_ {
+        self.stretches.range(offset..).map(|(_, stretch)| *stretch)
+    }
+
+    /// The offset behind the last stretch that lies below a position.
+    pub fn behind_stretches_below(&self, position: Position) -> Option<i64> {
+        let last = self.stretches.values().rfind(|stretch| stretch.position < position.0)?;
+        Some(last.last_offset + 1)
+    }
+}
+
+/// By topic and queue id.
+#[derive(Debug, Clone, Default)]
+pub struct KeptQueues(BTreeMap<Arc<str>, BTreeMap<i32, KeptQueue>>);
+
+impl KeptQueues {
+    /// A queue, if messages of it have expired early or were carried.
+    pub fn get(&self, topic: &str, queue_id: i32) -> Option<&KeptQueue> {
+        self.0.get(topic)?.get(&queue_id)
+    }
+
+    /// Whether there is no such queue.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The bytes of a topic's stretches.
+    pub fn carried_bytes(&self, topic: &str) -> u64 {
+        let queues = self.0.get(topic).into_iter().flat_map(BTreeMap::values);
+        queues.flat_map(|queue| queue.stretches.values()).map(|it| u64::from(it.bytes)).sum()
+    }
+
+    fn queue_mut(&mut self, topic: &Arc<str>, queue_id: i32) -> &mut KeptQueue {
+        self.0.entry(Arc::clone(topic)).or_default().entry(queue_id).or_default()
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = Key> + '_ {
+        self.0.iter().flat_map(|(topic, queues)| keys_of(topic, queues))
+    }
+
+    /// A piece: the stretch with this last offset, or else the queue's bounds.
+    pub(super) fn encode(&self, topic: &str, queue_id: i32, last: Option<i64>) -> Option<Vec<u8>> {
+        let queue = self.get(topic, queue_id)?;
+        match last {
+            Some(last) => Some(queue.stretches.get(&last)?.encode_to_vec()),
+            None => Some(queue.bounds.encode_to_vec()),
+        }
+    }
+
+    pub(super) fn read(&mut self, name: &str, value: &[u8]) -> Result<(), SnapshotError> {
+        let mut parts = name.split('\0');
+        let topic = parts.next().unwrap_or_default().into();
+        let queue_id = parts.next().unwrap_or_default().parse().map_err(decode_error)?;
+        let queue = self.queue_mut(&topic, queue_id);
+        if parts.next().is_some() {
+            let stretch = Stretch::decode(value).map_err(decode_error)?;
+            queue.stretches.insert(stretch.last_offset, stretch);
+        } else {
+            queue.bounds = Bounds::decode(value).map_err(decode_error)?;
+        }
+        Ok(())
+    }
+}
+
+fn keys_of<'a>(
+    topic: &'a Arc<str>,
+    queues: &'a BTreeMap<i32, KeptQueue>,
+) -> impl Iterator<Item = Key> + 'a {
+    queues.iter().flat_map(move |(queue_id, queue)| {
+        let pieces = std::iter::once(None).chain(queue.stretches.keys().copied().map(Some));
+        pieces.map(move |last| Key::KeptQueue(Arc::clone(topic), *queue_id, last))
+    })
+}
+
+impl State {
+    /// See [`KeptQueues`].
+    pub fn kept_queues(&self) -> &KeptQueues {
+        &self.kept_queues
+    }
+
+    pub(super) fn carry(&mut self, carry: &Carry) {
+        let Some((topic, _)) = self.topics.by_name.get_key_value(&*carry.topic) else { return };
+        let (topic, queue_id) = (Arc::clone(topic), carry.queue_id);
+        if carry.from > self.kept_queues.queue_mut(&topic, queue_id).carried_until() {
+            // The messages between are gone: the topic had no such rule then, or they expired.
+            self.expire_queue(&topic, queue_id, carry.from);
+        }
+        let queue = self.kept_queues.queue_mut(&topic, queue_id);
+        queue.bounds.carried_until = queue.bounds.carried_until.max(carry.until);
+        let replaced =
+            queue.stretches.extract_if(carry.from..carry.until.max(carry.from), |_, _| true);
+        let mut pieces = Vec::from_iter(replaced.map(|(last, _)| Some(last)));
+        if let Some(stretch) = carry.stretch {
+            queue.stretches.insert(stretch.last_offset, stretch);
+            pieces.push(Some(stretch.last_offset));
+        }
+        let key = |last| Key::KeptQueue(Arc::clone(&topic), queue_id, last);
+        self.changed.extend(pieces.into_iter().chain([None]).map(key));
+    }
+
+    pub(super) fn expire(&mut self, expire: &Expire) {
+        let Some((topic, known)) = self.topics.by_name.get_key_value(&*expire.topic) else {
+            return;
+        };
+        if known.created_position.0 == expire.created_position {
+            let topic = Arc::clone(topic);
+            for (queue_id, offset) in &expire.offsets {
+                self.expire_queue(&topic, *queue_id, *offset);
+            }
+        }
+    }
+
+    fn expire_queue(&mut self, topic: &Arc<str>, queue_id: i32, below: i64) {
+        let queue = self.kept_queues.queue_mut(topic, queue_id);
+        queue.bounds.expired_below = queue.bounds.expired_below.max(below);
+        let gone = queue.stretches.extract_if(..below, |_, _| true).map(|(last, _)| Some(last));
+        let key = |last| Key::KeptQueue(Arc::clone(topic), queue_id, last);
+        self.changed.extend(gone.chain([None]).map(key));
+    }
+
+    pub(super) fn retain_kept_queues(&mut self, position: Position) {
+        let mut cut = Vec::new();
+        for (topic, queues) in &self.kept_queues.0 {
+            for (queue_id, queue) in queues {
+                let behind = queue.behind_stretches_below(position);
+                cut.extend(behind.map(|offset| (Arc::clone(topic), *queue_id, offset)));
+            }
+        }
+        for (topic, queue_id, offset) in cut {
+            self.expire_queue(&topic, queue_id, offset);
+        }
+    }
+
+    pub(super) fn forget_kept_queues(&mut self, topic: &Arc<str>) {
+        if let Some(queues) = self.kept_queues.0.remove(topic) {
+            self.changed.extend(keys_of(topic, &queues));
+        }
+    }
+
+    /// Whether a queue's stretches are in order, and its topic exists.
+    pub(super) fn is_kept_in_order(&self, topic: &str, queue_id: i32, last: Option<i64>) -> bool {
+        let Some(queue) = self.kept_queues.get(topic, queue_id) else { return true };
+        let follows = last.and_then(|last| queue.stretches.get(&last)).is_none_or(|stretch| {
+            let before = queue.stretches.range(..stretch.last_offset).next_back();
+            before.is_none_or(|(last, _)| *last < stretch.first_offset)
+                && stretch.last_offset < queue.carried_until()
+        });
+        follows && self.topics.get(topic).is_some()
+    }
+}

@@ -1,0 +1,177 @@
+//! Messages that outlive the log at their offsets, and messages that expire before it.
+
+use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
+
+use super::*;
+use crate::state::{Expire, GivenRules, Kind};
+
+const QUEUE: (&str, i32) = ("t", 0);
+
+fn topic_with(attribute: &str, value: &str) -> TopicConfig {
+    let mut config = TopicConfig::new("t", 4, 6);
+    config.attributes.insert(attribute.to_owned(), value.to_owned());
+    config
+}
+
+fn node_with(attribute: &str, value: &str) -> Node {
+    let mut node = Node::new();
+    let rules = GivenRules {
+        confirms_reserve_time: true,
+        confirms_cleanup_policy: true,
+        mapping_json: None,
+    };
+    node.command(Command::upsert_topic_with(&topic_with(attribute, value), rules));
+    node.create_topic("filler");
+    node
+}
+
+/// Fills the segment, and returns the position of the next one.
+fn next_segment(node: &mut Node) -> Position {
+    let next = (node.group.view.max_position().0 + 1).next_multiple_of(SEGMENT_BYTES);
+    while node.send("filler", 0, &long("filler")).first_position.0 < next {}
+    Position(next)
+}
+
+fn is_carried(node: &mut Node, carried: Carried) -> bool {
+    let outcome = Arc::new(Mutex::new(None));
+    let told = Arc::clone(&outcome);
+    let reply = Box::new(move |outcome| *told.lock() = Some(outcome));
+    node.propose(Proposal::Carry(Box::new(CarryProposal { part: carried.part, reply })));
+    node.settle();
+    matches!(outcome.lock().take().unwrap(), CommandOutcome::Applied { .. })
+}
+
+/// Removes all that the log has now, as the leader does it.
+fn turn_over(node: &mut Node) {
+    let (below, view) = (next_segment(node), node.group.view.clone());
+    let mut table = KeyTable::new(view.topic("t").unwrap().created_position);
+    while table.read_on(&view, QUEUE, view.max_offset("t", 0)).unwrap().is_some() {}
+    let keeps = match view.rules("t").unwrap().is_compacted {
+        true => Keeps::Newest { table: &table, deleted_before_ms: node.now_ms - 1_000 },
+        false => Keeps::All,
+    };
+    let mut offset = 0;
+    while let Some(carried) = view.next_carried(QUEUE, offset, below, keeps).unwrap() {
+        offset = carried.until;
+        assert!(is_carried(node, carried));
+    }
+    node.command(Command::retain(below));
+    assert_eq!(view.min_position(), below);
+}
+
+/// What a new consumer reads.
+fn read(node: &Node) -> Vec<(i64, String)> {
+    let ((mut next, end), mut all) = (node.bounds("t", 0), Vec::new());
+    while next < end {
+        let fetched = node.fetch("t", 0, next);
+        assert!(fetched.next_begin_offset > next, "{:?} at {next}", fetched.status);
+        let offsets = record::records(&fetched.records).map(|record| record.unwrap().queue_offset);
+        all.extend(offsets.zip(bodies(&fetched.records)));
+        next = fetched.next_begin_offset;
+    }
+    all
+}
+
+fn put(node: &mut Node, key: &str, value: &str) -> (i64, String) {
+    (node.send_message("t", 0, message(value, "", key)).first_queue_offset, value.to_owned())
+}
+
+#[test]
+fn carried_messages_keep_their_offsets_times_and_keys_through_rounds_and_restarts() {
+    let (mut node, mut sent) = (node_with(RESERVE_TIME, "1000"), Vec::new());
+    for round in 0..4 {
+        for number in 0..12 {
+            node.now_ms = 1_010 + 10 * sent.len() as i64;
+            sent.push(put(&mut node, &format!("key{round}-{number}"), &long("kept")));
+        }
+        turn_over(&mut node);
+        assert_eq!(read(&node), sent);
+        node = node.restart();
+    }
+    assert_eq!(read(&node), sent);
+    let view = &node.group.view;
+    for (offset, _) in &sent {
+        let stored_ms = 1_010 + 10 * offset;
+        assert_eq!(view.store_time("t", 0, *offset).unwrap(), Some(stored_ms));
+        assert_eq!(view.offset_by_time("t", 0, stored_ms - 5, Boundary::Lower).unwrap(), *offset);
+        assert_eq!(view.offset_by_time("t", 0, stored_ms + 5, Boundary::Upper).unwrap(), *offset);
+    }
+    let query = KeyQuery { topic: "t", key: "key0-3", messages: 8, begin_ms: 0, end_ms: i64::MAX };
+    let found = view.query_keys(query).unwrap().records;
+    assert_eq!(found.len(), 1);
+    let found = record::RecordView::parse(&found[0]).unwrap();
+    assert_eq!(found.queue_offset, 3);
+    let position = Position(found.physical_offset.cast_unsigned());
+    assert_eq!(view.read_message_at(position).unwrap().as_deref(), Some(found.bytes));
+}
+
+#[test]
+fn the_newest_message_of_each_key_stays_and_a_deletion_goes_after_its_time() {
+    let mut node = node_with(CLEANUP_POLICY, "COMPACTION");
+    let cold = put(&mut node, "cold", "only");
+    put(&mut node, "hot", "1");
+    put(&mut node, "gone", "1");
+    let hot = put(&mut node, "hot", "2");
+    let deletion = put(&mut node, "gone", "");
+    turn_over(&mut node);
+    assert_eq!(read(&node), [cold.clone(), hot, deletion.clone()]);
+    assert_eq!(
+        bodies(&node.fetch("t", 0, 1).records)[0],
+        "2",
+        "a pull in a gap gets the next message"
+    );
+
+    let hot = put(&mut node, "hot", "3");
+    turn_over(&mut node);
+    assert_eq!(read(&node), [cold.clone(), deletion, hot.clone()]);
+    node.now_ms += 2_000;
+    turn_over(&mut node);
+    assert_eq!(read(&node.restart()), [cold, hot]);
+}
+
+#[test]
+fn what_was_read_in_a_topics_former_life_is_not_carried_into_the_next() {
+    let mut node = node_with(RESERVE_TIME, "1000");
+    put(&mut node, "key", "former");
+    let below = next_segment(&mut node);
+    let carried = node.group.view.next_carried(QUEUE, 0, below, Keeps::All).unwrap().unwrap();
+    node.command(Command::delete_topic("t"));
+    node.create_topic("t");
+    assert!(!is_carried(&mut node, carried));
+    assert_eq!((read(&node), node.group.view.rules("t")), (vec![], None));
+}
+
+#[test]
+fn an_expired_message_is_found_in_no_way() {
+    let mut node = node_with(RESERVE_TIME, "1s");
+    let position = node.send_message("t", 0, message("old", "", "key")).first_position;
+    let young = put(&mut node, "key", "young");
+    let created_position = node.group.view.topic("t").unwrap().created_position.0;
+    node.command(
+        Kind::Expire(Expire { topic: "t".into(), created_position, offsets: [(0, 1)].into() })
+            .into(),
+    );
+    let node = node.restart();
+    let view = &node.group.view;
+    assert_eq!(read(&node), [young]);
+    assert_eq!(
+        (node.fetch("t", 0, 0).records.len(), node.fetch("t", 0, 0).next_begin_offset),
+        (0, 1)
+    );
+    assert_eq!(view.read_message_at(position).unwrap(), None);
+    assert_eq!(view.offset_by_time("t", 0, 0, Boundary::Lower).unwrap(), 1);
+    let query = KeyQuery { topic: "t", key: "key", messages: 8, begin_ms: 0, end_ms: i64::MAX };
+    assert_eq!(
+        Vec::from_iter(view.query_keys(query).unwrap().records.iter().flat_map(bodies)),
+        ["young"]
+    );
+}
+
+#[test]
+fn attributes_that_an_earlier_release_has_stored_have_no_effect() {
+    for (attribute, value) in [(RESERVE_TIME, "1"), (CLEANUP_POLICY, "COMPACTION")] {
+        let mut node = Node::new();
+        node.command(Command::upsert_topic(&topic_with(attribute, value)));
+        assert_eq!(node.restart().group.view.rules("t"), None);
+    }
+}

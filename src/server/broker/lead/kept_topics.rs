@@ -1,0 +1,318 @@
+//! The leader's duties for topics with a retention of their own: messages expire early, or are carried past the log's.
+//!
+//! Invariant: retention removes a segment only after all messages that are to stay were carried out of it, and no
+//! topic gets such a rule in between.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use raft_log::{Position, Term};
+use raftmq_base::log_throttle::LogThrottle;
+use raftmq_engine::state::{Expire, Kind, TopicRules};
+use raftmq_engine::{Boundary, Carried, CarryProposal, CommandOutcome, Keeps, KeyTable, Proposal};
+use tokio::sync::MutexGuard;
+use tokio::time::{Duration, Instant, sleep, sleep_until};
+
+use super::retention::{in_flight, reserved_ms};
+use crate::broker::answer::Failure;
+use crate::broker::consume::catch_up::CatchUp;
+use crate::broker::core::Core;
+use crate::broker::forward::no_leader;
+use crate::broker::{repair_wait, static_topics};
+
+/// The interval at which new keys of compacted topics are read.
+const READ_PERIOD: Duration = Duration::from_millis(200);
+/// A shorter read has reached the end of its queue, and need not wait for its turn.
+const PACED_BYTES_MIN: usize = 64 << 10;
+/// How fast messages are read to be carried, beside few sends. It is far below the limit for consumers, because each
+/// member writes and indexes them again.
+const CARRY_BYTES_PER_SECOND: u64 = 16 << 20;
+/// If carried messages take more than so many eighths of the log, its removal makes no room.
+const EIGHTHS_MAX: u64 = 7;
+
+/// What the leader knows of these topics.
+#[derive(Default)]
+pub struct KeptTopics {
+    /// The keys of each compacted topic, and the term in which they were read.
+    tables: Mutex<(Term, BTreeMap<Arc<str>, KeyTable>)>,
+    /// Whether a table has reached the limit, so that other sends need not look.
+    is_any_full: AtomicBool,
+    warned: Mutex<LogThrottle>,
+    carry_turns: OnceLock<CatchUp>,
+    /// Held while a rule is changed, and from a decision by the rules until it is applied.
+    pub turn: tokio::sync::Mutex<()>,
+}
+
+impl KeptTopics {
+    /// None unless a topic has reached its limit of live bytes. Then the length of the key's body, if it has one.
+    pub fn room_when_full(
+        &self,
+        core: &Core,
+        topic: &str,
+        queue_id: i32,
+        properties: &[u8],
+    ) -> Option<Option<usize>> {
+        if !self.is_any_full.load(Ordering::Relaxed) {
+            return None;
+        }
+        let tables = self.tables.lock();
+        let table = tables.1.get(topic).filter(|table| is_full(core, table))?;
+        Some(table.body_bytes(queue_id, properties))
+    }
+
+    /// The number of keys and the live bytes of each compacted topic, while this member leads.
+    pub fn sizes(&self) -> BTreeMap<Arc<str>, (usize, u64)> {
+        let tables = self.tables.lock();
+        tables
+            .1
+            .iter()
+            .map(|(topic, it)| (Arc::clone(topic), (it.key_count(), it.live_bytes())))
+            .collect()
+    }
+
+    /// Runs a query on a topic's table in a term. Another leader may have changed what an earlier table has read.
+    fn with_table<T>(
+        &self,
+        core: &Core,
+        (topic, term): (&Arc<str>, Term),
+        query: impl FnOnce(&mut KeyTable) -> T,
+    ) -> Result<T, Failure> {
+        let created =
+            core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?.created_position;
+        let mut tables = self.tables.lock();
+        if !core.leads_in(term) {
+            return Err(no_leader());
+        }
+        if tables.0 != term {
+            *tables = (term, BTreeMap::new());
+        }
+        let table = tables.1.entry(Arc::clone(topic)).or_insert_with(|| KeyTable::new(created));
+        if table.created_position() != created {
+            *table = KeyTable::new(created);
+        }
+        let found = query(table);
+        self.is_any_full.fetch_or(is_full(core, table), Ordering::Relaxed);
+        Ok(found)
+    }
+
+    /// Drops the tables that are no longer needed.
+    fn tidy(&self, core: &Core) {
+        let (term, tables) = &mut *self.tables.lock();
+        let is_needed = |topic| {
+            core.leads_in(*term) && core.view.rules(topic).is_some_and(|it| it.is_compacted)
+        };
+        let unneeded = Vec::from_iter(tables.keys().filter(|topic| !is_needed(topic)).cloned());
+        for topic in unneeded {
+            tables.remove(&topic);
+        }
+        self.is_any_full
+            .store(tables.values().any(|table| is_full(core, table)), Ordering::Relaxed);
+    }
+}
+
+fn is_full(core: &Core, table: &KeyTable) -> bool {
+    table.live_bytes() >= core.extras.added.compaction_live_bytes_max
+}
+
+/// The ids of the queues of a topic that have had messages.
+fn queue_ids(core: &Core, topic: &str) -> std::ops::Range<i32> {
+    let count = core
+        .view
+        .with_state(|state| state.topics().get(topic).map_or(0, |it| it.queues.as_slice().len()));
+    0..i32::try_from(count).unwrap_or(i32::MAX)
+}
+
+/// Reads the keys of compacted topics while this member leads in that term.
+pub async fn follow_keys(core: Arc<Core>, term: Term) {
+    while core.leads_in(term) {
+        for (topic, _) in core.view.all_rules().iter().filter(|(_, rules)| rules.is_compacted) {
+            if let Err(failure) = read_keys(&core, topic, term).await {
+                tracing::debug!(%topic, failure.remark, "keys are read again later");
+            }
+        }
+        sleep(READ_PERIOD).await;
+        core.kept_topics.tidy(&core);
+    }
+    core.kept_topics.tidy(&core);
+}
+
+/// Brings a topic's table up to the messages that are there now.
+async fn read_keys(core: &Core, topic: &Arc<str>, term: Term) -> Result<(), Failure> {
+    for queue_id in queue_ids(core, topic) {
+        let until = core.view.max_offset(topic, queue_id);
+        let read_on = |table: &mut KeyTable| table.read_on(&core.view, (topic, queue_id), until);
+        let step = || Ok(core.kept_topics.with_table(core, (topic, term), read_on)??);
+        while let Some(bytes) = repair_wait::carry_out(|| ready(step())).await? {
+            pace(core, &core.consuming.catch_up, bytes).await;
+        }
+    }
+    Ok(())
+}
+
+/// Waits for the next turn after a read, so that sends go on.
+async fn pace(core: &Core, turns: &CatchUp, bytes: usize) {
+    let sent = core.view.traffic().put.totals();
+    let turn = (bytes >= PACED_BYTES_MIN).then(|| turns.turn(Instant::now(), sent, bytes, true));
+    match turn.flatten() {
+        Some(turn) => sleep_until(turn).await,
+        None => tokio::task::yield_now().await,
+    }
+}
+
+/// Gives up messages whose topic's time is over, and the empty physical queues of static topics, while this member
+/// leads in that term.
+pub async fn expire(core: Arc<Core>, term: Term) {
+    while core.leads_in(term) {
+        for (topic, rules) in core.view.all_rules() {
+            let mut outcome = expire_topic(&core, &topic).await;
+            if rules.mapping.is_some() {
+                outcome = outcome.and(static_topics::shorten_lists(&core, &topic).await);
+            }
+            if let Err(failure) = outcome {
+                tracing::debug!(%topic, failure.remark, "its retention is tried again later");
+            }
+        }
+        sleep(Duration::from_millis(core.config.clean_resource_interval_ms)).await;
+    }
+}
+
+async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
+    let _turn = core.kept_topics.turn.lock().await;
+    let (known, rules) = (core.view.topic(topic), core.view.rules(topic));
+    let Some((known, reserve_ms)) = known.zip(rules.and_then(|rules| rules.reserve_ms)) else {
+        return Ok(());
+    };
+    let now_ms = core.replica.now_ms();
+    let oldest_ms = now_ms.saturating_sub(reserve_ms);
+    let (mut offsets, mut popped) = (BTreeMap::new(), None);
+    for queue_id in queue_ids(core, topic) {
+        let min = core.view.min_offset(topic, queue_id)?;
+        if core.view.store_time(topic, queue_id, min)?.is_none_or(|first_ms| first_ms >= oldest_ms)
+        {
+            continue;
+        }
+        let first_young = core.view.offset_by_time(topic, queue_id, oldest_ms, Boundary::Lower)?;
+        // As in the log's retention, a message in flight stays until it is acknowledged or copied.
+        let popped =
+            popped.get_or_insert_with(|| core.view.with_state(|state| in_flight(state, now_ms)));
+        let popped = popped.get(&(topic.to_owned(), queue_id)).into_iter().flatten().copied();
+        let first = popped.filter(|offset| *offset >= min).fold(first_young, i64::min);
+        offsets.extend((first > min).then_some((queue_id, first)));
+    }
+    if !offsets.is_empty() {
+        let expire =
+            Expire { topic: topic.to_owned(), created_position: known.created_position.0, offsets };
+        core.propose(Kind::Expire(expire).into()).await?;
+    }
+    Ok(())
+}
+
+/// The topics with messages that outlive the log.
+fn outliving(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
+    let log_ms = reserved_ms(core.live.file_reserved_time_hours());
+    let mut topics = core.view.all_rules();
+    topics.retain(|_, rules| rules.is_compacted || rules.reserve_ms.is_some_and(|ms| ms > log_ms));
+    topics
+}
+
+/// Carries the messages that are to stay out of the log below a position. Returns up to where the log may be removed
+/// while the guard is held. That is less when a segment's worth was carried, because a full disk has room for no more.
+pub async fn carry_below(
+    core: &Core,
+    position: Position,
+) -> Option<(Position, MutexGuard<'_, ()>)> {
+    let carried = async {
+        mistake!(RetainsBeforeCarry => return Ok((position, core.kept_topics.turn.lock().await)));
+        let (term, segment_bytes) =
+            (core.status.borrow().term, core.config.mapped_file_size_commit_log);
+        check_makes_room(core)?;
+        let (mut reached, mut bytes) = (core.view.min_position(), 0);
+        while reached < position && bytes < segment_bytes {
+            reached = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
+            bytes += carry_all(core, reached, term).await?;
+        }
+        let turn = core.kept_topics.turn.lock().await;
+        // A topic may have got its rule meanwhile.
+        carry_all(core, reached, term).await?;
+        Ok::<_, Failure>((reached.min(position), turn))
+    };
+    let tell = |failure: &Failure| {
+        if !failure.not_leader && core.kept_topics.warned.lock().is_due("carry".to_owned()) {
+            tracing::warn!(%position, reason = failure.remark, "messages below stay, because topics keep some of them");
+        }
+    };
+    carried.await.inspect_err(tell).ok()
+}
+
+/// Refuses to turn a log over that holds little but carried messages.
+fn check_makes_room(core: &Core) -> Result<(), Failure> {
+    let live = core.kept_topics.sizes();
+    let kept_bytes = outliving(core).into_keys().map(|topic| {
+        let carried = core.view.with_state(|state| state.kept_queues().carried_bytes(&topic));
+        live.get(&topic).map_or(carried, |(_, live_bytes)| carried.min(*live_bytes))
+    });
+    let log_bytes = core.view.max_position().0.saturating_sub(core.view.min_position().0);
+    match kept_bytes.sum::<u64>() / EIGHTHS_MAX > log_bytes / 8 {
+        true => Err(Failure::unavailable(
+            "the log holds little else; if the disk fills, shorten reserve.time or delete keys",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Returns the bytes that were stored again.
+async fn carry_all(core: &Core, below: Position, term: Term) -> Result<u64, Failure> {
+    let mut bytes = 0;
+    for (topic, rules) in outliving(core) {
+        if rules.is_compacted {
+            read_keys(core, &topic, term).await?;
+        }
+        for queue_id in queue_ids(core, &topic) {
+            bytes +=
+                carry_queue(core, (&topic, queue_id), rules.is_compacted.then_some(term), below)
+                    .await?;
+        }
+    }
+    Ok(bytes)
+}
+
+/// `compacted_in` is the term of the topic's table, if it has one.
+async fn carry_queue(
+    core: &Core,
+    (topic, queue_id): (&Arc<str>, i32),
+    compacted_in: Option<Term>,
+    below: Position,
+) -> Result<u64, Failure> {
+    let deleted_before_ms =
+        core.replica.now_ms().saturating_sub(core.extras.added.compaction_deletion_reserved_ms);
+    let read = |offset| {
+        let next =
+            |keeps: Keeps<'_>| core.view.next_carried((topic, queue_id), offset, below, keeps);
+        let Some(term) = compacted_in else { return Ok(next(Keeps::All)?) };
+        let newest = |table: &mut KeyTable| next(Keeps::Newest { table, deleted_before_ms });
+        Ok(core.kept_topics.with_table(core, (topic, term), newest)??)
+    };
+    let turns = core
+        .kept_topics
+        .carry_turns
+        .get_or_init(|| CatchUp::new(CARRY_BYTES_PER_SECOND, Instant::now()));
+    let (mut offset, mut all_bytes) = (0, 0);
+    while let Some(carried) = repair_wait::carry_out(|| ready(read(offset))).await? {
+        let Carried { part, until, read_bytes, bytes, deleted } = carried;
+        let proposal = |reply| Proposal::Carry(Box::new(CarryProposal { part, reply }));
+        if let CommandOutcome::Refused(refusal) = core.ask(proposal, CommandOutcome::Refused).await
+        {
+            return Err(core.why_refused(refusal));
+        }
+        if let Some(term) = compacted_in {
+            core.kept_topics
+                .with_table(core, (topic, term), |table| table.forget(queue_id, &deleted))?;
+        }
+        (offset, all_bytes) = (until, all_bytes + bytes as u64);
+        pace(core, turns, read_bytes).await;
+    }
+    Ok(all_bytes)
+}

@@ -1,0 +1,74 @@
+//! Checks messages for compacted and for static topics.
+
+use raftmq_engine::NewMessage;
+use raftmq_engine::state::TopicRules;
+use raftmq_protocol::code::response;
+use raftmq_protocol::retention::{compaction_key, is_deletion};
+use raftmq_protocol::static_topic::Mapping;
+
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+
+/// A send to a logical queue, after [`crate::broker::static_topics`] has named the physical one.
+#[derive(Debug, Clone, Copy)]
+pub struct LogicalQueue {
+    /// Its id.
+    pub queue_id: i32,
+    /// The logical offset of the physical offset 0; negative in the middle of a move.
+    pub logic_offset: i64,
+}
+
+/// The physical queue for a send. A client that does not know logical queues may name one that has moved away, and
+/// gets another.
+pub fn led_queue(mapping: &Mapping, queue_id: i32, is_logical: bool) -> Result<i32, Failure> {
+    let led = || mapping.led_queues().map(|(_, physical)| physical);
+    if led().any(|physical| physical == queue_id) {
+        return Ok(queue_id);
+    }
+    let other = (queue_id.unsigned_abs() as usize)
+        .checked_rem(led().count())
+        .and_then(|nth| led().nth(nth));
+    other.filter(|_| !is_logical).ok_or_else(|| {
+        Failure::unavailable(format!(
+            "the queue of {} has moved to another broker group; send it again",
+            mapping.topic
+        ))
+    })
+}
+
+/// Checks messages for a queue. `waits` says that they are delayed, timed or in a transaction.
+pub fn check(
+    core: &Core,
+    rules: &TopicRules,
+    (topic, queue_id): (&str, i32),
+    messages: &[NewMessage],
+    waits: bool,
+) -> Result<(), Failure> {
+    let illegal = |remark: String| Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
+    if waits && rules.mapping.is_some() {
+        // Consumers would have left the physical queue, and never see the message.
+        return illegal(format!(
+            "{topic} is a static topic, whose queues may move: its messages cannot wait"
+        ));
+    }
+    for message in messages.iter().filter(|_| rules.is_compacted) {
+        if compaction_key(&message.properties).is_none() {
+            return illegal("Required message key is missing".to_owned());
+        }
+        let Some(body_bytes) =
+            core.kept_topics.room_when_full(core, topic, queue_id, &message.properties)
+        else {
+            continue;
+        };
+        let is_taken = body_bytes.is_some_and(|bytes| {
+            message.body.len() <= bytes || is_deletion(&message.body, &message.properties)
+        });
+        if !is_taken {
+            return illegal(format!(
+                "the newest messages of the keys of {topic} have reached compactionLiveBytesMax, so no key can be added \
+                 or grow: delete keys, or raise the limit"
+            ));
+        }
+    }
+    Ok(())
+}

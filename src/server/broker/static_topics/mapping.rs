@@ -1,0 +1,96 @@
+//! Changes the mapping of a static topic.
+//!
+//! Invariant: each change is checked against the mapping that it replaces, one after the other.
+
+use raftmq_engine::state::{Command, GivenRules, level};
+use raftmq_net::remoting::header::CreateTopicHeader;
+use raftmq_protocol::code::request;
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::names;
+use raftmq_protocol::static_topic::Mapping;
+use raftmq_protocol::topic::TopicConfig;
+
+use super::Logical;
+use super::moved::Queue;
+use crate::broker::answer::{Failure, Outcome, success};
+use crate::broker::core::Core;
+use crate::broker::lead::feature_level;
+use crate::broker::operate::topic;
+
+fn mapping_of(core: &Core, topic: &str) -> Option<Mapping> {
+    core.view.rules(topic)?.mapping.clone()
+}
+
+async fn store(
+    core: &Core,
+    config: &TopicConfig,
+    rules: GivenRules,
+    mapping: &Mapping,
+) -> Result<(), Failure> {
+    let rules = GivenRules { mapping_json: Some(mapping.encode().into()), ..rules };
+    Ok(core.propose(Command::upsert_topic_with(config, rules)).await?)
+}
+
+/// Creates a static topic in this group, or changes its mapping.
+pub async fn update(core: &Core, wanted: CreateTopicHeader, mut mapping: Mapping) -> Outcome {
+    feature_level::require(core.view.level(), level::TOPIC_RULES, "a static topic")?;
+    let turn = core.kept_topics.turn.lock().await;
+    let is_forced = wanted.force;
+    let (config, rules) = topic::changed(core, wanted)?;
+    let (name, here) = (&config.topic_name, &core.config.broker_name);
+    topic::check_settings(core, &config, &rules)?;
+    if (&mapping.topic, &mapping.broker_name) != (name, here) {
+        return Err(Failure::invalid(format!("the mapping is not that of {name} in {here}")));
+    }
+    if names::is_retry_topic(name) || names::is_dead_letter_topic(name) || config.has_priorities() {
+        return Err(Failure::invalid(
+            "the broker chooses the queues of this topic, so it cannot be static",
+        ));
+    }
+    match mapping_of(core, name) {
+        Some(earlier) => {
+            if !is_forced {
+                mapping.check_follows(&earlier).map_err(Failure::invalid)?;
+            }
+            for (logical, items) in earlier.hosted_queues {
+                mapping.hosted_queues.entry(logical).or_insert(items);
+            }
+        }
+        None if core.view.topic(name).is_some() => {
+            return Err(Failure::invalid(format!(
+                "{name} is an ordinary topic: delete it, or choose another name"
+            )));
+        }
+        None => {}
+    }
+    mapping.check(config.read_queue_nums.min(config.write_queue_nums)).map_err(Failure::invalid)?;
+    store(core, &config, rules, &mapping).await?;
+    drop(turn);
+    tracing::info!(topic = name, epoch = mapping.epoch, "the mapping of a static topic is stored");
+    core.registrar.tell_topics_now(&[name.as_str().into()]).await;
+    Ok(success())
+}
+
+/// Takes former physical queues out of the lists when retention has emptied them, so that their groups can be retired.
+pub async fn shorten_lists(core: &Core, topic: &str) -> Result<(), Failure> {
+    let Some(before) = mapping_of(core, topic) else { return Ok(()) };
+    let mut mapping = before.clone();
+    for (queue_id, _) in before.led_queues() {
+        let Some(items @ [first, next, ..]) = before.led_items(queue_id) else { continue };
+        let queue = Queue { core, logical: &Logical { topic: topic.to_owned(), queue_id }, items };
+        let bound = |code| queue.bound(first, code);
+        if next.is_decided()
+            && bound(request::GET_MIN_OFFSET).await? >= bound(request::GET_MAX_OFFSET).await?
+        {
+            mapping.hosted_queues.insert(queue_id, items[1..].to_vec());
+        }
+    }
+    if mapping == before {
+        return Ok(());
+    }
+    let _turn = core.kept_topics.turn.lock().await;
+    match core.view.topic(topic).filter(|_| mapping_of(core, topic) == Some(before)) {
+        Some(known) => store(core, &known.config, GivenRules::default(), &mapping).await,
+        None => Ok(()),
+    }
+}
