@@ -4,6 +4,8 @@
 //! Invariant: a table is computed when it is asked for. Rows are arrays, to keep 10,000 of them small; new
 //! columns go to the end, because a console may be older than its brokers.
 
+use std::collections::BTreeSet;
+
 use raftmq_protocol::body::ClientConnection;
 use raftmq_protocol::{names, version};
 use serde::Serialize;
@@ -26,10 +28,7 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
         "POP_TABLE" => success_json(&popped(core)),
         "STUCK_TABLE" => success_json(&stuck(core)),
         "UNREADABLE_TABLE" => success_json(&stored::unreadable(core, key)),
-        "TOPIC_SIZE" => {
-            let size_bytes = stored::size_bytes(core, &names::kept_topic(key.to_owned()));
-            size_bytes.and_then(|bytes| success_json(&[bytes]))
-        }
+        "TOPIC_SIZE" => topic_size(core, &names::kept_topic(key.to_owned())),
         "TIMELINE" => {
             let points = core.stats.timeline.lock().since(key.parse().unwrap_or(0));
             success_json(&points)
@@ -37,6 +36,30 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
         "GROUP_TIMELINE" => success_json(&core.stats.timeline.lock().of_group(key)),
         _ => return None,
     })
+}
+
+/// Bytes, carried bytes, keys and their live bytes, logical queues, and the number of pipelines that store its
+/// messages' outputs once. What the topic does not have is null.
+fn topic_size(core: &Core, topic: &str) -> Outcome {
+    let rules = core.view.rules(topic).unwrap_or_default();
+    let (keys, live_bytes) = core.kept_topics.sizes().remove(topic).unzip();
+    let logical = rules
+        .mapping
+        .as_ref()
+        .map(|it| Vec::from_iter(it.led_queues().map(|(logical, _)| logical)));
+    let (carried_bytes, pipeline_count) = core.view.with_state(|state| {
+        let pipelines = state.done_inputs().pipelines().filter(|it| it.topic == topic);
+        let ways = BTreeSet::from_iter(pipelines.map(|it| (&it.group, &it.output_topic)));
+        (rules.has_own_retention().then(|| state.kept_queues().carried_bytes(topic)), ways.len())
+    });
+    success_json(&(
+        stored::size_bytes(core, topic)?,
+        carried_bytes,
+        keys,
+        live_bytes,
+        logical,
+        pipeline_count,
+    ))
 }
 
 /// Name, whether it is the broker's own, queues, permission, messages since its creation, messages a second.

@@ -10,6 +10,19 @@ import { bytes, sum, t } from "../words.js";
 const kept = (queue) => queue.maxOffset - queue.minOffset;
 const attributes = ({ config }) => Object.entries(config.attributes ?? {}).map((pair) => pair.join("="));
 
+/** The figures that only some topics have. Each row is the TOPIC_SIZE of one broker group. */
+function keptFigures(rows) {
+  const total = (column) => sum(rows, (row) => row[column] ?? 0);
+  const has = (column) => rows.some((row) => (row[column] ?? null) !== null);
+  return [
+    has(1) && [t("Kept beyond the log"), bytes(total(1))],
+    has(2) && [t("Keys"), total(2)],
+    has(3) && [t("Newest values"), bytes(total(3))],
+    has(4) && [t("Logical queues"), sum(rows, (row) => row[4]?.length ?? 0)],
+    total(5) > 0 && [t("Exactly-once pipelines"), Math.max(...rows.map((row) => row[5] ?? 0))],
+  ].filter(Boolean);
+}
+
 export default function topic({ name = "" }) {
   const queueList = table(t("Queues"), [
     text(t("Queue"), (row) => `${row.brokerName} / ${row.queueId}`),
@@ -39,19 +52,21 @@ export default function topic({ name = "" }) {
         places.some(({ broker }) => broker.name === part.broker.name),
       );
       const sizeBytes = sum(sizes, (part) => part.rows[0] ?? Number.NaN);
-      return { places, sizeBytes, ...status, groups: [...new Set(places.flatMap((place) => place.groups))] };
+      const groups = [...new Set(places.flatMap((place) => place.groups))];
+      return { places, sizeBytes, sizeRows: sizes.map((part) => part.rows), ...status, groups };
     },
     actions: ({ places }) => [
       button(t("Messages"), () => go("messages", { topic: name })),
       places.length > 0 && [sendMessage(name), changeTopic(name, places), deleteTopic(name, places)],
     ],
-    view: ({ places, queues, groups, topicPutTps, sizeBytes }) => [
+    view: ({ places, queues, groups, topicPutTps, sizeBytes, sizeRows }) => [
       figures(
         [t("In per second"), topicPutTps],
         [t("Messages kept"), sum(queues, kept)],
         [t("Size, about"), bytes(sizeBytes)],
         [t("Queues"), queues.length],
         [t("Consumer groups"), groups.length],
+        ...keptFigures(sizeRows),
       ),
       queueList(queues),
       h("div.columns", placeList(places), groupList(groups)),
