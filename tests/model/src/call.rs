@@ -100,7 +100,12 @@ pub struct TopicSettings {
     pub is_writable: bool,
     /// The attribute `message.type`.
     pub message_type: &'static str,
+    /// An attribute for a retention of its own. No sequence lasts long enough for it to remove a message.
+    pub retention: Option<&'static str>,
 }
+
+/// See [`TopicSettings::retention`].
+pub const COMPACTED: &str = "cleanup.policy=COMPACTION";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GroupSettings {
@@ -141,6 +146,8 @@ pub enum Kind {
     TooLate,
     /// A user property with the name of a system property.
     Reserved,
+    /// It names a message that the group has got as its input.
+    Output(Group, Message),
 }
 
 impl Kind {
@@ -158,6 +165,7 @@ impl Kind {
             Kind::NoQueue => "no-queue",
             Kind::TooLate => "too-late",
             Kind::Reserved => "reserved-property",
+            Kind::Output(..) => "output",
         }
     }
 
@@ -350,6 +358,7 @@ impl Display for Send {
         match kind {
             Kind::Level(level) => write!(f, ", level {level}")?,
             Kind::Cancel(timer) => write!(f, ", for {timer}")?,
+            Kind::Output(group, input) => write!(f, ", of {input} in {group}")?,
             _ => {}
         }
         labels.tag.iter().try_for_each(|tag| write!(f, ", tag {tag}"))?;
@@ -360,9 +369,10 @@ impl Display for Send {
 impl Display for Call {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match *self {
-            Call::Topic(topic, TopicSettings { queues, is_writable, message_type }) => {
+            Call::Topic(topic, TopicSettings { queues, is_writable, message_type, retention }) => {
                 let perm = when(!is_writable, ", read-only");
-                write!(f, "topic {topic}: {queues} queues, {message_type}{perm}")
+                write!(f, "topic {topic}: {queues} queues, {message_type}{perm}")?;
+                retention.iter().try_for_each(|attribute| write!(f, ", {attribute}"))
             }
             Call::DeleteTopic(topic) => write!(f, "delete topic {topic}"),
             Call::Group(group, GroupSettings { retries, is_enabled }) => {

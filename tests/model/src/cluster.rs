@@ -64,6 +64,8 @@ pub struct Setup {
     pub grace_ms: i64,
     /// The pause after each call, for brokers that answer before they have finished.
     pub pause_ms: i64,
+    /// Whether sequences have outputs that name their inputs, and topics with their own retention.
+    pub has_pipelines: bool,
 }
 
 impl Setup {
@@ -76,6 +78,7 @@ impl Setup {
             linger_ms: 5_000,
             grace_ms: 400,
             pause_ms: 0,
+            has_pipelines: true,
         }
     }
 }

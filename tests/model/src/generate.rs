@@ -26,9 +26,9 @@ const ATTRIBUTES: [Attribute; 10] = [
     attribute("dedup", "true", true),
     attribute("dedupe", "true", false),
     attribute("message.type", "FIFOO", false),
-    attribute("reserve.time", "720", false),
-    attribute("cleanup.policy", "COMPACTION", false),
-    attribute("queue.type", "BatchCQ", false),
+    attribute("reserve.time", "720", true),
+    attribute("cleanup.policy", "COMPACTION", true),
+    attribute("queue.type", "BatchCQ", true),
     Attribute { is_of_group: true, ..attribute("lite.sub.model", "Exclusive", true) },
     Attribute { is_of_group: true, ..attribute("lite.sub.modell", "Exclusive", false) },
 ];
@@ -173,7 +173,10 @@ impl Generator {
 
     fn usual_topic(&self, topic: Topic) -> Call {
         let queues = self.queues;
-        Call::Topic(topic, TopicSettings { queues, is_writable: true, message_type: "MIXED" })
+        Call::Topic(
+            topic,
+            TopicSettings { queues, is_writable: true, message_type: "MIXED", retention: None },
+        )
     }
 
     fn usual_group(&self, group: Group) -> Call {
@@ -386,7 +389,10 @@ impl Generator {
                 return self.meanwhile(Call::DeleteTopic(topic), self.usual_topic(topic));
             }
         }
-        let change = Call::Topic(topic, TopicSettings { queues, is_writable, message_type });
+        let change = Call::Topic(
+            topic,
+            TopicSettings { queues, is_writable, message_type, retention: None },
+        );
         self.meanwhile(change, self.usual_topic(topic));
     }
 

@@ -15,6 +15,7 @@ mod dice;
 pub mod generate;
 mod model;
 mod names;
+mod pipelines;
 pub mod player;
 pub mod shrink;
 #[cfg(feature = "sockets")]

@@ -56,6 +56,9 @@ struct Arguments {
     /// How long the end of a sequence waits for a message that must not come.
     #[arg(long)]
     grace_ms: Option<u16>,
+    /// Leave out outputs that name their inputs, and topics with their own retention. Only raftmq has them.
+    #[arg(long)]
+    no_pipelines: bool,
     /// Print failing sequences as they are.
     #[arg(long)]
     no_shrinking: bool,
@@ -87,6 +90,7 @@ async fn run(arguments: Arguments) -> io::Result<bool> {
     };
     let mut setup = Setup::new(name_server, arguments.grpc);
     setup.pause_ms = arguments.pause_ms.into();
+    setup.has_pipelines = !arguments.no_pipelines;
     setup.grace_ms = arguments.grace_ms.map_or(setup.grace_ms, i64::from);
     let sockets = Sockets::default();
     let (sweep, began_ms) = (Sweep::new(&sockets, &setup), sockets.now_ms());

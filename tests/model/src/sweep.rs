@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, stream};
 use crate::call::Call;
 use crate::player::{Report, play};
 use crate::shrink::shrink;
-use crate::{Cluster, Setup, generate};
+use crate::{Cluster, Setup, generate, pipelines};
 
 /// How often a shrunk sequence is played for its report. One that depends on timing does not fail each time.
 const REPLAYS: usize = 4;
@@ -64,7 +64,9 @@ impl<'a, C: Cluster> Sweep<'a, C> {
 
     /// Plays the calls of a seed: all of them, or those with the indexes in `kept`.
     pub async fn play(&self, seed: u64, kept: Option<&[usize]>) -> Played {
-        let calls = generate::sequence(seed).into_iter().enumerate();
+        let calls = generate::sequence(seed);
+        let calls = if self.setup.has_pipelines { pipelines::added(seed, calls) } else { calls };
+        let calls = calls.into_iter().enumerate();
         let calls =
             Vec::from_iter(calls.filter(|call| kept.is_none_or(|all| all.contains(&call.0))));
         let prefix = format!("{:x}n{}-", self.began_ms, self.plays.fetch_add(1, Ordering::Relaxed));

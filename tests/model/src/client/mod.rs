@@ -50,7 +50,7 @@ pub struct Client<'a, C> {
     pub cluster: &'a C,
     pub setup: &'a Setup,
     pub names: Names,
-    broker_name: String,
+    pub broker_name: String,
     /// The members' addresses, the leader first.
     members: Vec<String>,
     found_ms: Option<i64>,

@@ -9,6 +9,7 @@
 mod leases;
 mod ordered;
 mod outcome;
+mod outputs;
 mod queues;
 mod readers;
 mod returns;
@@ -106,6 +107,8 @@ pub struct Model {
     sent: BTreeMap<Message, Sent>,
     readers: BTreeMap<(Group, Topic), Reader>,
     returns: Vec<Return>,
+    /// The inputs that have an output: for certain (true), or perhaps.
+    marks: BTreeMap<outputs::Mark, bool>,
     /// The group and topic that the present call was last about.
     focus: Option<(Group, Topic)>,
     /// The violations of the present call.
@@ -123,6 +126,7 @@ impl Model {
             sent: BTreeMap::new(),
             readers: BTreeMap::new(),
             returns: Vec::new(),
+            marks: BTreeMap::new(),
             focus: None,
             noted: Vec::new(),
             answers: Vec::new(),
@@ -183,6 +187,7 @@ impl Model {
 
     pub fn delete_group(&mut self, group: Group, with_offsets: bool, span: Span) {
         self.groups.remove(&group);
+        self.open_inputs(true, |of, _, _| with_offsets && of == group);
         for reader in self.readers_of(group) {
             if with_offsets {
                 reader.forget("group-deletion", span);

@@ -5,7 +5,7 @@
 
 use super::waiting::Transaction;
 use super::{Allowed, Judged, Model, Outcome, REPEATS_MAX, Span, violation};
-use crate::call::{Front, Kind, Labels, Message, Send, TIMER_MS, Topic, TopicSettings};
+use crate::call::{COMPACTED, Front, Kind, Labels, Message, Send, TIMER_MS, Topic, TopicSettings};
 use crate::cluster::DELAY_LEVELS_MS;
 use crate::wire::record::Record;
 
@@ -113,6 +113,7 @@ impl Model {
         for (_, reader) in self.readers.iter_mut().filter(|(key, _)| key.1 == topic) {
             reader.forget("topic-deletion", span);
         }
+        self.open_inputs(true, |_, from, to| from == topic || to == topic);
     }
 
     /// Whether the message's topic has not been deleted since it was sent.
@@ -135,6 +136,8 @@ impl Model {
             _ if !settings.is_writable => ("read-only", Allowed::No),
             Kind::NoBody if !is_grpc => (name, Allowed::NoWith(MESSAGE_ILLEGAL)),
             _ if is_bad => (name, Allowed::No),
+            Kind::EmptyFields if settings.retention == Some(COMPACTED) => ("no-key", Allowed::No),
+            Kind::Output(group, input) => self.may_name(group, input),
             _ if is_stale => (name, Allowed::Open),
             _ if is_grpc && !has_type => ("other-type", Allowed::No),
             Kind::Cancel(_) => (name, Allowed::Either),
@@ -150,8 +153,15 @@ impl Model {
         self.note(verdict);
         let stored = outcome.success().filter(|_| !is_wrong);
         let may_store = !matches!(allowed, Allowed::No | Allowed::NoWith(_)) || is_wrong;
+        let is_copy = match send.kind {
+            Kind::Output(group, input) if may_store => {
+                self.is_copy((group, input, send.topic), outcome)?
+            }
+            _ => false,
+        };
         let (copies, why_not) = match (outcome.doubt, send.front) {
             _ if !may_store => (0, "after-refusal"),
+            _ if is_copy => (0, "as-a-second-output"),
             _ if matches!(send.kind, Kind::Cancel(_)) => (0, "as-a-message"),
             (None, _) if outcome.is_refused() => (0, "after-refusal"),
             (Some(_), Front::Grpc) if send.kind != Kind::Half => (REPEATS_MAX, "twice"),

@@ -255,6 +255,10 @@ impl Model {
     ) -> Judged {
         let obstacle = self.obstacle(group, topic, Filter::All);
         self.may_consume("reset", obstacle.filter(|why| *why != "disabled-group"), outcome)?;
+        let opens_all = target == Target::Start && outcome.success().is_some();
+        self.open_inputs(opens_all, |of, from, _| {
+            target != Target::End && (of, from) == (group, topic)
+        });
         let Some(offsets) = outcome.success() else { return Ok(()) };
         let (reader, queues) = self.reader(group, topic);
         let count = if matches!(target, Target::Back(_)) { 1 } else { queues.len() };

@@ -42,7 +42,8 @@ const PULL: Pull = Pull {
 impl Story {
     fn new() -> Story {
         let mut model = Model::new(Names { prefix: "p-".to_owned() });
-        let settings = TopicSettings { queues: 1, is_writable: true, message_type: "MIXED" };
+        let settings =
+            TopicSettings { queues: 1, is_writable: true, message_type: "MIXED", retention: None };
         model.set_topic(T, settings, &[0], Span::at(0));
         for group in [Group::G, Group::Ordered] {
             model.set_group(group, GroupSettings { retries: 1, is_enabled: true });

@@ -55,9 +55,10 @@ impl<C: Cluster> Player<'_, C> {
     pub(super) async fn set_topic(&mut self, topic: Topic, mut settings: TopicSettings) -> Judged {
         let known = self.model.ends(topic).len();
         settings.queues = settings.queues.max(known);
-        let (name, kind) =
+        let (name, mut attributes) =
             (self.names.topic(topic), format!("+message.type={}", settings.message_type));
-        let request = topic_request(&name, settings.queues, settings.is_writable, &kind);
+        attributes.extend(settings.retention.map(|attribute| format!(",+{attribute}")));
+        let request = topic_request(&name, settings.queues, settings.is_writable, &attributes);
         let span = self.operate("topic", &request).await?;
         let mut firsts = vec![0; settings.queues - known];
         if self.model.was_deleted(topic) {

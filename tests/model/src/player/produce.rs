@@ -37,6 +37,19 @@ impl<C: Cluster> Player<'_, C> {
                 special.push(("TIMER_DELIVER_MS", due_ms.to_string()));
                 special.push(("TIMER_DEL_UNIQKEY", self.names.unique_key(timer)));
             }
+            Kind::Output(group, input) => {
+                let popped = self.holding(Held { group, message: input, is_older: false });
+                let popped = popped
+                    .filter(|it| it.pop.front == Front::Remoting)
+                    .map(|it| it.delivery.record);
+                let Some(record) = popped.or_else(|| self.pulled.get(&(group, input)).cloned())
+                else {
+                    return Ok(());
+                };
+                let (group, id) = (self.names.group(group), self.names.unique_key(input));
+                let name = format!("{group}:{}:{}:{id}", self.client.broker_name, record.position);
+                special.push(("RAFTMQ_OUTPUT_OF", name));
+            }
             _ => {}
         }
         let outgoing = |message| {

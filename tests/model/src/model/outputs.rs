@@ -1,0 +1,66 @@
+//! Outputs that name their inputs.
+//!
+//! Invariant: an input has one output for each group and topic, until a reset or a deletion opens it again.
+
+use super::{Allowed, Judged, Model, Outcome, Stored, violation};
+use crate::call::{Group, Message, Topic};
+
+const MESSAGE_ILLEGAL: i32 = 13;
+
+/// A group, its input, and the topic of the output.
+pub(super) type Mark = (Group, Message, Topic);
+
+impl Model {
+    pub(super) fn may_name(&self, group: Group, input: Message) -> (&'static str, Allowed) {
+        if self.group(group).is_none() {
+            ("output-of-no-group", Allowed::NoWith(MESSAGE_ILLEGAL))
+        } else if !self.is_alive(&self.sent[&input]) {
+            ("output-of-deleted-topic", Allowed::NoWith(MESSAGE_ILLEGAL))
+        } else {
+            ("output", Allowed::Yes)
+        }
+    }
+
+    /// Whether the output was left out as a copy, or must be if the outcome is unknown.
+    pub(super) fn is_copy(&mut self, mark: Mark, outcome: &Outcome<Stored>) -> Judged<bool> {
+        let (input, was_done) = (mark.1, self.marks.get(&mark).copied());
+        // A message that a front end has sent twice is two inputs.
+        let topic = self.sent[&input].send.topic;
+        let places = self
+            .queues(topic)
+            .iter()
+            .flat_map(|queue| queue.from(0))
+            .filter(|it| it.1 == input)
+            .count();
+        let is_certain = was_done == Some(true) && places == 1;
+        let Some(stored) = outcome.success() else {
+            if !outcome.is_refused() {
+                self.marks.entry(mark).or_insert(false);
+            }
+            return Ok(is_certain);
+        };
+        self.marks.insert(mark, true);
+        match stored.offset {
+            -1 if was_done.is_none() => {
+                violation("output-left-out", format!("{input} had no output"))
+            }
+            0.. if is_certain => {
+                violation("output-stored-twice", format!("{input} had its output"))
+            }
+            offset => Ok(offset == -1),
+        }
+    }
+
+    /// Opens the inputs of these groups and topics: for certain, or else perhaps.
+    pub(super) fn open_inputs(
+        &mut self,
+        is_certain: bool,
+        is_meant: impl Fn(Group, Topic, Topic) -> bool,
+    ) {
+        self.marks.retain(|(group, input, output_topic), is_done| {
+            let is_opened = is_meant(*group, self.sent[input].send.topic, *output_topic);
+            *is_done &= !is_opened;
+            !(is_opened && is_certain)
+        });
+    }
+}
