@@ -12,6 +12,7 @@ mod failover;
 mod filters;
 mod full_disks;
 mod group_of_three;
+mod kept_topics;
 mod long_names;
 mod machine;
 mod made_again;

@@ -48,6 +48,7 @@ mod official;
 mod official_v5;
 mod one_group;
 mod paused;
+mod pipelines;
 mod pop;
 mod pop_failovers;
 mod pop_retries;

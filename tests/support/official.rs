@@ -49,6 +49,7 @@ pub fn java_within(
 ) -> Command {
     let mut command = Command::new("java");
     command.arg(format!("-Duser.home={}", directory.display())).current_dir(directory);
+    command.arg(format!("-Djava.io.tmpdir={}", directory.display()));
     let class_path = format!("{0}/official.jar:{0}/lib/*", home.display());
     command.args([
         &*format!("-Xmx{heap_mib}m"),

@@ -1,5 +1,5 @@
 // The official Go client against a running cluster: `suite NAME_SERVERS` prints one line for each case.
-// `suite NAME_SERVERS TOPIC` only sends and consumes.
+// `suite NAME_SERVERS TOPIC` only sends and consumes. `suite NAME_SERVERS GROUP FROM TO` is a pipeline's stage.
 package main
 
 import (
@@ -13,6 +13,9 @@ import (
 func main() {
 	rlog.SetLogLevel("warn")
 	nameServers = primitive.NamesrvAddr{os.Args[1]}
+	if len(os.Args) > 4 {
+		stage(os.Args[2], os.Args[3], os.Args[4])
+	}
 	if len(os.Args) > 2 {
 		steady(os.Args[2])
 		return

@@ -22,6 +22,12 @@
       <artifactId>rocketmq-tools</artifactId>
       <version>${rocketmq.version}</version>
     </dependency>
+    <dependency>
+      <groupId>org.postgresql</groupId>
+      <artifactId>postgresql</artifactId>
+      <version>42.7.7</version>
+      <scope>runtime</scope>
+    </dependency>
   </dependencies>
 
   <build>

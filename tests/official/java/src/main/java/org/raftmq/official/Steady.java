@@ -176,7 +176,7 @@ final class Steady {
     private void send() {
         long lastMs = 0;
         for (long count = 0; !isStopped; count++) {
-            boolean isTransaction = count % TRANSACTION_EVERY == 0;
+            boolean isTransaction = count % TRANSACTION_EVERY == 0 && System.getenv("STEADY_PLAIN") == null;
             String body = instances + "-" + System.nanoTime() + (isTransaction ? "" : "-plain");
             Message message = new Message(topic, body.getBytes(UTF_8));
             try {

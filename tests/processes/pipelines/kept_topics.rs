@@ -1,0 +1,59 @@
+//! Topics that expire before the log, and the limit of a compacted topic.
+
+use super::*;
+
+const MESSAGE_ILLEGAL: i32 = 13;
+
+#[test]
+fn a_topic_with_a_short_time_loses_its_messages_while_the_log_keeps_others() {
+    let cluster = start("cleanResourceInterval=100\n");
+    order(&cluster, "updateTopic -t Codes -r 1 -w 1 -a +reserve.time=1s");
+    let mut wire = leader(&cluster);
+    send(&mut wire, "Other", &[], "stays").succeeded().unwrap();
+    let id = send(&mut wire, "Codes", &[("KEYS", "key")], "secret").ext["msgId"].clone();
+    poll::until("the message expires", LIMIT, || {
+        (wire.min_offset("Codes", 0).unwrap() == 1).then_some(())
+    });
+    for words in [
+        &["queryMsgById", "-t", "Codes", "-i", &id][..],
+        &["queryMsgByKey", "-t", "Codes", "-k", "key"],
+        &["printMsg", "-t", "Codes"],
+    ] {
+        let printed = cluster.ask_admin(words).printed;
+        assert!(!printed.contains(&id) && !printed.contains("secret"), "{words:?}: {printed}");
+    }
+    assert_eq!(bodies(&mut wire, "Other", 1), ["stays"]);
+}
+
+#[test]
+fn a_full_compacted_topic_takes_only_updates_and_deletions() {
+    let cluster = start("compactionLiveBytesMax=1048576\n");
+    order(&cluster, "updateTopic -t State -r 1 -w 1 -a +cleanup.policy=COMPACTION");
+    let (mut wire, value, mut keys) = (leader(&cluster), "x".repeat(200_000), 0..);
+    assert_eq!(send(&mut wire, "State", &[], "no key").code, MESSAGE_ILLEGAL);
+    let mut put =
+        |key: usize, value: &str| send(&mut wire, "State", &[("KEYS", &key.to_string())], value);
+    let refusal = poll::until("the topic is full", LIMIT, || {
+        Some(put(keys.next()?, &value)).filter(|it| it.code != 0)
+    });
+    assert!(
+        refusal.code == MESSAGE_ILLEGAL && refusal.remark.contains("compactionLiveBytesMax"),
+        "{refusal:?}"
+    );
+    assert_eq!(put(0, &value).code, 0);
+    for key in 0..keys.start - 1 {
+        // The leader learns of the last keys a moment after their sends.
+        poll::until("the key is deleted", LIMIT, || (put(key, "").code == 0).then_some(()));
+    }
+    poll::until("there is room again", LIMIT, || (put(keys.start, &value).code == 0).then_some(()));
+    let both = cluster.ask_admin(&[
+        "updateTopic",
+        "-c",
+        "RaftCluster",
+        "-t",
+        "State",
+        "-a",
+        "+reserve.time=1",
+    ]);
+    assert!(both.problem.contains("remove reserve.time"), "{both:?}");
+}

@@ -1,0 +1,159 @@
+//! What becomes of sends that name an input or have a key of the application.
+
+use std::sync::Arc;
+
+use raftmq_client::{
+    Client, ClientOptions, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer,
+    ProducerOptions, PushConsumer, ReceivedMessage,
+};
+use serde_json::json;
+
+use super::*;
+use crate::support::cluster::BROKER_NAME;
+
+const MESSAGE_ILLEGAL: i32 = 13;
+const CONSUMER_SEND_MSG_BACK: i32 = 36;
+const OUTPUT_OF: &str = "RAFTMQ_OUTPUT_OF";
+
+fn with_topics(settings: &str) -> Cluster {
+    let cluster = start(&format!("messageDelayLevel=1s 1s 1s 1s\n{settings}"));
+    ["In", "Out"]
+        .iter()
+        .for_each(|topic| drop(order(&cluster, &format!("updateTopic -t {topic} -r 1 -w 1"))));
+    order(&cluster, "updateSubGroup -g g");
+    cluster
+}
+
+/// The name of the newest message of a topic, which has the id `id`.
+fn newest(wire: &mut Wire, topic: &str) -> String {
+    let position = poll::until("the message is there", LIMIT, || {
+        let first = wire.min_offset(topic, 0).ok()?;
+        Some(wire.pull_all(topic, 0, first).ok()?.pop()?.position)
+    });
+    format!("g:{BROKER_NAME}:{position}:id")
+}
+
+fn input(wire: &mut Wire) -> String {
+    send(wire, "In", &[("UNIQ_KEY", "id")], "input").succeeded().unwrap();
+    newest(wire, "In")
+}
+
+fn offset_of_output(wire: &mut Wire, name: &str) -> i64 {
+    send(wire, "Out", &[(OUTPUT_OF, name)], "output").succeeded().unwrap().number("queueOffset")
+}
+
+#[track_caller]
+fn assert_refused(answer: &Answer, part: &str) {
+    assert!(answer.code == MESSAGE_ILLEGAL && answer.remark.contains(part), "{answer:?}");
+}
+
+#[test]
+fn what_cannot_be_promised_is_refused_and_stores_nothing() {
+    let cluster = with_topics("exactlyOnceBytesMax=1048576\n");
+    let mut wire = leader(&cluster);
+    let name = input(&mut wire);
+    for (wrong, part) in [
+        ("g:7".to_owned(), "group:brokerName"),
+        (name.replace(BROKER_NAME, "other"), "send to a queue of that group"),
+        (name.replace(":id", ":other"), "no message with this id"),
+        (name.replace(":id", "0:id"), "no message with this id"),
+        (format!("g:{BROKER_NAME}:{}:id", u64::MAX), "no message with this id"),
+        (format!("no{name}"), "no consumer group nog"),
+    ] {
+        assert_refused(&send(&mut wire, "Out", &[(OUTPUT_OF, &wrong)], "x"), part);
+    }
+    for (more, part) in [
+        (("RAFTMQ_OUTPUT_NUMBER", "256"), "0 to 255"),
+        (("TRAN_MSG", "true"), "transaction"),
+        (("RAFTMQ_DEDUP_KEY", "key"), "no effect"),
+    ] {
+        assert_refused(
+            &send(&mut wire, "Out", &[(OUTPUT_OF, &name), more, ("PGROUP", "p")], "x"),
+            part,
+        );
+    }
+    assert_eq!(offset_of_output(&mut wire, &name), 0);
+
+    let numbered = |(topic, number): (usize, u8)| {
+        let properties = [(OUTPUT_OF, &*name), ("RAFTMQ_OUTPUT_NUMBER", &number.to_string())];
+        send(&mut wire, &format!("Many{topic}"), &properties, "x")
+    };
+    let pipelines = (0..4).flat_map(|topic| (0..=u8::MAX).map(move |number| (topic, number)));
+    assert_refused(
+        &pipelines.map(numbered).find(|answer| answer.code != 0).unwrap(),
+        "exactlyOnceBytesMax",
+    );
+    assert_eq!(offset_of_output(&mut wire, &name), -1, "known inputs are still answered");
+    order(&cluster, "deleteTopic -t In");
+    order(&cluster, "updateTopic -t In -r 1 -w 1");
+    assert_refused(&send(&mut wire, "Out", &[(OUTPUT_OF, &name)], "x"), OUTPUT_OF);
+    let name = input(&mut wire);
+    assert_eq!(offset_of_output(&mut wire, &name), 1, "the deletion has made room");
+}
+
+#[test]
+fn a_retry_stands_for_its_first_message_until_a_reset() {
+    let mut cluster = with_topics("");
+    let mut wire = leader(&cluster);
+    let name = input(&mut wire);
+    assert_eq!(offset_of_output(&mut wire, &name), 0);
+    let back = json!({"group": "g", "offset": name.split(':').nth(2), "delayLevel": "1", "maxReconsumeTimes": "16"});
+    wire.call(CONSUMER_SEND_MSG_BACK, back, b"").unwrap().succeeded().unwrap();
+    let by_broker = newest(&mut wire, "%RETRY%g");
+    // Java's client makes such a copy when its send-back fails.
+    send(&mut wire, "%RETRY%g", &[("UNIQ_KEY", "id"), ("RETRY_TOPIC", "In")], "input")
+        .succeeded()
+        .unwrap();
+    let by_client = newest(&mut wire, "%RETRY%g");
+    fail_over(&mut cluster);
+    let mut wire = leader(&cluster);
+    assert_eq!(
+        [&name, &by_broker, &by_client].map(|name| offset_of_output(&mut wire, name)),
+        [-1; 3]
+    );
+    cluster.admin(&["resetOffsetByTime", "-g", "g", "-t", "In", "-s", "0"]);
+    assert_eq!([&by_broker, &name].map(|name| offset_of_output(&mut wire, name)), [1, -1]);
+}
+
+#[test]
+fn a_key_of_the_application_replaces_the_id_in_a_topic_that_deduplicates() {
+    let cluster = start("");
+    order(&cluster, "updateTopic -t Outbox -r 1 -w 1 -a +dedup=true");
+    let mut wire = leader(&cluster);
+    let offsets = [("1", "row-1"), ("2", "row-1"), ("2", "row-2"), ("3", "2")].map(|(id, key)| {
+        send(&mut wire, "Outbox", &[("UNIQ_KEY", id), ("RAFTMQ_DEDUP_KEY", key)], "x")
+            .number("queueOffset")
+    });
+    assert_eq!(offsets, [0, 0, 1, 2]);
+    assert_eq!(
+        send(&mut wire, "Outbox", &[("UNIQ_KEY", "2")], "x").number("queueOffset"),
+        3,
+        "an id is no key"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rust_client_stores_two_outputs_once_although_its_listener_fails() {
+    let cluster = with_topics("");
+    input(&mut leader(&cluster));
+    let client = Client::start(ClientOptions::new(&cluster.name_servers())).await.unwrap();
+    let producer = Arc::new(Producer::start(&client, ProducerOptions::new("p")).unwrap());
+    let (told, mut offsets) = tokio::sync::mpsc::channel(8);
+    let listener = move |inputs: Arc<[ReceivedMessage]>| {
+        let (producer, told) = (Arc::clone(&producer), told.clone());
+        async move {
+            let output =
+                |number| Message::new("Out", "output").as_output_of("g", &inputs[0], number);
+            let sent = producer.send_batch(&[output(0), output(1)]).await.unwrap();
+            told.send(sent.queue_offset).await.unwrap();
+            if sent.queue_offset == 0 { ConsumeResult::Later } else { ConsumeResult::Success }
+        }
+    };
+    let mut options = ConsumerOptions::new("g").subscribe("In", "*");
+    options.consume_from = ConsumeFrom::First;
+    let _consumer = PushConsumer::start(&client, options, listener).await.unwrap();
+    for expected in [0, -1] {
+        assert_eq!(tokio::time::timeout(LIMIT, offsets.recv()).await, Ok(Some(expected)));
+    }
+    assert_eq!(bodies(&mut leader(&cluster), "Out", 1), ["output"; 2]);
+}
