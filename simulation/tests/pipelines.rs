@@ -28,6 +28,8 @@ use simulation::trace::{Telling, Trace};
 use tokio::time::{Instant, sleep};
 
 const SEEDS: Range<u64> = 0..8;
+/// A new leader took the logical queue of a send that had waited for a physical one.
+const FOUND: u64 = 30;
 const GROUPS: [&str; 2] = ["group-a", "group-b"];
 const TOPICS: [(&str, &str); 4] = [
     ("In", "+dedup=true"),
@@ -559,7 +561,9 @@ fn each_output_is_there_once_and_each_topic_keeps_what_it_should() {
     let chosen = std::env::var("PIPELINES_SEEDS").ok();
     let seeds = chosen.as_deref().and_then(|text| text.split_once(".."));
     let seeds = seeds.map_or(SEEDS, |(first, end)| first.parse().unwrap()..end.parse().unwrap());
-    let failed = Vec::from_iter(seeds.filter_map(|seed| Some((seed, play(seed, None).err()?))));
+    let failed = Vec::from_iter(
+        seeds.chain([FOUND]).filter_map(|seed| Some((seed, play(seed, None).err()?))),
+    );
     assert_eq!(failed, []);
 }
 

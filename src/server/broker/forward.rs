@@ -20,6 +20,7 @@ use tokio::time::{Duration, Instant, timeout};
 use super::answer::{Failure, NOT_LEADER, Outcome, respond};
 use super::consume::{catch_up, pop};
 use super::core::Core;
+use super::static_topics;
 
 /// The longest wait before the leader is looked up again.
 const POLL_PERIOD: Duration = Duration::from_millis(20);
@@ -83,6 +84,7 @@ where
             return Err(no_leader());
         }
         if core.serving() {
+            static_topics::check_translated(core, command)?;
             match run().await {
                 Err(failure) if failure.not_leader => {}
                 outcome => return outcome,

@@ -32,6 +32,7 @@ use super::pull_filter;
 use crate::broker::answer::{Failure, refuse, respond};
 use crate::broker::core::Core;
 use crate::broker::forward::{forward_pull, is_forwarded, no_leader};
+use crate::broker::static_topics;
 use crate::broker::{long_names, repair_wait};
 
 /// The longest time for which a pull is held, whatever its client asks. The client's own time limit is thirty
@@ -64,6 +65,9 @@ enum Verdict {
 
 /// Handles a pull request.
 pub fn handle(core: &Arc<Core>, request: Request, asker: Asker) {
+    if let Err(failure) = static_topics::check_translated(core, &request.command) {
+        return refuse(request.responder, &failure);
+    }
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
     match header.and_then(|header| check(core, &header, request.command.language)) {
         // Only the leader notes that the group has learned of its reset.

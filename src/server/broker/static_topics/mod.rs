@@ -11,6 +11,7 @@ mod other_groups;
 
 use std::sync::Arc;
 
+use raftmq_engine::state::TopicRules;
 use raftmq_net::remoting::{Language, RemotingCommand, Request};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::static_topic::{IS_LOGICAL, Item};
@@ -58,20 +59,37 @@ fn is_send(code: i32) -> bool {
     matches!(code, request::SEND_MESSAGE | request::SEND_MESSAGE_V2 | request::SEND_BATCH_MESSAGE)
 }
 
-/// Makes a request for a logical queue one for a physical queue of this group. If it takes more than that, the request
-/// stays as it is and is for [`serve`].
-pub fn translate(core: &Core, command: &mut RemotingCommand) -> Option<Logical> {
+/// The rules of the static topic and the logical queue that a request names, if it names one.
+fn named_queue(core: &Core, command: &RemotingCommand) -> Option<(Arc<TopicRules>, i32)> {
     let (topic_field, queue_field) =
         core.view.has_rules().then(|| fields_of(command.code)).flatten()?;
     let fields = &command.ext_fields;
     let knows_logical =
         command.language == Language::JAVA && command.version >= LOGICAL_FROM_VERSION;
     let rules = core.view.rules(fields.get(topic_field)?)?;
-    let mapping = rules
-        .mapping
-        .as_ref()
-        .filter(|_| knows_logical && fields.get(IS_LOGICAL) != Some("false"))?;
-    let queue_id = fields.get_i32(queue_field).ok().flatten().filter(|id| *id >= 0)?;
+    let is_logical =
+        rules.mapping.is_some() && knows_logical && fields.get(IS_LOGICAL) != Some("false");
+    let queue_id =
+        fields.get_i32(queue_field).ok().flatten().filter(|id| is_logical && *id >= 0)?;
+    Some((rules, queue_id))
+}
+
+/// Refuses a request that has waited at a member which did not know its static topic when the request arrived. Its
+/// logical queue would be taken for a physical one.
+pub fn check_translated(core: &Core, command: &RemotingCommand) -> Result<(), Failure> {
+    match named_queue(core, command) {
+        Some(_) => Err(Failure::unavailable(
+            "this member has only just learned of the static topic; send it again",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Makes a request for a logical queue one for a physical queue of this group. If it takes more than that, the request
+/// stays as it is and is for [`serve`].
+pub fn translate(core: &Core, command: &mut RemotingCommand) -> Option<Logical> {
+    let (rules, queue_id) = named_queue(core, command)?;
+    let mapping = rules.mapping.as_ref()?;
     match mapping.led_items(queue_id).filter(|_| core.serving()) {
         Some([only]) if only.logic_offset == 0 => name_item(command, queue_id, only),
         Some([.., last]) if is_send(command.code) => name_item(command, queue_id, last),
