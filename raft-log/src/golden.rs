@@ -55,6 +55,11 @@ fn witness() {
 }
 
 #[test]
+fn high_water_mark() {
+    same(&crate::files::high_water::encode(65_536, 8_192), "Segment 65536, mark 8192:");
+}
+
+#[test]
 fn index_record_and_header() {
     let record = IndexRecord { offset: 264, header_crc: 0x0102_0304, term: 2 };
     same(&encode_record(7, &record), "Record of index 7:");

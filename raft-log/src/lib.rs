@@ -40,7 +40,7 @@ mod write;
 
 pub use directories::{Directories, DiskGauge, SpreadDisk};
 pub use disk::{
-    Disk, DiskFile, DiskMap, Lane, PAGE_BYTES, RealDisk, RealFile, WATCHED_MAPS_MAX,
+    Disk, DiskFile, DiskMap, Lane, PAGE_BYTES, RealDisk, RealFile, SpareRoom, WATCHED_MAPS_MAX,
     bytes_being_freed, fault, start_thread, touch_what_the_kernel_could_not_read,
 };
 pub use entry::{ENTRY_HEADER_BYTES, EntryKind, StoredEntry};

@@ -6,33 +6,19 @@
 //! power loss, changes nothing; and the log goes on from there.
 #![allow(clippy::unwrap_used)]
 
+#[path = "support/small.rs"]
+mod small;
+
 use std::path::Path;
 
-use bytes::Bytes;
 use proptest::prelude::*;
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, Storage};
 use raft_log::fault::{Loss, SimDisk};
-use raft_log::{Log, LogError, LogOptions, Position, SEGMENT_BYTES_MIN, SyncTicket};
+use raft_log::{Log, LogError, Position, SEGMENT_BYTES_MIN, SyncTicket};
+use small::{DIR, entry, options};
 
-const DIR: &str = "/log";
 const PAYLOAD_BYTES: [usize; 6] = [0, 9, 600, 4090, 17_000, 40_000];
-
-fn options() -> LogOptions {
-    LogOptions {
-        segment_bytes: SEGMENT_BYTES_MIN,
-        // So little that most is read from files.
-        tail_bytes_max: 6000,
-        prepare_ahead_bytes: SEGMENT_BYTES_MIN / 2,
-        ..LogOptions::new("cluster", "group", "n0", vec![1, 2, 3])
-    }
-}
-
-fn entry(index: u64, term: u64, payload_bytes: usize) -> Entry {
-    let payload: Vec<u8> =
-        (0..payload_bytes).map(|at| (at as u64 ^ (index * 3) ^ (term * 7)) as u8).collect();
-    Entry { index, term, data: Bytes::from(payload), ..Entry::default() }
-}
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -157,6 +143,7 @@ impl Driver {
     fn open(&mut self) -> Result<(), LogError> {
         self.log = None;
         self.log = Some(Log::open(self.disk.clone(), Path::new(DIR), options())?);
+        self.log().reader().set_spare_segments_max(2);
         Ok(())
     }
 
@@ -364,6 +351,16 @@ fn allowed(seen: &Seen, model: &Model) -> bool {
         && vote_known
 }
 
+/// The position of a header that stands behind the tail in its segment, and names that position.
+fn header_behind(disk: &SimDisk, Position(tail): Position) -> Option<u64> {
+    let start = tail - tail % SEGMENT_BYTES_MIN;
+    let content = disk.content(&Path::new(DIR).join(format!("{start:020}")))?;
+    (tail..start + SEGMENT_BYTES_MIN).step_by(8).find(|position| {
+        let header = &content[(position - start) as usize..];
+        header.starts_with(b"RMQE") && header[28..36] == position.to_be_bytes()
+    })
+}
+
 /// Recovers, cutting the power at call `again` of the first attempt, and checks what is found.
 fn recover_and_check(driver: &Driver, seed: u64, again: Option<u64>) -> Result<(), String> {
     let disk = &driver.disk;
@@ -378,6 +375,9 @@ fn recover_and_check(driver: &Driver, seed: u64, again: Option<u64>) -> Result<(
         disk.restart(Loss::Torn(seed ^ 0x5555));
     }
     let log = open().map_err(|error| format!("recovery failed: {error}"))?;
+    if let Some(position) = header_behind(disk, log.tail()) {
+        return Err(format!("a header is left at {position}, behind the tail {}", log.tail()));
+    }
     let seen = look(&log);
     let (before, after) = (&driver.model, &driver.intended);
     let compacting = after.last() == before.last() && seen.0 <= after.start;
@@ -529,159 +529,43 @@ fn power_cut_at_every_disk_call_and_at_every_call_of_the_recovery() {
     assert!(at > 100, "the program makes {at} disk calls");
 }
 
+/// Retention leaves files that the following segments are written over, with every kind of step in them.
+#[test]
+fn power_cut_at_every_disk_call_while_files_are_used_again() {
+    let retention = [Step::Sync, Step::Commit { back: 0 }, Step::Compact { sparse: false }];
+    let first = vec![Step::Append { count: 2, size: 4 }; 4];
+    let reusing = [
+        Step::Append { count: 4, size: 2 },
+        Step::Sync,
+        Step::Append { count: 4, size: 1 },
+        Step::Append { count: 4, size: 0 },
+        Step::Write,
+        Step::Append { count: 3, size: 3 },
+        Step::Conflict { back: 5, count: 3, size: 2 },
+        Step::Sync,
+        Step::Append { count: 3, size: 2 },
+        Step::Append { count: 3, size: 1 },
+        Step::Sync,
+    ];
+    let after = [Step::Reopen, Step::Append { count: 4, size: 1 }, Step::Sync];
+    let steps = [&first[..], &retention, &reusing, &retention, &reusing, &after].concat();
+    let mut driver = Driver::new(SimDisk::new(), donor());
+    driver.open().unwrap();
+    let ends_in_an_old_file = |step: &&Step| {
+        driver.step(step).unwrap();
+        let reader = driver.log().reader();
+        let last = Path::new(DIR).join(format!("{:020}", reader.segment_start(reader.tail()).0));
+        driver.disk.content(&last).unwrap()[SEGMENT_BYTES_MIN as usize + 1024..]
+            .starts_with(b"RMQU")
+    };
+    assert!(steps.iter().filter(ends_in_an_old_file).count() >= reusing.len());
+    (0..4).for_each(|seed| every_call(&steps, seed).unwrap());
+}
+
 /// Large groups go into blocks that are only allocated. Zeros for the small ones must begin behind them.
 #[test]
 fn power_cut_at_every_disk_call_while_groups_grow_and_shrink() {
     let groups = [(2, 4); 10].into_iter().chain([(1, 3); 16]);
     let steps = groups.flat_map(|(count, size)| [Step::Append { count, size }, Step::Sync]);
     every_call(&steps.collect::<Vec<_>>(), 1).unwrap();
-}
-
-#[test]
-fn a_failed_sync_is_final_and_what_it_lost_is_not_acknowledged() {
-    for nth in 1..4 {
-        let disk = SimDisk::new();
-        let open = || Log::open(disk.clone(), Path::new(DIR), options());
-        let mut log = open().unwrap();
-        log.append(&[entry(1, 1, 100)]).unwrap();
-        log.begin_sync().wait().unwrap();
-        disk.fail_sync(nth);
-        let mut acknowledged = 1;
-        let mut failure = None;
-        for index in 2..6 {
-            let appended = log.append(&[entry(index, 1, 100)]);
-            match appended.and_then(|()| log.begin_sync().wait()) {
-                Ok(()) => acknowledged = index,
-                Err(error) => failure = Some(error),
-            }
-        }
-        let failure = failure.expect("a sync failed");
-        assert_eq!(failure.fatal(), Some(raft_log::Fatal::FsyncFailed), "{failure}");
-        assert_eq!(acknowledged, nth, "nothing is acknowledged after the failure");
-        drop(log);
-        disk.restart(Loss::All);
-        assert_eq!(open().unwrap().last_index().0, acknowledged);
-    }
-}
-
-#[test]
-fn a_full_disk_is_told_before_anything_is_promised_and_ends_in_a_clear_error() {
-    let disk = SimDisk::new();
-    disk.set_capacity_bytes(Some(2 * SEGMENT_BYTES_MIN));
-    let mut log = Log::open(disk.clone(), Path::new(DIR), options()).unwrap();
-    let mut told = None;
-    for index in 1..100 {
-        if told.is_none() && log.check_space().is_err() {
-            told = Some(index);
-        }
-        let appended = log.append(&[entry(index, 1, 4000)]);
-        if let Err(error) = appended.and_then(|()| log.begin_sync().wait()) {
-            assert_eq!(error.fatal(), Some(raft_log::Fatal::DiskFull), "{error}");
-            assert!(told.is_some_and(|told| told < index), "told at {told:?}, full at {index}");
-            assert!(log.append(&[entry(index, 1, 1)]).is_err(), "the failure is final");
-            drop(log);
-            disk.set_capacity_bytes(None);
-            disk.restart(Loss::Nothing);
-            let log = Log::open(disk, Path::new(DIR), options()).unwrap();
-            assert!(log.last_index().0 >= index - 1);
-            return;
-        }
-    }
-    panic!("the disk never filled up");
-}
-
-/// A log with entries up to the index returned, the hundredth at most: then it has no room ahead.
-fn filled(disk: &SimDisk, room_bytes: u64) -> (Log<SimDisk>, u64) {
-    let mut log = Log::open(disk.clone(), Path::new(DIR), options()).unwrap();
-    disk.set_capacity_bytes(Some(room_bytes));
-    let mut index = 0;
-    while log.check_space().is_ok() && index < 100 {
-        index += 1;
-        log.append(&[entry(index, 1, 4000)]).unwrap();
-        log.begin_sync().wait().unwrap();
-    }
-    (log, index)
-}
-
-#[test]
-fn a_full_disk_is_forgotten_when_there_is_room_again() {
-    let mut refused = 0;
-    for room_bytes in (0..3 * SEGMENT_BYTES_MIN).step_by(4096) {
-        let disk = SimDisk::new();
-        let (mut log, index) = filled(&disk, room_bytes);
-        refused += usize::from(index < 100);
-        // Looked for in vain, and then found.
-        log.look_for_space().unwrap();
-        disk.set_capacity_bytes(None);
-        log.look_for_space().unwrap();
-        assert!(log.check_space().is_ok(), "with room for {room_bytes} bytes at first");
-        for index in index + 1..index + 50 {
-            log.append(&[entry(index, 1, 4000)]).unwrap();
-            log.begin_sync().wait().unwrap();
-        }
-    }
-    assert!(refused > 10, "the disk was full {refused} times");
-}
-
-/// While it was full nobody appended, so nobody noticed.
-#[test]
-fn a_full_disk_that_fails_is_told_to_who_looks_for_space() {
-    let mut told = 0;
-    for room_bytes in (0..3 * SEGMENT_BYTES_MIN).step_by(4096) {
-        let disk = SimDisk::new();
-        let (log, _) = filled(&disk, room_bytes);
-        disk.fail_next_write();
-        disk.set_capacity_bytes(None);
-        // This look meets the failure if it writes, the next one tells of it.
-        log.look_for_space().unwrap();
-        if let Err(error) = log.look_for_space() {
-            assert_eq!(error.fatal(), Some(raft_log::Fatal::DiskFailed), "{error}");
-            told += 1;
-        }
-    }
-    assert!(told > 10, "told {told} times");
-}
-
-#[test]
-fn a_flipped_bit_is_found_or_harmless_and_never_cuts_the_log() {
-    let disk = SimDisk::new();
-    let mut log = Log::open(disk.clone(), Path::new(DIR), options()).unwrap();
-    let entries: Vec<Entry> = (1..=20).map(|index| entry(index, 1, 5000)).collect();
-    for entry in &entries {
-        log.append(std::slice::from_ref(entry)).unwrap();
-        log.begin_sync().wait().unwrap();
-    }
-    // The last groups have no witness until the log comes to rest.
-    assert!(log.wants_sync_at_rest());
-    log.begin_sync().wait().unwrap();
-    assert!(!log.wants_sync_at_rest());
-    let tail = log.tail().0;
-    drop(log);
-    let mut found = 0;
-    for nth in 0..400_u64 {
-        let position = nth * 257 % tail;
-        let segment = position - position % SEGMENT_BYTES_MIN;
-        let path = Path::new(DIR).join(format!("{segment:020}"));
-        let offset = position % SEGMENT_BYTES_MIN;
-        assert!(disk.flip_bit(&path, offset, nth as u32));
-        match Log::open(disk.clone(), Path::new(DIR), options()) {
-            Ok(log) => {
-                let whole = log.reader().entries_from(Position(0), usize::MAX);
-                match whole {
-                    Ok(whole) => assert_eq!(whole.len() as u64, log.last_index().0),
-                    Err(error) => {
-                        assert!(matches!(error, LogError::Corrupt { .. }), "{error}");
-                        found += 1;
-                    }
-                }
-                assert!(log.last_index().0 >= 20, "a flip at {position} cut the log");
-            }
-            Err(error) => {
-                assert!(matches!(error, LogError::Corrupt { .. }), "{error}");
-                found += 1;
-            }
-        }
-        assert!(disk.flip_bit(&path, offset, nth as u32));
-    }
-    assert!(found > 350, "{found} of 400 flips found");
 }

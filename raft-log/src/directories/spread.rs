@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::DiskGauge;
 use super::records::{marker_path, segment_of};
-use crate::disk::{Disk, Lane};
+use crate::disk::{Disk, Lane, SpareRoom};
 use crate::files;
 
 /// See the module. For a log in one directory it only passes calls on.
@@ -167,6 +167,11 @@ impl<D: Disk> Disk for SpreadDisk<D> {
 
     fn remove_gradually(&self, path: &Path) -> io::Result<()> {
         self.remove_by(path, D::remove_gradually)
+    }
+
+    fn room_for_reuse(&self, path: &Path) -> io::Result<Option<SpareRoom>> {
+        // A new segment belongs on the emptiest disk, and a file cannot move there.
+        if self.spread.is_some() { Ok(None) } else { self.disk.room_for_reuse(path) }
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

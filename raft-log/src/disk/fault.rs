@@ -388,6 +388,10 @@ impl Disk for SimDisk {
         })
     }
 
+    fn room_for_reuse(&self, _path: &Path) -> io::Result<Option<super::SpareRoom>> {
+        Ok(Some(super::SpareRoom::default()))
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.now(|world| {
             let inode = world.inode(from)?;

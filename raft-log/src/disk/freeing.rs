@@ -6,8 +6,9 @@
 //! Invariant: a file is shortened only if it has no name left, and nothing else in this process has it open or mapped.
 //! So a crash at any step leaves what an ordinary removal leaves.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,10 +35,46 @@ fn backlog() -> MutexGuard<'static, VecDeque<Removed>> {
     BACKLOG.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How much this process has removed and not freed yet, on the file system of a directory. Whoever removes files until
-/// a disk has room must count these bytes as free.
+/// The bytes of files that wait to be used again, by device.
+fn spare_bytes() -> MutexGuard<'static, BTreeMap<u64, u64>> {
+    static SPARE_BYTES: Mutex<BTreeMap<u64, u64>> = Mutex::new(BTreeMap::new());
+    SPARE_BYTES.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The room of a file that waits to be used again. [`bytes_being_freed`] counts it until this is dropped. The default
+/// counts nothing.
+#[derive(Debug, Default)]
+pub struct SpareRoom {
+    device: u64,
+    bytes: u64,
+}
+
+impl SpareRoom {
+    /// None if the file has another name too: a backup may have a hard link to it.
+    pub(super) fn of(path: &Path) -> io::Result<Option<SpareRoom>> {
+        let metadata = path.metadata()?;
+        let (device, bytes) = (metadata.dev(), metadata.len());
+        Ok((metadata.nlink() == 1).then(|| {
+            *spare_bytes().entry(device).or_default() += bytes;
+            SpareRoom { device, bytes }
+        }))
+    }
+}
+
+impl Drop for SpareRoom {
+    fn drop(&mut self) {
+        if let Some(bytes) = spare_bytes().get_mut(&self.device) {
+            *bytes -= self.bytes;
+        }
+    }
+}
+
+/// How much this process has removed and not freed yet, or keeps to use it again, on the file system of a directory.
+/// Whoever removes files until a disk has room must count these bytes as free.
 pub fn bytes_being_freed(directory: &Path) -> u64 {
-    directory.metadata().map_or(0, |directory| backlog_bytes(directory.dev()))
+    let Ok(device) = directory.metadata().map(|directory| directory.dev()) else { return 0 };
+    let spare_bytes = spare_bytes().get(&device).copied().unwrap_or(0);
+    spare_bytes + backlog_bytes(device)
 }
 
 fn backlog_bytes(device: u64) -> u64 {

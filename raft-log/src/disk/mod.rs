@@ -27,7 +27,7 @@ use rustix::io::Errno;
 
 pub use bus_error::touch_what_the_kernel_could_not_read;
 pub(crate) use bus_error::{LINE_TITLE, NOTE};
-pub use freeing::bytes_being_freed;
+pub use freeing::{SpareRoom, bytes_being_freed};
 pub(crate) use pages::{Pages, page_begin};
 pub use real::{RealDisk, RealFile};
 pub(crate) use scarce::is_scarce;
@@ -99,6 +99,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// of other files go on.
     fn remove_gradually(&self, path: &Path) -> io::Result<()> {
         self.remove(path)
+    }
+    /// Whether a file that is no longer needed may be renamed and overwritten instead of removed. Its room counts as
+    /// free while the answer lives.
+    fn room_for_reuse(&self, _path: &Path) -> io::Result<Option<SpareRoom>> {
+        Ok(None)
     }
 
     /// Renames within a directory, replacing `to` when it exists.

@@ -28,7 +28,7 @@ use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
 use super::handle::{self, Handle, Opened, open_patiently};
 use super::scarce::start_thread;
 use super::view::RealMap;
-use super::{Disk, DiskFile, Lane, PAGE_BYTES, is_unreadable};
+use super::{Disk, DiskFile, Lane, PAGE_BYTES, SpareRoom, is_unreadable};
 
 type Work = Box<dyn FnOnce() + Send>;
 
@@ -144,6 +144,10 @@ impl Disk for RealDisk {
 
     fn remove_gradually(&self, path: &Path) -> io::Result<()> {
         handle::remove_gradually(path)
+    }
+
+    fn room_for_reuse(&self, path: &Path) -> io::Result<Option<SpareRoom>> {
+        SpareRoom::of(path)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

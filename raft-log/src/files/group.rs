@@ -18,6 +18,7 @@ use crate::files::segment::Segment;
 /// Bytes gathered for one write; few in a simulation, whose groups are small.
 const BUFFER_BYTES: usize = if cfg!(madsim) { 16 << 10 } else { 1 << 20 };
 const PAGE: usize = PAGE_BYTES as usize;
+static ZEROS: [u8; PAGE] = [0; PAGE];
 
 /// One entry on its way into its segment, or the header that says that the segment's rest is empty.
 pub(crate) struct Piece<D: Disk> {
@@ -25,7 +26,7 @@ pub(crate) struct Piece<D: Disk> {
     pub(crate) offset: u64,
     pub(crate) header: [u8; HEADER],
     pub(crate) payload: Bytes,
-    /// Length with alignment.
+    /// Length with the zeros behind the payload.
     pub(crate) stored_bytes: u64,
 }
 
@@ -49,7 +50,7 @@ struct PageBuffer {
 
 impl PageBuffer {
     fn new() -> Self {
-        Self { pages: Pages::zeroed(BUFFER_BYTES), filled: 0 }
+        Self { pages: Pages::zeroed(BUFFER_BYTES + PAGE), filled: 0 }
     }
 
     /// The first `bytes` bytes.
@@ -66,8 +67,9 @@ impl PageBuffer {
         rest
     }
 
-    fn pad_page(&mut self) {
-        let padded = self.filled.next_multiple_of(PAGE);
+    /// Adds at least so many zeros, and more up to the end of a page.
+    fn pad_page(&mut self, zeros_min: usize) {
+        let padded = (self.filled + zeros_min).next_multiple_of(PAGE);
         self.pages.bytes()[self.filled..padded].fill(0);
         self.filled = padded;
     }
@@ -127,8 +129,11 @@ impl<D: Disk> GroupWriter<D> {
             self.seek(piece)?;
             self.put(&piece.segment, &piece.header)?;
             self.put(&piece.segment, &piece.payload)?;
-            let alignment = piece.stored_bytes as usize - HEADER - piece.payload.len();
-            self.put(&piece.segment, &[0; 8][..alignment])?;
+            let mut zeros = piece.stored_bytes as usize - HEADER - piece.payload.len();
+            while zeros > 0 {
+                self.put(&piece.segment, &ZEROS[..zeros.min(PAGE)])?;
+                zeros = zeros.saturating_sub(PAGE);
+            }
             let goes_on = pieces.peek().is_some_and(|next| next.position() == piece.end());
             if !goes_on || pieces.peek().is_some_and(|next| next.offset == 0) {
                 self.end_run(durable)?;
@@ -178,18 +183,19 @@ impl<D: Disk> GroupWriter<D> {
     /// Writes what the buffer holds, and keeps the last page if it is not full.
     fn end_run(&mut self, durable: bool) -> Result<(), LogError> {
         let filled = self.buffer.filled;
-        if filled == 0 {
+        let Some(Place { segment, page_offset }) = &self.place else { return Ok(()) };
+        let (segment, left) = (segment.clone(), segment.bytes - page_offset - filled as u64);
+        // A start looks for a header behind the last entry. It must not find the body of an old message there.
+        let zeros_min = if segment.is_reused() { left.min(HEADER as u64) as usize } else { 0 };
+        if filled + zeros_min == 0 {
             return Ok(());
         }
-        let Some(segment) = self.place.as_ref().map(|place| place.segment.clone()) else {
-            return Ok(());
-        };
         // A segment with earlier bytes to sync is synced as a whole afterwards.
         let at_once = durable && !self.unsynced.iter().any(|known| Arc::ptr_eq(known, &segment));
         if !at_once {
             self.covers(&segment);
         }
-        self.buffer.pad_page();
+        self.buffer.pad_page(zeros_min);
         self.write_buffer(at_once)?;
         let full = filled - filled % PAGE;
         self.buffer.bytes(filled).copy_within(full.., 0);

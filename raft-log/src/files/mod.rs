@@ -8,6 +8,7 @@ pub(crate) mod former_keys;
 pub(crate) mod group;
 pub(crate) mod hard_state;
 pub(crate) mod heard;
+pub(crate) mod high_water;
 pub(crate) mod history;
 pub(crate) mod identity;
 pub(crate) mod index;
@@ -81,6 +82,11 @@ pub(crate) fn index_path(dir: &Path, start: u64) -> PathBuf {
 
 pub(crate) fn snapshot_path(dir: &Path, position: u64) -> PathBuf {
     dir.join(format!("{position:020}{SNAPSHOT}"))
+}
+
+/// The file of a removed segment while it waits to be used again.
+pub(crate) fn spare_path(dir: &Path, start: u64) -> PathBuf {
+    dir.join(format!("{start:020}.spare{TEMPORARY}"))
 }
 
 pub(crate) fn temporary_path(path: &Path) -> PathBuf {

@@ -2,7 +2,7 @@
 //! was durable.
 //!
 //! Invariants:
-//! - Bytes behind the log's tail are zeros.
+//! - Bytes behind the log's tail are zeros, or what an earlier use of the file left there (see [`high_water`]).
 //! - A byte has one writer at a time: preparing and appending claim their ranges.
 //! - Published bytes never change while somebody may hold a slice of them.
 //! - The witness that is written before a sync speaks only of earlier syncs that have finished, so it never claims
@@ -20,6 +20,7 @@ use crate::entry::{be32, be64};
 use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::format::Format;
+use crate::files::high_water::{self, HighWater};
 use crate::files::prepared::{Preparation, Prepared};
 
 const MAGIC: u32 = 0x524d_5157; // "RMQW"
@@ -86,6 +87,8 @@ pub(crate) struct Segment<D: Disk> {
     witness_sequence: AtomicU64,
     /// The trailer was found unreadable.
     trailer_lost: bool,
+    /// Only a file that had an earlier use has one.
+    high_water: Option<HighWater>,
 }
 
 impl<D: Disk> Segment<D> {
@@ -137,6 +140,31 @@ impl<D: Disk> Segment<D> {
         Self::around(file, path, start, bytes, 0, Slots::default())
     }
 
+    /// Makes the file at `spare`, which held an earlier segment, the one that begins at `start`; its name is durable on
+    /// return.
+    pub(crate) fn reuse(
+        disk: &D,
+        dir: &Path,
+        spare: &Path,
+        start: u64,
+        bytes: u64,
+    ) -> Result<Self, LogError> {
+        let file = disk.open(spare).during("open", spare)?;
+        let renew = || {
+            file.write_zeros(0..PAGE_BYTES)?;
+            file.write_zeros(bytes..bytes + TRAILER_BYTES)?;
+            file.write_at(&high_water::encode(start, 0), bytes + high_water::OFFSET)
+        };
+        renew().during("renew", spare)?;
+        file.sync_now().map_err(|source| LogError::sync(spare, source))?;
+        drop(file);
+        let path = files::segment_path(dir, start);
+        disk.rename(spare, &path).during("rename into place", &path)?;
+        files::sync_dir(disk, dir)?;
+        tracing::debug!(file = %path.display(), "segment in a file that is used again");
+        Self::open(disk, dir, start, bytes)
+    }
+
     /// Gives a new file its length and allocates the trailer.
     fn lay_out(file: &D::File, bytes: u64) -> std::io::Result<()> {
         file.set_len(bytes + TRAILER_BYTES)?;
@@ -148,7 +176,8 @@ impl<D: Disk> Segment<D> {
         let path = files::segment_path(dir, start);
         let file = disk.open(&path).during("open", &path)?;
         let slots = read_slots(&file, bytes).during("read", &path)?;
-        Self::around(file, path, start, bytes, bytes, slots)
+        let high_water = HighWater::read(&file, start, bytes).during("read", &path)?;
+        Ok(Self { high_water, ..Self::around(file, path, start, bytes, bytes, slots)? })
     }
 
     /// A copy of the first `keep` bytes of `self` under the same name, zeros behind them.
@@ -196,12 +225,25 @@ impl<D: Disk> Segment<D> {
             prepared: Prepared::new(data_end),
             witness_sequence: AtomicU64::new(slots.newest.map_or(0, |(sequence, _)| sequence)),
             trailer_lost: slots.lost,
+            high_water: None,
         })
     }
 
     /// Position behind the last byte.
     pub(crate) fn end(&self) -> u64 {
         self.start + self.bytes
+    }
+
+    /// Whether the file had an earlier use. Then it needs no preparation, and has old content behind the tail.
+    pub(crate) fn is_reused(&self) -> bool {
+        self.high_water.is_some()
+    }
+
+    /// How far an earlier process may have written entries, in a segment in which the log ends at `tail`.
+    pub(crate) fn reach_behind(&self, tail: u64) -> u64 {
+        // A repair, or a release that knows no marks, may have written beyond the mark.
+        let mark = self.high_water.as_ref().map(HighWater::found).filter(|mark| *mark >= tail);
+        mark.unwrap_or(self.bytes)
     }
 
     /// Announces a reader. To be called while the table is locked, so that a truncation sees every reader.
@@ -224,7 +266,9 @@ impl<D: Disk> Segment<D> {
 
     /// Says that no data lies behind this offset, and that nothing is prepared there.
     pub(crate) fn set_data_end(&self, offset: u64) {
-        self.prepared.forget_from(offset.next_multiple_of(PAGE_BYTES));
+        if !self.is_reused() {
+            self.prepared.forget_from(offset.next_multiple_of(PAGE_BYTES));
+        }
     }
 
     /// Writes whole pages of entries; durable on return when told so.
@@ -232,12 +276,21 @@ impl<D: Disk> Segment<D> {
         let end = offset + pages.len() as u64;
         assert!(end <= self.bytes, "an entry never straddles a segment");
         self.prepared.claim(offset..end);
+        if let Some(high_water) = &self.high_water {
+            high_water.raise_to(end, self.bytes, |mark| self.store_high_water(mark))?;
+        }
         let written = self.file.write_pages(pages, offset, durable);
         written.map_err(|source| match LogError::io("write", &self.path, source) {
             // What a durable write that failed left on the disk is as unknown as after a sync.
             LogError::Io { file, source, .. } if durable => LogError::SyncFailed { file, source },
             error => error,
         })
+    }
+
+    fn store_high_water(&self, mark: u64) -> Result<(), LogError> {
+        let (stored, at) = (high_water::encode(self.start, mark), self.bytes + high_water::OFFSET);
+        self.file.write_at(&stored, at).during("write the trailer of", &self.path)?;
+        self.sync()
     }
 
     /// Prepares the segment up to `to`, and syncs it.

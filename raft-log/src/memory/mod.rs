@@ -34,6 +34,7 @@ use crate::memory::group_size::GroupSize;
 use crate::memory::readers::Readers;
 use crate::memory::table::{Located, Table, TableSegment};
 use crate::types::LogIndex;
+use crate::write::spares::Spares;
 
 /// The checksums of entries that were read may take this part of the memory that the tail may take, and at least so
 /// much. With a tail of 64 MiB they cover up to 4 GiB of the log.
@@ -85,6 +86,7 @@ pub(crate) struct Shared<D: Disk> {
     /// Whether preparation was handed in and has not begun.
     pub(crate) preparing: AtomicBool,
     pub(crate) next: Mutex<Next<D>>,
+    pub(crate) spares: Spares<D>,
     pub(crate) at_rest: AtRest,
     pub(crate) group_size: GroupSize,
     /// Room that is kept for what must be written on a full disk; zero: a full disk is a failure.
@@ -150,6 +152,7 @@ impl<D: Disk> Shared<D> {
             interrupt: AtomicBool::new(false),
             preparing: AtomicBool::new(false),
             next: Mutex::new(next),
+            spares: Spares::none(),
             at_rest: AtRest::default(),
             group_size: GroupSize::default(),
             reserve_bytes: AtomicU64::new(0),

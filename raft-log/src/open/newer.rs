@@ -11,8 +11,8 @@ use crate::error::{IoContext, LogError};
 use crate::files::format::Format;
 use crate::files::segment::{TRAILER_BYTES, WITNESS_OFFSETS};
 use crate::files::{
-    self, FileKind, hard_state, history, identity, marker, members, sealed_text, segment, snapshot,
-    standing, unsynced,
+    self, FileKind, hard_state, high_water, history, identity, marker, members, sealed_text,
+    segment, snapshot, standing, unsynced,
 };
 
 /// Refuses a directory that a newer program wrote. Entries are looked at when they are read.
@@ -54,7 +54,9 @@ fn in_trailer<D: Disk>(disk: &D, path: &Path) -> Result<Option<u32>, LogError> {
     let file = disk.open(path).during("open", path)?;
     let bytes = file.len().during("measure", path)?;
     let Some(trailer) = bytes.checked_sub(TRAILER_BYTES) else { return Ok(None) };
-    newest(&file, path, &segment::FORMAT, WITNESS_OFFSETS.map(|offset| trailer + offset))
+    let witnesses = WITNESS_OFFSETS.map(|offset| trailer + offset);
+    let mark = newest(&file, path, &high_water::FORMAT, [trailer + high_water::OFFSET])?;
+    Ok(mark.max(newest(&file, path, &segment::FORMAT, witnesses)?))
 }
 
 fn in_header<D: Disk>(

@@ -11,7 +11,7 @@
 //! durable or not. It is cut only after the member has noted, durably, that it forgot what it promised.
 //!
 //! Invariants: nothing durable is removed. After opening, everything that the table shows is durable, and
-//! everything behind it is zeros. Opening twice gives the same log.
+//! nothing behind it is of this log. Opening twice gives the same log.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

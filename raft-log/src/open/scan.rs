@@ -95,8 +95,9 @@ pub(crate) fn scan<D: Disk>(segment: &Segment<D>, before: Boundary) -> Result<Sc
                 offset = end.position.0 - segment.start;
             }
             Ok(None) => return Ok(scan),
-            // The entry is whole, but a newer program wrote it: it is neither torn nor damaged.
-            Err(Problem::Damage(EntryDamage::Version(version), _)) => {
+            // The entry is whole, but a newer program wrote it: it is neither torn nor damaged. In a file that is used
+            // again it may be part of an old message; a newer program says so in the trailer there.
+            Err(Problem::Damage(EntryDamage::Version(version), _)) if !segment.is_reused() => {
                 let file = segment.path.clone();
                 return Err(LogError::NewerFormat { file, version: version.into() });
             }

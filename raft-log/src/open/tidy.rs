@@ -35,7 +35,8 @@ impl<D: Disk> Recovery<'_, D> {
             let damaged_index = files::index_path(self.dir, segment.start);
             files::remove_durably(self.disk, self.dir, &damaged_index)?;
             let tail = table.end.position.0 - segment.start;
-            if segment.clear(tail..segment.bytes)? {
+            // In a file that is used again, what is cleared is mostly old content.
+            if segment.clear(tail..segment.reach_behind(tail))? && !segment.is_reused() {
                 tracing::warn!(segment = segment.start, tail, "torn tail of the log cut");
             }
             segment.set_data_end(tail);

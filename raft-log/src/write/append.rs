@@ -65,7 +65,8 @@ impl<D: Disk> Run<D> {
             offset: position - segment.start,
             header,
             payload: Bytes::new(),
-            stored_bytes: HEADER as u64,
+            // Old content would outlive its retention there, and the members' files would differ.
+            stored_bytes: if segment.is_reused() { left } else { HEADER as u64 },
         });
     }
 }

@@ -3,8 +3,6 @@
 //! Invariant: segments go from the oldest on, each durably before the next, so what remains is always contiguous
 //! and begins where a snapshot stands.
 
-use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -68,7 +66,8 @@ impl<D: Disk> Log<D> {
             dir = %shared.dir.display(), position = %boundary.position,
             "the disk is full: the log's oldest segments give way to a snapshot"
         );
-        shared.latch(remove_oldest_first(&shared, removed, D::remove))?;
+        shared.latch(shared.give_up_spares())?;
+        shared.latch(remove_oldest_first(&shared, removed, Room::WantedNow))?;
         shared.latch(self.snapshots.remove_below(boundary.position))?;
         Ok(true)
     }
@@ -97,7 +96,7 @@ impl<D: Disk> Log<D> {
         let snapshots = self.snapshots.clone();
         let work = self.shared.disk.offload(Lane::Prepare, move || {
             let removed =
-                remove_oldest_first(&shared, segments, D::remove_gradually).and_then(|all| {
+                remove_oldest_first(&shared, segments, Room::NotAwaited).and_then(|all| {
                     let _background = shared.background();
                     // Segments that are left still need their snapshot. Once the log is closed, the directory may be
                     // opened again, and the new log reads every snapshot that it has listed.
@@ -114,12 +113,19 @@ impl<D: Disk> Log<D> {
     }
 }
 
+/// Whether somebody needs the room of removed segments.
+#[derive(Clone, Copy)]
+enum Room {
+    WantedNow,
+    NotAwaited,
+}
+
 /// Removes segments one by one, each durably before the next. False when the log was closed before
 /// the last: what is left is found again, and removed by the next compaction.
 fn remove_oldest_first<D: Disk>(
     shared: &Shared<D>,
     segments: Vec<Arc<Segment<D>>>,
-    remove: fn(&D, &Path) -> io::Result<()>,
+    room: Room,
 ) -> Result<bool, LogError> {
     let (disk, dir) = (&shared.disk, &shared.dir);
     for segment in segments {
@@ -129,7 +135,11 @@ fn remove_oldest_first<D: Disk>(
         }
         let path = &segment.path;
         if files::exists(disk, path)? {
-            remove(disk, path).during("remove", path)?;
+            match room {
+                Room::WantedNow => disk.remove(path).during("remove", path)?,
+                Room::NotAwaited if shared.keep_as_spare(&segment)? => {}
+                Room::NotAwaited => disk.remove_gradually(path).during("remove", path)?,
+            }
             files::sync_dir(disk, dir)?;
         }
         files::remove_durably(disk, dir, &files::index_path(dir, segment.start))?;

@@ -24,7 +24,11 @@ impl<D: Disk> Shared<D> {
         mut write: impl FnMut() -> Result<T, LogError>,
     ) -> Result<T, LogError> {
         with_reserve(&self.disk, &self.dir, || {
-            write().inspect_err(|error| {
+            let written = match write() {
+                Err(LogError::NoSpace { .. }) if self.give_up_spares()? => write(),
+                written => written,
+            };
+            written.inspect_err(|error| {
                 if let LogError::NoSpace { .. } = error {
                     self.reserved.store(false, Ordering::Relaxed);
                     self.tell_no_space(error);

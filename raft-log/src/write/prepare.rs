@@ -148,11 +148,14 @@ impl<D: Disk> Shared<D> {
             return;
         }
         let was_full = self.no_space().is_some();
-        let ahead = if was_full {
-            self.regain_space()
-        } else {
-            self.prepare_for_load().and_then(|()| self.keep_reserve())
+        let attempt = || match was_full {
+            true => self.regain_space(),
+            false => self.prepare_for_load().and_then(|()| self.keep_reserve()),
         };
+        let ahead = self.trim_spares().and_then(|()| match attempt() {
+            Err(LogError::NoSpace { .. }) if self.give_up_spares()? => attempt(),
+            ahead => ahead,
+        });
         if self.is_stopped() {
             return;
         }
@@ -258,9 +261,7 @@ impl<D: Disk> Shared<D> {
             return Ok(None);
         }
         if next.segment.is_none() {
-            let bytes = self.segment_bytes;
-            let created = Segment::create(&self.disk, &self.dir, next.start, bytes)?;
-            next.segment = Some(Arc::new(created));
+            next.segment = Some(Arc::new(self.new_segment(next.start)?));
         }
         Ok(next.segment.clone())
     }

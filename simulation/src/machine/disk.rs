@@ -141,6 +141,10 @@ impl Disk for TimedDisk {
         self.disk.remove(path)
     }
 
+    fn room_for_reuse(&self, path: &Path) -> io::Result<Option<raft_log::SpareRoom>> {
+        self.disk.room_for_reuse(path)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.disk.rename(from, to)
     }

@@ -45,6 +45,13 @@ settings! {
              of a group the same value: the leader's counts.";
     }
 
+    "Reuse of segment files" => {
+        log_spare_segments_max: usize = "logSpareSegmentsMax", "16", "", Between(0, 1_024),
+            "So many files of deleted segments, and at most 1/64 of the disk, are kept and overwritten \
+             by new segments, which makes syncs faster. Deleted messages stay in them until then. \
+             With 0 every file is removed.";
+    }
+
     "Exactly once" => {
         exactly_once_bytes_max: u64 = "exactlyOnceBytesMax", "268435456", "bytes", Between(0, i64::MAX),
             "Memory for the marks of inputs that have their outputs: at most 1.2 bits for each \

@@ -53,6 +53,9 @@ const POLL_BYTES_MIN: u64 = 1 << 20;
 /// reads all of this space.
 const AHEAD_PER_FREE: u64 = 64;
 const AHEAD_AT_REST_BYTES_MAX: u64 = 256 << 20;
+/// Files of deleted segments that wait for new ones take at most this part of the disk. That is more than the one
+/// percent that retention removes at once.
+const SPARES_PER_DISK: u64 = 64;
 /// On a full disk, half messages are stored again only if they take at most this part of the removed log.
 const KEPT_PER_GIVEN_UP: u64 = 4;
 /// The interval between checks while the disk is full. It is long enough for removed segments to be deleted.
@@ -106,6 +109,7 @@ pub async fn run<D: Disk>(
         core.replica.note_disk_use(used);
         core.disk.note_use(used, used >= core.config.disk_space_warning_level_ratio);
         log.set_ahead_at_rest_bytes(ahead_at_rest_bytes(disk_bytes, used));
+        log.set_spare_segments_max(spare_segments_max(&core, disk_bytes));
         let needed = disks.borrow_and_update().needed_used_percent;
         let log_bytes = log.tail().0.saturating_sub(log.first_position().0);
         let fullest = Fullest::of((used, disk_bytes), needed, log_bytes);
@@ -175,6 +179,14 @@ fn free_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
 fn ahead_at_rest_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
     let free_bytes = disk_bytes.map_or(0, |bytes| free_bytes(Some(bytes), used_percent));
     (free_bytes / AHEAD_PER_FREE).min(AHEAD_AT_REST_BYTES_MAX)
+}
+
+/// How many files of deleted segments are kept for new ones.
+fn spare_segments_max(core: &Core, disk_bytes: Option<u64>) -> usize {
+    let segment_bytes = core.config.mapped_file_size_commit_log;
+    let fitting = disk_bytes.map_or(u64::MAX, |bytes| bytes / SPARES_PER_DISK / segment_bytes);
+    let wanted = if core.disk.is_full() { 0 } else { core.extras.added.log_spare_segments_max };
+    wanted.min(usize::try_from(fitting).unwrap_or(usize::MAX))
 }
 
 /// Waits until the log has grown by a part of the free space.

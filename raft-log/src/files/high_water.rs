@@ -1,0 +1,80 @@
+//! The high-water mark of a segment whose file had an earlier use: how far the present use may have written.
+//!
+//! Such a file has old entries behind the log's tail. None of them can pass for a new one: each names its position,
+//! and a file is only used again for a later part of the log. But a start has to clear what a crash left of the
+//! present use, and the mark spares it the rest of the file.
+//!
+//! Invariant: no entry is written at or behind the durable mark. A file without a valid mark is cleared to its end.
+
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::disk::{DiskFile, read_or_lost};
+use crate::entry::{be32, be64};
+use crate::files::format::Format;
+
+const MAGIC: u32 = 0x524d_5155; // "RMQU"
+const VERSION: u16 = 1;
+pub(crate) const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 24 };
+const MARK_BYTES: usize = 28;
+/// Its place in the trailer: in a sector that has no witness.
+pub(crate) const OFFSET: u64 = 1024;
+/// Each step of the mark costs a sync, and a start clears up to one step.
+const STEP_BYTES_MAX: u64 = 16 << 20;
+const STEPS_MIN: u64 = 8;
+
+/// The stored form of a mark at `offset` in the segment that begins at `start`.
+pub(crate) fn encode(start: u64, offset: u64) -> [u8; MARK_BYTES] {
+    let mut out = [0; MARK_BYTES];
+    out[0..4].copy_from_slice(&MAGIC.to_be_bytes());
+    out[4..6].copy_from_slice(&VERSION.to_be_bytes());
+    out[8..16].copy_from_slice(&start.to_be_bytes());
+    out[16..24].copy_from_slice(&offset.to_be_bytes());
+    let crc = crc32fast::hash(&out[..24]);
+    out[24..28].copy_from_slice(&crc.to_be_bytes());
+    out
+}
+
+/// The mark of an open segment.
+pub(crate) struct HighWater {
+    /// What the trailer said when the segment was opened.
+    found: u64,
+    /// What this process has synced. After a failed sync, `found` may have come from the page cache alone.
+    durable: AtomicU64,
+}
+
+impl HighWater {
+    /// The mark in the trailer of the segment that begins at `start` and has so many bytes, if there is a valid one.
+    pub(crate) fn read<F: DiskFile>(file: &F, start: u64, bytes: u64) -> io::Result<Option<Self>> {
+        let mut mark = [0; MARK_BYTES];
+        let is_valid = read_or_lost(file, &mut mark, bytes + OFFSET)?
+            && be32(&mark, 0) == MAGIC
+            && be32(&mark, 24) == crc32fast::hash(&mark[..24])
+            && mark[4..6] == VERSION.to_be_bytes()
+            && be64(&mark, 8) == start;
+        let found = be64(&mark, 16).min(bytes);
+        Ok(is_valid.then(|| Self { found, durable: AtomicU64::new(0) }))
+    }
+
+    /// The mark when the segment was opened.
+    pub(crate) fn found(&self) -> u64 {
+        self.found
+    }
+
+    /// Has `store` make a higher mark durable, if a write that ends at `end` needs one.
+    pub(crate) fn raise_to<E>(
+        &self,
+        end: u64,
+        segment_bytes: u64,
+        store: impl FnOnce(u64) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if end <= self.durable.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        let step_bytes = (segment_bytes / STEPS_MIN).min(STEP_BYTES_MAX);
+        let mark = (end + step_bytes).next_multiple_of(crate::PAGE_BYTES).min(segment_bytes);
+        store(mark)?;
+        self.durable.store(mark, Ordering::Release);
+        Ok(())
+    }
+}

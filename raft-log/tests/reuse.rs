@@ -1,0 +1,189 @@
+//! Files of removed segments are used again: old content never counts, and never hides damage.
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "looks at real files")]
+
+#[path = "support/small.rs"]
+mod small;
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use raft::eraftpb::HardState;
+use raft_log::fault::{Loss, SimDisk};
+use raft_log::{
+    Depth, Disk, DiskFile as _, Lane, Log, LogError, Position, RealDisk, SEGMENT_BYTES_MIN,
+    StoppedLog,
+};
+use small::{DIR, entry, options};
+
+const SEGMENT: u64 = SEGMENT_BYTES_MIN;
+const MARK_AT: usize = SEGMENT as usize + 1024;
+
+fn open<D: Disk>(disk: &D, dir: &Path, spares_max: usize) -> Log<D> {
+    let log = Log::open(disk.clone(), dir, options()).unwrap();
+    log.reader().set_spare_segments_max(spares_max);
+    log
+}
+
+fn segment(dir: &Path, nth: u64) -> PathBuf {
+    dir.join(format!("{:020}", nth * SEGMENT))
+}
+
+/// Appends and commits entries until the log reaches a position.
+fn grow<D: Disk>(log: &mut Log<D>, to: u64) -> Result<(), LogError> {
+    while log.tail().0 < to {
+        let index = log.last_index().0 + 1;
+        log.append(&[entry(index, 1, 3_000 + index as usize % 7 * 500)])?;
+        log.set_hard_state(HardState { term: 1, commit: index, ..HardState::default() });
+        log.begin_sync().wait()?;
+    }
+    Ok(())
+}
+
+/// Removes the segments before this one, and waits until that is done.
+fn retain<D: Disk>(disk: &D, log: &mut Log<D>, nth: u64) {
+    let boundary = log.reader().boundary_before(Position(nth * SEGMENT)).unwrap().unwrap();
+    log.snapshots().save(boundary, b"state").unwrap();
+    log.compact_to(boundary.position).unwrap();
+    let (done, is_done) = std::sync::mpsc::channel();
+    drop(disk.offload(Lane::Prepare, move || done.send(())));
+    is_done.recv().unwrap();
+}
+
+/// A log whose fourth segment is full and whose fifth has begun. With spare files, both are in old ones.
+fn retained(spares_max: usize) -> (SimDisk, Log<SimDisk>) {
+    let disk = SimDisk::new();
+    let mut log = open(&disk, Path::new(DIR), spares_max);
+    grow(&mut log, 2 * SEGMENT + 1).unwrap();
+    retain(&disk, &mut log, 2);
+    assert_eq!(log.reader().spare_segments(), spares_max.min(2));
+    grow(&mut log, 4 * SEGMENT + 10_000).unwrap();
+    log.begin_sync().wait().unwrap();
+    (disk, log)
+}
+
+fn content(disk: &SimDisk, nth: u64) -> Vec<u8> {
+    disk.content(&segment(Path::new(DIR), nth)).unwrap()
+}
+
+fn overwrite(disk: &SimDisk, nth: u64, offset: u64, bytes: &[u8]) {
+    let file = disk.open(&segment(Path::new(DIR), nth)).unwrap();
+    file.write_at(bytes, offset).and_then(|()| file.sync_now()).unwrap();
+}
+
+fn has_old_end(disk: &SimDisk) -> bool {
+    content(disk, 4)[SEGMENT as usize / 2..SEGMENT as usize].iter().any(|byte| *byte != 0)
+}
+
+#[test]
+fn a_full_segment_has_the_same_bytes_in_an_old_file_as_in_a_new_one() {
+    let ((reused, log), (new, _)) = (retained(2), retained(0));
+    assert_eq!(log.reader().spare_segments(), 0);
+    assert_eq!(&content(&reused, 3)[MARK_AT..][..4], b"RMQU");
+    assert!(content(&reused, 3)[..SEGMENT as usize] == content(&new, 3)[..SEGMENT as usize]);
+}
+
+#[test]
+fn a_start_clears_only_up_to_the_mark_and_without_one_to_the_end() {
+    let (disk, log) = retained(2);
+    let last = log.last_index();
+    drop(log);
+    let stopped = StoppedLog::open(disk.clone(), Path::new(DIR)).unwrap();
+    let overview = stopped.overview(Depth::All).unwrap();
+    assert!(overview.flaws.is_empty() && !overview.is_torn, "{overview:?}");
+    drop(stopped);
+    disk.restart(Loss::All);
+    assert_eq!(open(&disk, Path::new(DIR), 2).last_index(), last);
+    assert!(has_old_end(&disk));
+    assert!(disk.flip_bit(&segment(Path::new(DIR), 4), MARK_AT as u64 + 20, 1));
+    assert_eq!(open(&disk, Path::new(DIR), 2).last_index(), last);
+    assert!(!has_old_end(&disk));
+}
+
+#[test]
+fn old_entries_in_the_place_of_durable_ones_are_damage() {
+    let (disk, log) = retained(2);
+    drop(log);
+    // As if the disk had lost the writes: entries that are whole, but of an earlier position.
+    overwrite(&disk, 4, 0, &content(&disk, 2)[..20_000]);
+    let refused = Log::open(disk, Path::new(DIR), options()).err();
+    assert!(matches!(refused, Some(LogError::Corrupt { .. })), "{refused:?}");
+}
+
+#[test]
+fn an_old_message_that_looks_like_a_newer_header_stops_no_start_but_a_newer_mark_does() {
+    let (disk, log) = retained(2);
+    let (last, tail) = (log.last_index(), log.tail().0 % SEGMENT);
+    drop(log);
+    let newer = |stored: &[u8]| {
+        let checked = [&stored[..4], &[0, 7], &stored[6..]].concat();
+        [&checked[..], &crc32fast::hash(&checked).to_be_bytes()].concat()
+    };
+    overwrite(&disk, 4, tail, &newer(&content(&disk, 4)[..44]));
+    assert_eq!(open(&disk, Path::new(DIR), 2).last_index(), last);
+    overwrite(&disk, 4, MARK_AT as u64, &newer(&content(&disk, 4)[MARK_AT..][..24]));
+    let refused = Log::open(disk, Path::new(DIR), options()).err();
+    assert!(matches!(refused, Some(LogError::NewerFormat { version: 7, .. })), "{refused:?}");
+}
+
+#[test]
+fn spare_files_go_when_they_are_too_many_and_at_a_start() {
+    let (disk, dir) = (SimDisk::new(), Path::new(DIR));
+    let spares = || disk.list(dir).unwrap().iter().filter(|name| name.contains("spare")).count();
+    let mut log = open(&disk, dir, 3);
+    grow(&mut log, 5 * SEGMENT + 1).unwrap();
+    retain(&disk, &mut log, 5);
+    assert_eq!(spares(), 3);
+    log.reader().set_spare_segments_max(1);
+    assert_eq!(spares(), 1);
+    drop(log);
+    drop(open(&disk, dir, 3));
+    assert_eq!(spares(), 0);
+}
+
+#[test]
+fn spare_files_give_their_room_to_a_log_on_a_full_disk() {
+    let disk = SimDisk::new();
+    let mut log = open(&disk, Path::new(DIR), 3);
+    grow(&mut log, 3 * SEGMENT + 1).unwrap();
+    retain(&disk, &mut log, 3);
+    disk.set_capacity_bytes(Some(0));
+    grow(&mut log, 5 * SEGMENT).unwrap();
+    assert!(log.check_space().is_ok());
+}
+
+#[test]
+fn a_file_with_a_reader_is_not_overwritten() {
+    let disk = SimDisk::new();
+    let mut log = open(&disk, Path::new(DIR), 1);
+    grow(&mut log, SEGMENT + 1).unwrap();
+    retain(&disk, &mut log, 1);
+    disk.set_slices_alive(true);
+    grow(&mut log, 2 * SEGMENT + 1).unwrap();
+    assert_eq!(log.reader().spare_segments(), 1);
+    disk.set_slices_alive(false);
+    grow(&mut log, 3 * SEGMENT + 1).unwrap();
+    assert_eq!(log.reader().spare_segments(), 0);
+}
+
+#[test]
+fn real_files_are_used_again_unless_a_backup_has_a_link_and_count_as_free_meanwhile() {
+    let (folder, disk) = (tempfile::tempdir().unwrap(), RealDisk::new());
+    let (dir, backup) = (&folder.path().join("log"), folder.path().join("backup"));
+    let mut log = open(&disk, dir, 2);
+    grow(&mut log, 2 * SEGMENT + 1).unwrap();
+    // In the page cache, and mapped.
+    log.reader().read(Position(SEGMENT + 100), 2_000).unwrap();
+    std::fs::hard_link(segment(dir, 0), &backup).unwrap();
+    let (linked, second) = (std::fs::read(&backup).unwrap(), std::fs::File::open(segment(dir, 1)));
+    retain(&disk, &mut log, 2);
+    assert_eq!(log.reader().spare_segments(), 1);
+    assert!(raft_log::bytes_being_freed(dir) > SEGMENT);
+    grow(&mut log, 5 * SEGMENT).unwrap();
+    let inode = second.unwrap().metadata().unwrap().ino();
+    assert_eq!(segment(dir, 3).metadata().unwrap().ino(), inode);
+    assert!(std::fs::read(&backup).unwrap() == linked);
+    for stored in log.reader().entries_from(Position(2 * SEGMENT), usize::MAX).unwrap() {
+        let read = log.reader().read(stored.payload_position, stored.payload.len()).unwrap();
+        assert!(read == entry(stored.index.0, 1, read.len()).data, "entry {}", stored.index);
+    }
+}
