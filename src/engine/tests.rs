@@ -6,6 +6,7 @@ mod carried;
 mod dedup;
 mod delivery;
 mod derived;
+mod extent_files;
 mod filters;
 mod founding;
 mod leases;

@@ -6,42 +6,31 @@
 //!                by topic and queue, in log order within a queue
 //!        | units: distance u32, size u32, tag hash u32
 //!        | keys: hash u32, distance u32, ordered
+//!        | checksums: u32 for each page of the file up to here, without the header
 //! ```
-//! Everything is big-endian. Distances count from the extent's first byte.
+//! Everything is big-endian. Distances count from the extent's first byte. Version 1 has no checksums at
+//! its end, but one in its header.
 //!
-//! Invariant: no answer comes from a file whose checksum was not verified. The disk may still damage the file later. So
-//! no content makes a reader panic, and a reader that finds an unexpected record has the checksum verified again.
+//! Invariant: no answer comes from a block whose checksum was not verified. The disk may still damage the file later.
+//! So no content makes a reader panic, and a reader that finds an unexpected record has the checksums verified again.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use bytes::{BufMut as _, Bytes};
 use raft_log::{LogIndex, Position, Term};
 
+use super::blocks::{Blocks, Layout, Verdict};
 use super::open::{EntryMark, OpenExtent};
 use super::unit::{FILE_UNIT_BYTES, Run, Units, be_u32, be_u64};
 
 const MAGIC: u32 = 0x7271_5854;
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
+/// Still read, because a new index costs a scan of its extent, which may be in the archive.
+const VERSION_WITH_ONE_CHECKSUM: u32 = 1;
 const HEADER_BYTES: usize = 92;
 const TOPIC_BYTES: usize = 8;
 const RUN_BYTES: usize = 24;
 const KEY_BYTES: usize = 8;
-
-const UNKNOWN: u8 = 0;
-const INTACT: u8 = 1;
-const DAMAGED: u8 = 2;
-
-/// Whether a file's content is intact, as far as known.
-#[derive(Debug)]
-pub(super) struct Verdict(AtomicU8);
-
-impl Verdict {
-    /// Has the checksum verified again at the next use.
-    pub(super) fn doubt(&self) {
-        self.0.store(UNKNOWN, Ordering::Release);
-    }
-}
 
 /// Why a file is not used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -60,11 +49,8 @@ pub enum FileFault {
 /// The index of a closed extent, in a file.
 #[derive(Debug)]
 pub struct ExtentFile {
-    content: Bytes,
+    blocks: Blocks,
     extent_start: u64,
-    body_crc: u32,
-    /// The checksum is verified at the first use, so that opening costs one page.
-    verdict: Arc<Verdict>,
     last_entry: EntryMark,
     store_times_ms: Option<(i64, i64)>,
     topics: (usize, usize),
@@ -81,10 +67,12 @@ impl ExtentFile {
     /// When the content is not an index of extent `number`.
     pub fn open(content: Bytes, number: u64, extent_bytes: u64) -> Result<ExtentFile, FileFault> {
         let header = content.get(..HEADER_BYTES).ok_or(FileFault::Length)?;
-        if crc32fast::hash(&header[..HEADER_BYTES - 4]) != be_u32(header, HEADER_BYTES - 4) {
+        let (header_crc, version) = (be_u32(header, HEADER_BYTES - 4), be_u32(header, 4));
+        if crc32fast::hash(&header[..HEADER_BYTES - 4]) != header_crc {
             return Err(FileFault::Checksum);
         }
-        let known = be_u32(header, 0) == MAGIC && be_u32(header, 4) == VERSION;
+        let known =
+            be_u32(header, 0) == MAGIC && (VERSION_WITH_ONE_CHECKSUM..=VERSION).contains(&version);
         if !known || be_u64(header, 8) != number || be_u64(header, 16) != extent_bytes {
             return Err(FileFault::Header);
         }
@@ -100,14 +88,16 @@ impl ExtentFile {
         let runs = section(count(2) * RUN_BYTES);
         let units = section(count(3) * FILE_UNIT_BYTES);
         let keys = section(count(4) * KEY_BYTES);
-        if at != content.len() {
+        let layout = match version {
+            VERSION_WITH_ONE_CHECKSUM => Layout::of_whole(HEADER_BYTES..at, HEADER_BYTES - 8),
+            _ => Layout::of_pages(HEADER_BYTES..at, header_crc),
+        };
+        if layout.file_bytes() != content.len() {
             return Err(FileFault::Length);
         }
         let times = (be_u64(header, 44).cast_signed(), be_u64(header, 52).cast_signed());
         Ok(ExtentFile {
             extent_start: number * extent_bytes,
-            body_crc: be_u32(header, HEADER_BYTES - 8),
-            verdict: Arc::new(Verdict(AtomicU8::new(UNKNOWN))),
             last_entry: EntryMark {
                 index: LogIndex(be_u64(header, 60)),
                 term: Term(be_u64(header, 68)),
@@ -119,42 +109,40 @@ impl ExtentFile {
             runs,
             units,
             keys,
-            content,
+            blocks: Blocks::new(content, layout),
         })
     }
 
     /// The whole content.
     #[cfg(madsim)]
     pub(super) fn content(&self) -> &Bytes {
-        &self.content
+        &self.blocks.content
     }
 
-    /// Whether the checksum is right. Computed once, and again after [`ExtentFile::doubt`].
+    /// Whether all checksums are right. Each is computed once, and again after [`ExtentFile::doubt`].
     pub fn intact(&self) -> bool {
-        match self.verdict.0.load(Ordering::Acquire) {
-            UNKNOWN => {
-                let intact = crc32fast::hash(&self.content[HEADER_BYTES..]) == self.body_crc;
-                self.verdict.0.store(if intact { INTACT } else { DAMAGED }, Ordering::Release);
-                intact
-            }
-            verdict => verdict == INTACT,
-        }
+        self.blocks.are_intact()
     }
 
-    /// Has the checksum verified again, because a reader found something wrong or the last check
+    /// Whether a reader has met a damaged block. Then what was read of the file is void.
+    pub(super) fn is_damaged(&self) -> bool {
+        self.blocks.is_damaged()
+    }
+
+    /// Has the checksums verified again, because a reader found something wrong or the last check
     /// was long ago.
     pub fn doubt(&self) {
-        self.verdict.doubt();
+        self.blocks.verdict.doubt();
     }
 
     /// The shared verdict on the content, for the next time that the file is opened.
     pub(super) fn verdict(&self) -> Arc<Verdict> {
-        Arc::clone(&self.verdict)
+        Arc::clone(&self.blocks.verdict)
     }
 
     /// This file with the verdict of an earlier opening.
     pub(super) fn known_as(mut self, verdict: &Arc<Verdict>) -> ExtentFile {
-        self.verdict = Arc::clone(verdict);
+        self.blocks.verdict = Arc::clone(verdict);
         self
     }
 
@@ -174,54 +162,58 @@ impl ExtentFile {
         topic: &str,
         queue_id: i32,
     ) -> impl DoubleEndedIterator<Item = Run<'_>> {
-        let runs = self.section(self.runs);
+        let run = |i| self.item::<RUN_BYTES>(self.runs, i);
         let found = self.topic(topic).map_or(0..0, |topic| {
             let wanted = u64::from(topic) << 32 | u64::from(queue_id.cast_unsigned());
-            let count = runs.len() / RUN_BYTES;
-            let first = partition(count, |i| be_u64(runs, i * RUN_BYTES) < wanted);
-            first..partition(count, |i| be_u64(runs, i * RUN_BYTES) <= wanted)
+            let count = count_in::<RUN_BYTES>(self.runs);
+            let first = partition(count, |i| be_u64(run(i), 0) < wanted);
+            first..partition(count, |i| be_u64(run(i), 0) <= wanted)
         });
-        found.map(move |i| {
-            let at = i * RUN_BYTES;
-            let first_unit = be_u32(runs, at + 16) as usize * FILE_UNIT_BYTES;
-            let bytes = be_u32(runs, at + 20) as usize * FILE_UNIT_BYTES;
-            let units = self.section(self.units).get(first_unit..first_unit + bytes);
-            let units = units.unwrap_or_default();
-            Run {
-                first_offset: be_u64(runs, at + 8).cast_signed(),
-                units: Units::File { bytes: units, extent_start: self.extent_start },
-            }
+        found.filter_map(move |i| {
+            let run = run(i);
+            let at = self.units.0 + be_u32(run, 16) as usize * FILE_UNIT_BYTES;
+            let count = be_u32(run, 20) as usize;
+            let is_sound = !self.is_damaged() && at + count * FILE_UNIT_BYTES <= self.units.1;
+            let (blocks, extent_start) = (&self.blocks, self.extent_start);
+            is_sound.then(|| Run {
+                first_offset: be_u64(run, 8).cast_signed(),
+                units: Units::File { blocks, at, count, extent_start },
+            })
         })
     }
 
     /// Positions of records with this key hash, oldest first.
     pub(super) fn find_key(&self, hash: u32) -> Vec<Position> {
-        let keys = self.section(self.keys);
-        let count = keys.len() / KEY_BYTES;
-        let first = partition(count, |i| be_u32(keys, i * KEY_BYTES) < hash);
+        let key = |i| self.item::<KEY_BYTES>(self.keys, i);
+        let count = count_in::<KEY_BYTES>(self.keys);
+        let first = partition(count, |i| be_u32(key(i), 0) < hash);
         (first..count)
-            .take_while(|i| be_u32(keys, i * KEY_BYTES) == hash)
-            .map(|i| Position(self.extent_start + u64::from(be_u32(keys, i * KEY_BYTES + 4))))
+            .map(key)
+            .take_while(|key| be_u32(key, 0) == hash)
+            .map(|key| Position(self.extent_start + u64::from(be_u32(key, 4))))
             .collect()
     }
 
     fn topic(&self, name: &str) -> Option<u32> {
-        let topics = self.section(self.topics);
-        let names = self.section(self.names);
-        let count = topics.len() / TOPIC_BYTES;
+        let count = count_in::<TOPIC_BYTES>(self.topics);
         let name_of = |i: usize| {
-            let start = be_u32(topics, i * TOPIC_BYTES) as usize;
-            names
-                .get(start..start + be_u32(topics, i * TOPIC_BYTES + 4) as usize)
-                .unwrap_or_default()
+            let topic = self.item::<TOPIC_BYTES>(self.topics, i);
+            let start = self.names.0 + be_u32(topic, 0) as usize;
+            let end = start + be_u32(topic, 4) as usize;
+            if end <= self.names.1 { self.blocks.read(start..end) } else { &[][..] }
         };
         let i = partition(count, |i| name_of(i) < name.as_bytes());
         (i < count && name_of(i) == name.as_bytes()).then_some(i as u32)
     }
 
-    fn section(&self, (start, end): (usize, usize)) -> &[u8] {
-        &self.content[start..end]
+    /// An item of a section whose items have this length.
+    fn item<const BYTES: usize>(&self, (start, _): (usize, usize), i: usize) -> &[u8] {
+        self.blocks.read(start + i * BYTES..start + (i + 1) * BYTES)
     }
+}
+
+fn count_in<const BYTES: usize>((start, end): (usize, usize)) -> usize {
+    (end - start) / BYTES
 }
 
 /// The first of `0..count` for which `below` is false.
@@ -276,19 +268,20 @@ pub fn encode(extent: &OpenExtent, extent_bytes: u64) -> Vec<u8> {
     keys.sort_unstable();
     let counts = [extent.topics.len(), names.len(), runs.len() / RUN_BYTES, unit_count, keys.len()];
     let mut out = header(extent, extent_bytes, counts);
-    out.reserve(topics.len() + names.len() + runs.len() + units.len() + keys.len() * KEY_BYTES + 8);
+    let body_bytes = topics.len() + names.len() + runs.len() + units.len() + keys.len() * KEY_BYTES;
+    // The checksums take a thousandth.
+    out.reserve(body_bytes + body_bytes / 1000 + 8);
     for section in [topics, names, runs, units] {
         out.extend_from_slice(&section);
     }
     keys.iter().for_each(|key| out.put_u64(*key));
-    let body_crc = crc32fast::hash(&out[HEADER_BYTES..]);
-    out[HEADER_BYTES - 8..HEADER_BYTES - 4].copy_from_slice(&body_crc.to_be_bytes());
     let header_crc = crc32fast::hash(&out[..HEADER_BYTES - 4]);
     out[HEADER_BYTES - 4..HEADER_BYTES].copy_from_slice(&header_crc.to_be_bytes());
+    Layout::of_pages(HEADER_BYTES..out.len(), header_crc).append_checksums(&mut out);
     out
 }
 
-/// The header. Its two checksums are still zero.
+/// The header. Its checksum is still zero.
 fn header(extent: &OpenExtent, extent_bytes: u64, counts: [usize; 5]) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEADER_BYTES);
     out.put_u32(MAGIC);

@@ -8,6 +8,7 @@
 //! rebuilt at any time. Deleting a topic rewrites none of them: the position of a message tells to
 //! which life of its topic it belongs.
 
+mod blocks;
 mod chain;
 mod file;
 mod missing;

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::file::{ExtentFile, Verdict};
+use super::blocks::Verdict;
+use super::file::ExtentFile;
 use super::open::EntryMark;
 
 /// An extent's file, open or not.
@@ -41,7 +42,7 @@ impl SealedFile {
         self.store_times_ms
     }
 
-    /// Has the checksum verified again, because a reader found something wrong or the last check
+    /// Has the checksums verified again, because a reader found something wrong or the last check
     /// was long ago.
     pub(super) fn doubt(&self) {
         self.verdict.doubt();

@@ -93,13 +93,15 @@ impl Extents {
             drop(open);
             let closed = Arc::clone(&self.closed.read());
             let Some(extent) = self.find_closed(&closed, queue, next)? else { return Ok(next) };
-            let index = self.index_of(extent)?;
-            let Some(run) = index.run(queue.topic, queue.queue_id, queue.created) else {
-                return Ok(next);
-            };
-            let (after, go_on) = visit_run(&run, next, until, visit);
-            next = after;
-            if !go_on {
+            let (before, mut go_on) = (next, true);
+            // After damage in the file, the second call goes on behind the units that were visited.
+            self.look_up(extent, |index| {
+                let run = index.run(queue.topic, queue.queue_id, queue.created);
+                if let Some(run) = run.filter(|_| go_on) {
+                    (next, go_on) = visit_run(&run, next, until, visit);
+                }
+            })?;
+            if !go_on || next == before {
                 return Ok(next);
             }
         }
@@ -150,10 +152,10 @@ impl Extents {
         let mut searched = above;
         let from = self.number_of(bound).max(above.map_or(0, |number| number + 1));
         for extent in &closed[closed.partition_point(|extent| extent.number < from)..] {
-            let index = self.index_of(extent)?;
+            offset = self.look_up(extent, |index| {
+                first_above(&index.run(queue.topic, queue.queue_id, queue.created)?, bound)
+            })?;
             searched = Some(extent.number);
-            let run = index.run(queue.topic, queue.queue_id, queue.created);
-            offset = run.and_then(|run| first_above(&run, bound));
             if offset.is_some() {
                 break;
             }
@@ -194,7 +196,8 @@ impl Extents {
             if first_ms > end_ms || last_ms < begin_ms {
                 continue;
             }
-            if !self.index_of(extent)?.find_key(hash).into_iter().rev().all(&mut *visit) {
+            let positions = self.look_up(extent, |index| index.find_key(hash))?;
+            if !positions.into_iter().rev().all(&mut *visit) {
                 return Ok(());
             }
         }
@@ -230,9 +233,11 @@ impl Extents {
             let middle = low + (high - low) / 2;
             let mut at = middle;
             loop {
-                let index = self.index_of(&closed[at])?;
-                if let Some(run) = index.run(queue.topic, queue.queue_id, queue.created) {
-                    let offsets = run.offsets_since(queue.created);
+                let offsets = self.look_up(&closed[at], |index| {
+                    let run = index.run(queue.topic, queue.queue_id, queue.created)?;
+                    Some(run.offsets_since(queue.created))
+                })?;
+                if let Some(offsets) = offsets {
                     if offsets.contains(&offset) {
                         return Ok(Some(&closed[at]));
                     }
@@ -269,14 +274,11 @@ fn visit_run(
 ) -> (i64, bool) {
     let end = until.min(run.end_offset());
     let number_of = |offset: i64| (offset - run.first_offset) as usize;
-    let mut stopped = None;
-    run.units.visit(number_of(from)..number_of(end), |number, unit| {
-        let offset = run.first_offset + number as i64;
-        let go_on = visit(offset, unit);
-        if !go_on {
-            stopped = Some(offset + 1);
-        }
+    let (mut next, mut go_on) = (from, true);
+    run.units.visit(number_of(from)..number_of(end), |_, unit| {
+        go_on = visit(next, unit);
+        next += 1;
         go_on
     });
-    stopped.map_or((end, true), |after| (after, false))
+    (next, go_on)
 }

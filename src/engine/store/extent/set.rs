@@ -218,8 +218,23 @@ impl Extents {
         position.0 / self.extent_bytes
     }
 
-    /// An extent's index. It is rebuilt when its file is damaged.
-    pub(super) fn index_of(&self, extent: &Arc<Extent>) -> Result<Kept, StoreError> {
+    /// What `look` finds in an extent's index. If it meets damage in the file, it is called again with a new index.
+    pub(super) fn look_up<R>(
+        &self,
+        extent: &Arc<Extent>,
+        mut look: impl FnMut(&Kept) -> R,
+    ) -> Result<R, StoreError> {
+        loop {
+            let index = self.index_of(extent)?;
+            let found = look(&index);
+            if !matches!(&index, Kept::File(file) if file.is_damaged()) {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// An extent's index. It is rebuilt when its file is known to be damaged.
+    fn index_of(&self, extent: &Arc<Extent>) -> Result<Kept, StoreError> {
         let position = self.start_of(extent.number);
         let file = match extent.place.read().clone() {
             Place::Memory(index) => return Ok(Kept::Memory(index)),
@@ -230,7 +245,7 @@ impl Extents {
             if was_closed {
                 self.keep_open(extent);
             }
-            if content.intact() {
+            if !content.is_damaged() {
                 return Ok(Kept::File(content));
             }
         }
@@ -305,10 +320,10 @@ impl Extents {
             }
             let again = encode(&self.index_stretch(extent.number)?, self.extent_bytes);
             // A file that a loss of power left incomplete is rebuilt at its first use, as here.
-            let equal = match self.index_of(extent)? {
-                Kept::Memory(index) => encode(&index, self.extent_bytes)[..] == again[..],
-                Kept::File(file) => file.content()[..] == again[..],
-            };
+            let equal = self.look_up(extent, |index| match index {
+                Kept::Memory(index) => encode(index, self.extent_bytes)[..] == again[..],
+                Kept::File(file) => file.intact() && file.content()[..] == again[..],
+            })?;
             if !equal {
                 differences.push(extent.number);
             }

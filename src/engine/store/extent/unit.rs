@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use raft_log::Position;
 
+use super::blocks::Blocks;
 use super::chain::{Chain, ChainedRun};
 
 /// Where one message of a queue is in the log.
@@ -29,39 +30,41 @@ pub(super) const FILE_UNIT_BYTES: usize = 12;
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Units<'a> {
     Memory { chain: &'a Chain, run: &'a ChainedRun },
-    File { bytes: &'a [u8], extent_start: u64 },
+    File { blocks: &'a Blocks, at: usize, count: usize, extent_start: u64 },
 }
 
 impl Units<'_> {
     pub(super) fn len(&self) -> usize {
         match self {
             Units::Memory { run, .. } => run.len(),
-            Units::File { bytes, .. } => bytes.len() / FILE_UNIT_BYTES,
+            Units::File { count, .. } => *count,
         }
     }
 
     pub(super) fn get(&self, i: usize) -> Unit {
         match self {
             Units::Memory { chain, run } => chain.get(run, i),
-            Units::File { bytes, extent_start } => {
-                let at = i * FILE_UNIT_BYTES;
+            Units::File { blocks, at, extent_start, .. } => {
+                let at = at + i * FILE_UNIT_BYTES;
+                let bytes = blocks.read(at..at + FILE_UNIT_BYTES);
                 Unit {
-                    position: Position(extent_start + u64::from(be_u32(bytes, at))),
-                    size: be_u32(bytes, at + 4),
-                    tag_hash: be_u32(bytes, at + 8).cast_signed(),
+                    position: Position(extent_start + u64::from(be_u32(bytes, 0))),
+                    size: be_u32(bytes, 4),
+                    tag_hash: be_u32(bytes, 8).cast_signed(),
                 }
             }
         }
     }
 
     /// Calls `visit` with the units in `range` and their numbers, oldest first, until it returns
-    /// `false`.
+    /// `false` or the file is found damaged.
     pub(super) fn visit(&self, range: Range<usize>, mut visit: impl FnMut(usize, Unit) -> bool) {
         match self {
             Units::Memory { chain, run } => chain.visit(run, range, visit),
-            Units::File { .. } => {
+            Units::File { blocks, .. } => {
                 for i in range {
-                    if !visit(i, self.get(i)) {
+                    let unit = self.get(i);
+                    if blocks.is_damaged() || !visit(i, unit) {
                         return;
                     }
                 }
@@ -71,6 +74,12 @@ impl Units<'_> {
 
     /// Number of the first unit at or above `position`, or of all units if there is none.
     pub(super) fn first_at_or_above(&self, position: Position) -> usize {
+        // The usual case needs no page of the file.
+        let is_all =
+            matches!(self, Units::File { extent_start, .. } if *extent_start >= position.0);
+        if is_all || self.len() == 0 || self.get(0).position >= position {
+            return 0;
+        }
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low + (high - low) / 2;
@@ -99,9 +108,8 @@ impl Run<'_> {
 
     /// The offsets in the run that belong to the topic that was created at `created`.
     pub(super) fn offsets_since(&self, created: Position) -> Range<i64> {
-        let is_whole = self.units.len() == 0 || self.units.get(0).position >= created;
-        mistake!(HidesNewLife => if !is_whole { return 0..0 });
-        let former = if is_whole { 0 } else { self.units.first_at_or_above(created) };
+        let former = self.units.first_at_or_above(created);
+        mistake!(HidesNewLife => if former > 0 { return 0..0 });
         self.first_offset + former as i64..self.end_offset()
     }
 

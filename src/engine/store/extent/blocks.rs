@@ -1,0 +1,136 @@
+//! The body of an extent's file, checked block by block as it is read.
+//!
+//! A pull needs a few pages of a file that has megabytes. A check of all of it would cost the first pull in each part
+//! of the log a hundred times its own reads.
+//!
+//! Invariant: whoever has read a damaged block finds [`Blocks::is_damaged`] true afterwards, and discards the result.
+//! That verdict is final for the file.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use bytes::{BufMut as _, Bytes};
+use crc32fast::Hasher;
+
+use super::unit::be_u32;
+
+/// A block is what the body has of one page of the file.
+const BLOCK_BITS: u32 = 12;
+const CRC_BYTES: usize = 4;
+const WORD_BITS: usize = u64::BITS as usize;
+
+/// How a body is divided, and where its checksums are.
+#[derive(Debug, Clone)]
+pub(super) struct Layout {
+    body: Range<usize>,
+    block_bits: u32,
+    checksums_at: usize,
+    /// Ties the blocks to their file.
+    seed: u32,
+}
+
+impl Layout {
+    /// Blocks whose checksums follow the body.
+    pub(super) fn of_pages(body: Range<usize>, seed: u32) -> Layout {
+        Layout { checksums_at: body.end, body, block_bits: BLOCK_BITS, seed }
+    }
+
+    /// One block, whose checksum stands before the body.
+    pub(super) fn of_whole(body: Range<usize>, checksum_at: usize) -> Layout {
+        Layout { body, block_bits: usize::BITS - 1, checksums_at: checksum_at, seed: 0 }
+    }
+
+    /// The length of the file.
+    pub(super) fn file_bytes(&self) -> usize {
+        self.body.end.max(self.checksums_at + self.count() * CRC_BYTES)
+    }
+
+    /// Appends the checksums to a file that ends with its body.
+    pub(super) fn append_checksums(&self, file: &mut Vec<u8>) {
+        for block in 0..self.count() {
+            let checksum = self.checksum(file, block);
+            file.put_u32(checksum);
+        }
+    }
+
+    fn count(&self) -> usize {
+        ((self.body.end - 1) >> self.block_bits) + 1
+    }
+
+    fn checksum(&self, file: &[u8], block: usize) -> u32 {
+        let begin = (block << self.block_bits).max(self.body.start);
+        let end = ((block + 1) << self.block_bits).min(self.body.end);
+        // With the block's number, a block in the wrong place does not pass.
+        let mut hasher = Hasher::new_with_initial(self.seed ^ block as u32);
+        hasher.update(&file[begin..end]);
+        hasher.finalize()
+    }
+}
+
+/// What is known of a file's blocks. It outlives the file's map.
+#[derive(Debug)]
+pub(super) struct Verdict {
+    is_damaged: AtomicBool,
+    /// One bit for each block that was found intact.
+    intact: Box<[AtomicU64]>,
+}
+
+impl Verdict {
+    /// Has each block verified again at its next use.
+    pub(super) fn doubt(&self) {
+        self.intact.iter().for_each(|word| word.store(0, Ordering::Relaxed));
+    }
+}
+
+/// A file's content with the verdict on it.
+#[derive(Debug)]
+pub(super) struct Blocks {
+    pub(super) content: Bytes,
+    layout: Layout,
+    pub(super) verdict: Arc<Verdict>,
+}
+
+impl Blocks {
+    /// Nothing is checked yet. The content has the length that the layout says.
+    pub(super) fn new(content: Bytes, layout: Layout) -> Blocks {
+        assert_eq!(content.len(), layout.file_bytes(), "the caller has checked the length");
+        let intact = (0..layout.count().div_ceil(WORD_BITS)).map(|_| AtomicU64::new(0)).collect();
+        let verdict = Arc::new(Verdict { is_damaged: AtomicBool::new(false), intact });
+        Blocks { content, layout, verdict }
+    }
+
+    /// A part of the body. Its blocks are checked, unless they have been.
+    pub(super) fn read(&self, range: Range<usize>) -> &[u8] {
+        if !range.is_empty() {
+            let bits = self.layout.block_bits;
+            (range.start >> bits..=(range.end - 1) >> bits).for_each(|block| self.check(block));
+        }
+        &self.content[range]
+    }
+
+    /// Whether all blocks are intact.
+    pub(super) fn are_intact(&self) -> bool {
+        (0..self.layout.count()).for_each(|block| self.check(block));
+        !self.is_damaged()
+    }
+
+    /// Whether a damaged block has been read.
+    pub(super) fn is_damaged(&self) -> bool {
+        self.verdict.is_damaged.load(Ordering::Acquire)
+    }
+
+    fn check(&self, block: usize) {
+        // A late reader may bring the verdict of a file that this one has replaced.
+        let (word, bit) = (self.verdict.intact.get(block / WORD_BITS), 1 << (block % WORD_BITS));
+        if word.is_some_and(|word| word.load(Ordering::Relaxed) & bit != 0) || self.is_damaged() {
+            return;
+        }
+        let stored = be_u32(&self.content, self.layout.checksums_at + block * CRC_BYTES);
+        if self.layout.checksum(&self.content, block) != stored {
+            self.verdict.is_damaged.store(true, Ordering::Release);
+        } else if let Some(word) = word {
+            word.fetch_or(bit, Ordering::Relaxed);
+        }
+    }
+}
