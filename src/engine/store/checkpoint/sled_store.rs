@@ -92,6 +92,7 @@ impl CheckpointStore for SledCheckpoint {
         batch.insert(APPLIED_KEY, &applied.0.to_be_bytes());
         self.with_database(|database| {
             database.apply_batch(batch)?;
+            release_old_pages(database, changes.len())?;
             database.flush()
         })?;
         Ok(())
@@ -111,6 +112,12 @@ impl CheckpointStore for SledCheckpoint {
         self.database = Some(open_database(&self.dir).map_err(|reason| self.error(&reason))?);
         Ok(())
     }
+}
+
+/// Each change leaves an old copy of its page in sled's memory. sled frees a few of these in each later call, and a
+/// whole batch is one call. Without further calls, memory would grow with every checkpoint that has many changes.
+fn release_old_pages(database: &sled::Db, changes: usize) -> sled::Result<()> {
+    (0..changes).try_for_each(|_| database.contains_key(APPLIED_KEY).map(drop))
 }
 
 /// Waits until the database is released. sled's own threads keep the file open for a moment after a
