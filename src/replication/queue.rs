@@ -1,7 +1,8 @@
 //! Carries proposals from the threads that make them to the task that sequences them.
 //!
 //! It is a plain queue under a lock, and the owner takes everything in it at once. That costs less for each proposal
-//! than a channel. The owner is woken only when the queue was empty or has filled an entry.
+//! than a channel. The owner is woken only when the queue was empty, has filled an entry, or has as many proposals as
+//! the owner waits for.
 //!
 //! Invariant: one bound, by count and by weight, covers the proposals in the queue and those that the owner has taken
 //! and not yet sequenced.
@@ -43,6 +44,8 @@ struct Inner<P> {
     /// Proposals that the owner has taken and not yet sequenced.
     taken: usize,
     taken_bytes: usize,
+    /// The owner is woken when `waiting` gets this length.
+    wake_count: usize,
 }
 
 /// The queue. Shared by all handles and the owner.
@@ -62,6 +65,7 @@ impl<P> ProposalQueue<P> {
             waiting_bytes: 0,
             taken: 0,
             taken_bytes: 0,
+            wake_count: 0,
         };
         ProposalQueue { inner: Mutex::new(inner), bounds, wake }
     }
@@ -87,8 +91,9 @@ impl<P> ProposalQueue<P> {
         inner.waiting_bytes += weight;
         let filled =
             before < self.bounds.wake_bytes && inner.waiting_bytes >= self.bounds.wake_bytes;
+        let is_awaited = inner.waiting.len() == inner.wake_count;
         drop(inner);
-        if was_empty || filled {
+        if was_empty || filled || is_awaited {
             self.wake.notify_one();
         }
         Ok(())
@@ -112,6 +117,7 @@ impl<P> ProposalQueue<P> {
             "one bound covers the waiting and the taken proposals"
         );
         let moved_bytes = std::mem::take(&mut inner.waiting_bytes);
+        inner.wake_count = 0;
         inner.taken += inner.waiting.len();
         inner.taken_bytes += moved_bytes;
         if proposals.is_empty() {
@@ -128,6 +134,15 @@ impl<P> ProposalQueue<P> {
     pub fn waiting(&self) -> usize {
         let inner = self.inner.lock();
         inner.waiting.len() + inner.taken
+    }
+
+    /// Has the owner woken when [`ProposalQueue::waiting`] reaches `count`, unless it takes the proposals before.
+    pub fn wake_at(&self, count: usize) {
+        let mut inner = self.inner.lock();
+        inner.wake_count = count.saturating_sub(inner.taken);
+        if inner.waiting.len() >= inner.wake_count {
+            self.wake.notify_one();
+        }
     }
 
     /// The weight of the proposals that are in the queue, or taken and not released.
@@ -195,6 +210,20 @@ mod tests {
         queue.push(3, 60).unwrap();
         queue.push(4, 0).unwrap();
         assert_eq!(queue.push(5, 0).unwrap_err().1, Refusal::Overloaded, "bounded by count");
+    }
+
+    #[test]
+    fn the_owner_is_woken_by_the_first_proposal_and_by_the_one_that_it_waits_for() {
+        use futures_util::FutureExt as _;
+        let queue = queue(10, 100);
+        queue.set_gate(Gate::Leading);
+        let is_woken = || queue.wake.notified().now_or_never().is_some();
+        let wakes = |proposal| queue.push(proposal, 1).is_ok() && is_woken();
+        assert!(wakes(1));
+        queue.wake_at(3);
+        assert_eq!([2, 3, 4].map(wakes), [false, true, false]);
+        queue.wake_at(4);
+        assert!(is_woken(), "it came before the owner asked");
     }
 
     #[test]

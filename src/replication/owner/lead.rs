@@ -1,7 +1,8 @@
 //! Leading: when the leader serves, and how proposals become entries.
 //!
 //! An idle leader proposes at once. While a sync runs, proposals gather, so that many of them share
-//! the next entry with its sync and its messages.
+//! the next entry with its sync and its messages. With many callers the leader may wait a moment more (see
+//! [`super::linger`]).
 //!
 //! Invariant: the sequencer makes entries only between `begin_term` and `end_term`, when all
 //! earlier entries are in the log. The index that the sequencer is told is the one that raft
@@ -14,6 +15,7 @@ use tokio::time::Duration;
 
 use super::Owner;
 use super::duties::Leading;
+use super::linger::Choice;
 use super::proposals::Sequenced;
 use crate::disks::GroupDisks;
 use crate::fatal::MemberError;
@@ -107,14 +109,16 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             // While entries are in flight, the next entry waits until it is full.
             let raft_log = &self.raft.raft.raft_log;
             let in_flight = raft_log.last_index() - raft_log.committed;
-            let gathering = self.persist.is_syncing() || in_flight >= UNCOMMITTED_ENTRIES;
+            let is_busy = self.persist.is_syncing() || in_flight >= UNCOMMITTED_ENTRIES;
+            let choice = if is_busy { Choice::AwaitCommit } else { self.proposals.choose() };
+            let gathering = choice != Choice::Propose;
             let wanted = if gathering { self.options.entry_bytes_target } else { 1 };
             #[cfg(madsim)]
             let wanted = raftmq_base::hooks::buggify::gathered_bytes(wanted);
             self.proposals.gather(wanted);
             let is_enough = !gathering || self.proposals.waiting_bytes() >= wanted;
             if !self.proposals.is_waiting() || !is_enough {
-                return Ok(false);
+                return Ok(choice == Choice::Yield);
             }
             self.propose_entry(leading);
             self.ready().await?;
@@ -163,7 +167,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.figures.entry_bytes.observe(payload.len() as u64);
         self.step_proposal(Entry { data: payload, ..Entry::default() });
         assert_eq!(self.raft.raft.raft_log.last_index(), index, "the index the sequencer was told");
-        self.proposals.proposed(LogIndex(index), Term(leading.term), pending);
+        self.proposals.proposed(LogIndex(index), Term(leading.term), count, pending);
     }
 
     /// Gives raft an entry, after [`Self::may_propose`] has allowed it.

@@ -17,6 +17,7 @@ mod fetch;
 mod hint;
 mod history;
 mod lead;
+mod linger;
 mod members;
 mod memory;
 mod older_copy;
@@ -295,6 +296,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         if let Some(due) = self.commit_notices.due() {
             timer = timer.min(due);
+        }
+        if let Some(until) = self.proposals.take_wait() {
+            timer = timer.min(until);
         }
         tokio::select! {
             biased;

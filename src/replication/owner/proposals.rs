@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use raft_log::{LogIndex, Term};
 use tokio::time::{Duration, Instant};
 
+use super::linger::{Choice, Linger};
 use crate::machine::{Refusal, Sequencer, Slot, Urgency};
 use crate::queue::{Gate, ProposalQueue};
 
@@ -18,6 +19,8 @@ struct InFlight<P> {
     index: u64,
     term: u64,
     since: Instant,
+    /// Proposals in it.
+    count: usize,
     /// The callers that wait for the entry; none after they were told that its outcome is unknown.
     pending: Option<P>,
 }
@@ -45,6 +48,9 @@ pub(super) struct Proposals<S: Sequencer> {
     /// After leadership ended, waiting proposals are refused once a leader is known, or at this
     /// time.
     hold_until: Instant,
+    linger: Linger,
+    /// When the wait for more proposals ends.
+    wait_until: Option<Instant>,
 }
 
 impl<S: Sequencer> Proposals<S> {
@@ -58,6 +64,8 @@ impl<S: Sequencer> Proposals<S> {
             waiting_bytes: 0,
             in_flight: VecDeque::new(),
             hold_until: Instant::now(),
+            linger: Linger::default(),
+            wait_until: None,
         }
     }
 
@@ -78,6 +86,7 @@ impl<S: Sequencer> Proposals<S> {
 
     /// This member begins to serve as leader. Returns the time of the last entry in milliseconds.
     pub fn begin_term(&mut self, term: Term) -> i64 {
+        self.linger = Linger::default();
         self.sequencer.begin_term(term);
         self.sequencer.last_entry_ms()
     }
@@ -119,6 +128,25 @@ impl<S: Sequencer> Proposals<S> {
         self.take(wanted_bytes.saturating_sub(self.waiting_bytes));
     }
 
+    /// Whether to make an entry of the proposals that wait, although they do not fill one.
+    pub fn choose(&mut self) -> Choice {
+        let waiting = self.queue.waiting();
+        if waiting == 0 {
+            return Choice::Propose;
+        }
+        let choice = self.linger.choose(waiting, !self.in_flight.is_empty(), Instant::now());
+        if let Choice::AwaitCallers(count, until) = choice {
+            self.queue.wake_at(count);
+            self.wait_until = Some(until);
+        }
+        choice
+    }
+
+    /// When [`Proposals::choose`] has to be called again, if its last call began a wait.
+    pub fn take_wait(&mut self) -> Option<Instant> {
+        self.wait_until.take()
+    }
+
     fn take(&mut self, at_least_bytes: usize) {
         self.waiting_bytes += self.queue.take(&mut self.waiting, &mut self.weights, at_least_bytes);
     }
@@ -141,14 +169,15 @@ impl<S: Sequencer> Proposals<S> {
     }
 
     /// Records an entry that was proposed.
-    pub fn proposed(&mut self, index: LogIndex, term: Term, pending: S::Pending) {
+    pub fn proposed(&mut self, index: LogIndex, term: Term, count: usize, pending: S::Pending) {
         let (index, term, since) = (index.0, term.0, Instant::now());
         let last = self.in_flight.back();
         debug_assert!(
             last.is_none_or(|last| (last.term, last.index) < (term, index)),
             "entries are proposed in log order"
         );
-        self.in_flight.push_back(InFlight { index, term, since, pending: Some(pending) });
+        self.in_flight.push_back(InFlight { index, term, since, count, pending: Some(pending) });
+        self.linger.proposed();
     }
 
     /// The callers that wait for a committed entry, and when it was proposed. `None` if this member did not propose the
@@ -159,6 +188,9 @@ impl<S: Sequencer> Proposals<S> {
             let proposed_in = first.term;
             mistake!(AnswersForAnother => let proposed_in = term.0);
             if first.index == index.0 && proposed_in == term.0 {
+                let later: usize = self.in_flight.iter().map(|entry| entry.count).sum();
+                let (callers, now) = (first.count + later + self.queue.waiting(), Instant::now());
+                self.linger.committed(callers, now - first.since, now);
                 return Some((first.pending?, first.since));
             }
             first.pending.into_iter().for_each(|pending| S::abandon(pending, Refusal::Unknown));
