@@ -7,6 +7,7 @@
 //! Invariant: a pop that was woken looks for messages, or another one of its group is woken in its place.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
@@ -44,16 +45,25 @@ pub struct Interest {
 /// A group and a topic that its consumers name.
 type Place = (String, String);
 
-struct Waiter {
-    queue_id: i32,
-    takes: bool,
-    wake: oneshot::Sender<()>,
+/// The queue of requests that take any.
+const ANY_QUEUE: i32 = -1;
+
+/// Requests that wait for the same: whether they take messages, and their queue.
+type Lane = (bool, i32);
+
+/// The requests of one group for one topic. Requests are numbered in the order of their arrival.
+#[derive(Default)]
+struct Waiters {
+    /// No lane is empty.
+    lanes: BTreeMap<Lane, BTreeMap<u64, oneshot::Sender<()>>>,
+    /// The queue of each request that takes messages.
+    takers: BTreeMap<u64, i32>,
 }
 
 #[derive(Default)]
 struct Table {
-    /// The groups that wait for each topic, and their requests in the order of their arrival.
-    topics: HashMap<String, BTreeMap<String, BTreeMap<u64, Waiter>>>,
+    /// The groups that wait for each topic.
+    topics: HashMap<String, BTreeMap<String, Waiters>>,
     /// The same places by the name of the topic for further attempts.
     retry_topics: HashMap<String, Place>,
     next: u64,
@@ -95,7 +105,7 @@ impl WaitingPops {
     pub fn count_for(&self, group: &str, topic: &str, queue_id: i32) -> usize {
         let table = self.table.lock();
         let waiters = table.topics.get(topic).and_then(|groups| groups.get(group));
-        waiters.map_or(0, |waiters| same(waiters, queue_id, true))
+        waiters.map_or(0, |waiters| waiters.count_in((true, queue_id.max(ANY_QUEUE))))
     }
 
     /// Enters a request. None if there is no room.
@@ -103,7 +113,7 @@ impl WaitingPops {
         let mut table = self.table.lock();
         let known =
             table.topics.get(&interest.topic).and_then(|groups| groups.get(&interest.group));
-        let same = known.map_or(0, |waiters| same(waiters, interest.queue_id, interest.takes));
+        let same = known.map_or(0, |waiters| waiters.count_in(interest.lane()));
         if self.count() >= self.all_max || same >= self.each_max {
             return None;
         }
@@ -114,9 +124,8 @@ impl WaitingPops {
         let number = table.next;
         table.next += 1;
         let (wake, woken) = oneshot::channel();
-        let waiter = Waiter { queue_id: interest.queue_id, takes: interest.takes, wake };
         let groups = table.topics.entry(interest.topic.clone()).or_default();
-        groups.entry(interest.group.clone()).or_default().insert(number, waiter);
+        groups.entry(interest.group.clone()).or_default().insert(interest.lane(), number, wake);
         self.count.fetch_add(1, Ordering::AcqRel);
         Some(Waiting { pops: self, interest, number, woken, heard: false })
     }
@@ -152,32 +161,18 @@ impl WaitingPops {
             std::mem::replace(&mut *table, Table { next, ..Table::default() })
         };
         let waiters = topics.into_values().flat_map(BTreeMap::into_values);
-        for waiter in waiters.flat_map(BTreeMap::into_values) {
-            self.count.fetch_sub(1, Ordering::AcqRel);
-            // A request that has just ended needs no word.
-            let _ = waiter.wake.send(());
-        }
+        let lanes = waiters.flat_map(|waiters| waiters.lanes.into_values());
+        self.count.fetch_sub(wake_all(lanes.flat_map(BTreeMap::into_values)), Ordering::AcqRel);
     }
 
     /// Wakes, in one group or all, one pop and all requests that only want to know.
     fn wake(&self, table: &mut Table, topic: &str, group: Option<&str>, queue_id: Option<i32>) {
         let Some(groups) = table.topics.get_mut(topic) else { return };
+        let named = group.map_or(Bound::Unbounded, Bound::Included);
         let mut left = Vec::new();
-        for (name, waiters) in groups.iter_mut() {
-            if group.is_some_and(|group| group != name) {
-                continue;
-            }
-            let mut has_taker = false;
-            let mut wakes = |waiter: &Waiter| {
-                let wants = queue_id.is_none_or(|id| waiter.queue_id < 0 || waiter.queue_id == id);
-                wants && !(waiter.takes && std::mem::replace(&mut has_taker, true))
-            };
-            let woken = waiters.extract_if(.., |_, waiter| wakes(waiter));
-            for (_, waiter) in woken {
-                self.count.fetch_sub(1, Ordering::AcqRel);
-                let _ = waiter.wake.send(());
-            }
-            if waiters.is_empty() {
+        for (name, waiters) in groups.range_mut::<str, _>((named, named)) {
+            self.count.fetch_sub(waiters.wake(queue_id), Ordering::AcqRel);
+            if waiters.lanes.is_empty() {
                 left.push(name.clone());
             }
         }
@@ -185,9 +180,63 @@ impl WaitingPops {
     }
 }
 
-/// How many requests of that kind wait for the same queue.
-fn same(waiters: &BTreeMap<u64, Waiter>, queue_id: i32, takes: bool) -> usize {
-    waiters.values().filter(|one| one.queue_id == queue_id && one.takes == takes).count()
+impl Interest {
+    fn lane(&self) -> Lane {
+        (self.takes, self.queue_id.max(ANY_QUEUE))
+    }
+}
+
+impl Waiters {
+    fn count_in(&self, lane: Lane) -> usize {
+        self.lanes.get(&lane).map_or(0, BTreeMap::len)
+    }
+
+    fn insert(&mut self, lane @ (takes, queue_id): Lane, number: u64, wake: oneshot::Sender<()>) {
+        self.lanes.entry(lane).or_default().insert(number, wake);
+        if takes {
+            self.takers.insert(number, queue_id);
+        }
+    }
+
+    fn remove(&mut self, lane: Lane, number: u64) -> Option<oneshot::Sender<()>> {
+        let requests = self.lanes.get_mut(&lane)?;
+        let wake = requests.remove(&number)?;
+        if requests.is_empty() {
+            self.lanes.remove(&lane);
+        }
+        self.takers.remove(&number);
+        Some(wake)
+    }
+
+    /// Wakes the oldest pop that wants a queue, or any queue, and all requests that only want to know of it. Returns
+    /// their number.
+    fn wake(&mut self, queue_id: Option<i32>) -> usize {
+        let oldest_of = |id: i32| Some((*self.lanes.get(&(true, id))?.first_key_value()?.0, id));
+        let (taker, watchers): (_, Vec<_>) = match queue_id {
+            Some(id) => (
+                [ANY_QUEUE, id].into_iter().filter_map(oldest_of).min(),
+                [ANY_QUEUE, id].iter().filter_map(|id| self.lanes.remove(&(false, *id))).collect(),
+            ),
+            None => (
+                self.takers.first_key_value().map(|(number, id)| (*number, *id)),
+                self.lanes
+                    .extract_if(..(true, ANY_QUEUE), |_, _| true)
+                    .map(|(_, all)| all)
+                    .collect(),
+            ),
+        };
+        let taker = taker.and_then(|(number, id)| self.remove((true, id), number));
+        wake_all(watchers.into_iter().flat_map(BTreeMap::into_values).chain(taker))
+    }
+}
+
+/// Returns the number of requests.
+fn wake_all(requests: impl Iterator<Item = oneshot::Sender<()>>) -> usize {
+    requests.fold(0, |count, wake| {
+        // A request that has just ended needs no word.
+        let _ = wake.send(());
+        count + 1
+    })
 }
 
 fn retry_topic(group: &str, topic: &str) -> String {
@@ -197,7 +246,7 @@ fn retry_topic(group: &str, topic: &str) -> String {
 impl Table {
     fn forget_if_empty(&mut self, group: &str, topic: &str) {
         let Some(groups) = self.topics.get_mut(topic) else { return };
-        if groups.get(group).is_some_and(BTreeMap::is_empty) {
+        if groups.get(group).is_some_and(|waiters| waiters.lanes.is_empty()) {
             groups.remove(group);
             self.retry_topics.remove(&retry_topic(group, topic));
         }
@@ -226,7 +275,8 @@ impl Drop for Waiting<'_> {
             let mut table = self.pops.table.lock();
             let groups = table.topics.get_mut(topic);
             let waiters = groups.and_then(|groups| groups.get_mut(group));
-            let left = waiters.and_then(|waiters| waiters.remove(&self.number));
+            let left =
+                waiters.and_then(|waiters| waiters.remove(self.interest.lane(), self.number));
             if left.is_some() {
                 self.pops.count.fetch_sub(1, Ordering::AcqRel);
                 table.forget_if_empty(group, topic);
@@ -292,6 +342,20 @@ mod tests {
         pops.arrived("t", 3);
         heard.unwrap().woken().now_or_never().unwrap();
         assert!(!is_woken(&mut next));
+    }
+
+    #[test]
+    fn the_oldest_pop_is_woken_among_many_for_other_queues() {
+        let pops = WaitingPops::new(100_000, 9);
+        let queue_ids = (0..50_000).rev().chain([-1, 7]);
+        let mut entered: Vec<_> = queue_ids.map(|id| pops.enter(interest("a", id, true))).collect();
+        for expected in [49_992, 50_000, 50_001] {
+            pops.arrived("t", 7);
+            assert!(is_woken(&mut entered[expected]));
+        }
+        pops.wake_one("a", "t");
+        assert!(is_woken(&mut entered[0]));
+        assert_eq!(pops.count(), 49_998);
     }
 
     #[test]
