@@ -16,7 +16,7 @@ use http::{Request, Response};
 use hyper::body::Incoming;
 use prost::{DecodeError, Message};
 use tonic::body::Body;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::server::{Grpc, ServerStreamingService, StreamingService, UnaryService};
 use tonic::{Code, Status as Failure, Streaming};
 
@@ -29,6 +29,11 @@ use super::{methods, telemetry};
 
 /// A message of gRPC without content: it is not compressed, and its length is zero.
 const EMPTY_REQUEST: &str = "\0\0\0\0\0";
+
+/// Tonic's own first size of 8 KiB, twice for each call, is far more than most calls need. The buffers grow.
+const BUFFER_BYTES: usize = 256;
+/// A stream's responses are written when so much has gathered, as tonic has it.
+const GATHERED_BYTES: usize = 32 << 10;
 
 type Responses<T> = BoxStream<'static, Result<T, Failure>>;
 type Outcome<T> = Pin<Box<dyn Future<Output = Result<tonic::Response<T>, Failure>> + Send>>;
@@ -59,6 +64,10 @@ impl<A> Encoder for Undecoded<A> {
         self.0(response, buffer);
         Ok(())
     }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, GATHERED_BYTES)
+    }
 }
 
 impl<A> Decoder for Undecoded<A> {
@@ -67,6 +76,10 @@ impl<A> Decoder for Undecoded<A> {
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Failure> {
         Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, GATHERED_BYTES)
     }
 }
 
