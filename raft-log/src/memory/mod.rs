@@ -11,6 +11,7 @@ pub(crate) mod given_up;
 pub(crate) mod group_size;
 pub(crate) mod readers;
 mod report;
+pub(crate) mod spares;
 pub(crate) mod suspect;
 pub(crate) mod table;
 pub(crate) mod tail;
@@ -32,9 +33,9 @@ use crate::memory::at_rest::AtRest;
 use crate::memory::checksums::KnownChecksums;
 use crate::memory::group_size::GroupSize;
 use crate::memory::readers::Readers;
+use crate::memory::spares::Spares;
 use crate::memory::table::{Located, Table, TableSegment};
 use crate::types::LogIndex;
-use crate::write::spares::Spares;
 
 /// The checksums of entries that were read may take this part of the memory that the tail may take, and at least so
 /// much. With a tail of 64 MiB they cover up to 4 GiB of the log.

@@ -12,7 +12,7 @@ mod install;
 pub(crate) mod persist;
 mod prepare;
 mod space;
-pub(crate) mod spares;
+mod spares;
 mod truncate;
 
 use std::sync::Arc;
