@@ -118,11 +118,17 @@ pub fn early_checkpoint() -> bool {
     CHOOSES.get() && choose(Point::EarlyCheckpoint)
 }
 
+/// A leader commits two entries in a round trip. A member that gets no more than that never catches up under load.
+const APPENDS_IN_FLIGHT_MIN: usize = 4;
+
 /// The size of a message to a peer, and how many may be on their way.
 pub fn appends((bytes, in_flight): (u64, usize)) -> (u64, usize) {
     if CHOOSES.get() && choose(Point::SmallAppends) {
         let mut random = thread_rng();
-        return (random.gen_range(1..=bytes.min(4 << 10)), random.gen_range(1..=in_flight));
+        let (bytes, in_flight) =
+            (random.gen_range(1..=bytes.min(4 << 10)), random.gen_range(1..=in_flight));
+        tracing::debug!(bytes, in_flight, "small appends are drawn");
+        return (bytes, in_flight.max(APPENDS_IN_FLIGHT_MIN));
     }
     (bytes, in_flight)
 }
