@@ -11,8 +11,12 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 
 import systems
+
+# A system is warm when so many runs gain no more than this over as many before them.
+WARM_UP_RUNS, WARM_UP_GAIN = 5, 1.03
 
 
 def say(text):
@@ -81,6 +85,33 @@ def largest_during(system, *load):
         largest = max(largest, system.memory_mib("RssAnon"))
         time.sleep(0.2)
     return report_of(command, process.stdout.read(), process.returncode), largest
+
+
+class CatchUp:
+    """Reads a topic from its beginning, again and again, as fast as possible."""
+
+    def __init__(self, system, topic):
+        self.command = bench_command(system, "consume", "-t", topic)
+
+    def __enter__(self):
+        # A loop in a shell, so that a consumer that has read everything begins again at once.
+        loop = 'while "$@" >/dev/null 2>&1; do :; done'
+        self.process = subprocess.Popen(["sh", "-c", loop, "sh", *self.command],
+                                        start_new_session=True)
+        time.sleep(1)
+
+    def __exit__(self, *_):
+        if self.process.poll() is not None:
+            raise SystemExit("the consumer that catches up ended with %d" % self.process.returncode)
+        os.killpg(self.process.pid, 9)
+        self.process.wait()
+
+
+def warm_up(load: Callable[[], float]) -> None:
+    """Repeats a load until its rate stands still, because Java compiles often used code only after a while."""
+    rates = [load() for _ in range(2 * WARM_UP_RUNS)]
+    while sum(rates[-WARM_UP_RUNS:]) > WARM_UP_GAIN * sum(rates[-2 * WARM_UP_RUNS:-WARM_UP_RUNS]):
+        rates.append(load())
 
 
 @contextlib.contextmanager
