@@ -12,7 +12,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::disk::{Disk, DiskFile, PAGE_BYTES, read_or_lost};
-use crate::entry::{be32, be64};
+use crate::entry::be64;
 use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::format::Format;
@@ -36,23 +36,17 @@ pub(crate) struct HardStateValue {
 
 pub(crate) fn encode_slot(sequence: u64, value: HardStateValue) -> [u8; SLOT_BYTES] {
     let mut out = [0; SLOT_BYTES];
-    out[0..4].copy_from_slice(&MAGIC.to_be_bytes());
-    out[4..6].copy_from_slice(&VERSION.to_be_bytes());
     out[8..16].copy_from_slice(&sequence.to_be_bytes());
     out[16..24].copy_from_slice(&value.term.to_be_bytes());
     out[24..32].copy_from_slice(&value.vote.to_be_bytes());
     out[32..40].copy_from_slice(&value.commit.to_be_bytes());
-    let crc = crc32fast::hash(&out[..44]);
-    out[44..48].copy_from_slice(&crc.to_be_bytes());
+    FORMAT.seal(&mut out);
     out
 }
 
 pub(crate) fn decode_slot(bytes: &[u8]) -> Option<(u64, HardStateValue)> {
     let slot: &[u8; SLOT_BYTES] = bytes.first_chunk()?;
-    if be32(slot, 0) != MAGIC || be32(slot, 44) != crc32fast::hash(&slot[..44]) {
-        return None;
-    }
-    if u16::from_be_bytes([slot[4], slot[5]]) != VERSION {
+    if !FORMAT.is_valid(slot) {
         return None;
     }
     let value =

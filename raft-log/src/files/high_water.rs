@@ -10,7 +10,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::disk::{DiskFile, read_or_lost};
-use crate::entry::{be32, be64};
+use crate::entry::be64;
 use crate::files::format::Format;
 
 const MAGIC: u32 = 0x524d_5155; // "RMQU"
@@ -26,12 +26,9 @@ const STEPS_MIN: u64 = 8;
 /// The stored form of a mark at `offset` in the segment that begins at `start`.
 pub(crate) fn encode(start: u64, offset: u64) -> [u8; MARK_BYTES] {
     let mut out = [0; MARK_BYTES];
-    out[0..4].copy_from_slice(&MAGIC.to_be_bytes());
-    out[4..6].copy_from_slice(&VERSION.to_be_bytes());
     out[8..16].copy_from_slice(&start.to_be_bytes());
     out[16..24].copy_from_slice(&offset.to_be_bytes());
-    let crc = crc32fast::hash(&out[..24]);
-    out[24..28].copy_from_slice(&crc.to_be_bytes());
+    FORMAT.seal(&mut out);
     out
 }
 
@@ -48,9 +45,7 @@ impl HighWater {
     pub(crate) fn read<F: DiskFile>(file: &F, start: u64, bytes: u64) -> io::Result<Option<Self>> {
         let mut mark = [0; MARK_BYTES];
         let is_valid = read_or_lost(file, &mut mark, bytes + OFFSET)?
-            && be32(&mark, 0) == MAGIC
-            && be32(&mark, 24) == crc32fast::hash(&mark[..24])
-            && mark[4..6] == VERSION.to_be_bytes()
+            && FORMAT.is_valid(&mark)
             && be64(&mark, 8) == start;
         let found = be64(&mark, 16).min(bytes);
         Ok(is_valid.then(|| Self { found, durable: AtomicU64::new(0) }))

@@ -16,9 +16,11 @@ use crate::disk::{Disk, DiskFile, DiskMap, read_or_lost};
 use crate::entry::{be32, be64};
 use crate::error::{IoContext, LogError};
 use crate::files;
+use crate::files::format::Format;
 
 const MAGIC: u32 = 0x524d_5149; // "RMQI"
 const VERSION: u16 = 1;
+const FORMAT: Format = Format { magic: MAGIC, version: VERSION, checked_bytes: 60 };
 pub(crate) const HEADER_BYTES: usize = 64;
 pub(crate) const RECORD_BYTES: usize = 24;
 /// Records encoded at a time when the file is written.
@@ -50,24 +52,18 @@ pub(crate) struct IndexHeader {
 impl IndexHeader {
     pub(crate) fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut out = [0; HEADER_BYTES];
-        out[0..4].copy_from_slice(&MAGIC.to_be_bytes());
-        out[4..6].copy_from_slice(&VERSION.to_be_bytes());
         out[8..16].copy_from_slice(&self.segment.to_be_bytes());
         out[16..24].copy_from_slice(&self.base_index.to_be_bytes());
         out[24..32].copy_from_slice(&self.count.to_be_bytes());
         out[32..36].copy_from_slice(&self.previous_crc.to_be_bytes());
         out[36..40].copy_from_slice(&self.data_end.to_be_bytes());
-        let crc = crc32fast::hash(&out[..60]);
-        out[60..64].copy_from_slice(&crc.to_be_bytes());
+        FORMAT.seal(&mut out);
         out
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let header: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
-        if be32(header, 0) != MAGIC || be32(header, 60) != crc32fast::hash(&header[..60]) {
-            return None;
-        }
-        if u16::from_be_bytes([header[4], header[5]]) != VERSION {
+        if !FORMAT.is_valid(header) {
             return None;
         }
         Some(Self {

@@ -7,7 +7,7 @@
 use std::path::Path;
 
 use crate::disk::Disk;
-use crate::entry::{be32, be64};
+use crate::entry::be64;
 use crate::error::{IoContext, LogError};
 use crate::files::format::Format;
 use crate::files::hard_state::{HardStateFile, HardStateValue};
@@ -22,20 +22,14 @@ const MARKER_BYTES: usize = 20;
 
 pub(crate) fn encode_marker(position: u64) -> [u8; MARKER_BYTES] {
     let mut out = [0; MARKER_BYTES];
-    out[0..4].copy_from_slice(&MAGIC.to_be_bytes());
-    out[4..6].copy_from_slice(&VERSION.to_be_bytes());
     out[8..16].copy_from_slice(&position.to_be_bytes());
-    let crc = crc32fast::hash(&out[..16]);
-    out[16..20].copy_from_slice(&crc.to_be_bytes());
+    FORMAT.seal(&mut out);
     out
 }
 
 pub(crate) fn decode_marker(bytes: &[u8]) -> Option<u64> {
     let marker: &[u8; MARKER_BYTES] = bytes.first_chunk()?;
-    let sound = bytes.len() == MARKER_BYTES
-        && be32(marker, 0) == MAGIC
-        && u16::from_be_bytes([marker[4], marker[5]]) == VERSION
-        && be32(marker, 16) == crc32fast::hash(&marker[..16]);
+    let sound = bytes.len() == MARKER_BYTES && FORMAT.is_valid(marker);
     sound.then(|| be64(marker, 8))
 }
 

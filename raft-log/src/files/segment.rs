@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering, fence};
 use crate::disk::{
     Disk, DiskFile, DiskMap, PAGE_BYTES, Pages, page_begin, read_or_lost, there_or_lost,
 };
-use crate::entry::{be32, be64};
+use crate::entry::be64;
 use crate::error::{IoContext, LogError};
 use crate::files;
 use crate::files::format::Format;
@@ -46,22 +46,16 @@ pub(crate) struct Witness {
 
 pub(crate) fn encode_witness(sequence: u64, witness: Witness) -> [u8; WITNESS_BYTES] {
     let mut out = [0; WITNESS_BYTES];
-    out[0..4].copy_from_slice(&MAGIC.to_be_bytes());
-    out[4..6].copy_from_slice(&VERSION.to_be_bytes());
     out[8..16].copy_from_slice(&sequence.to_be_bytes());
     out[16..24].copy_from_slice(&witness.position.to_be_bytes());
     out[24..32].copy_from_slice(&witness.index.to_be_bytes());
-    let crc = crc32fast::hash(&out[..36]);
-    out[36..40].copy_from_slice(&crc.to_be_bytes());
+    FORMAT.seal(&mut out);
     out
 }
 
 pub(crate) fn decode_witness(bytes: &[u8]) -> Option<(u64, Witness)> {
     let slot: &[u8; WITNESS_BYTES] = bytes.first_chunk()?;
-    if be32(slot, 0) != MAGIC || be32(slot, 36) != crc32fast::hash(&slot[..36]) {
-        return None;
-    }
-    if u16::from_be_bytes([slot[4], slot[5]]) != VERSION {
+    if !FORMAT.is_valid(slot) {
         return None;
     }
     Some((be64(slot, 8), Witness { position: be64(slot, 16), index: be64(slot, 24) }))

@@ -51,8 +51,6 @@ fn encode_header(boundary: Boundary, conf: &[u8], state: &[u8]) -> [u8; HEADER_B
     body.update(state);
     let conf_bytes = u32::try_from(conf.len()).expect("a handful of member ids");
     let mut out = [0; HEADER_BYTES];
-    out[0..4].copy_from_slice(&MAGIC.to_be_bytes());
-    out[4..6].copy_from_slice(&VERSION.to_be_bytes());
     out[8..16].copy_from_slice(&boundary.index.0.to_be_bytes());
     out[16..24].copy_from_slice(&boundary.term.0.to_be_bytes());
     out[24..32].copy_from_slice(&boundary.position.0.to_be_bytes());
@@ -60,17 +58,13 @@ fn encode_header(boundary: Boundary, conf: &[u8], state: &[u8]) -> [u8; HEADER_B
     out[36..40].copy_from_slice(&conf_bytes.to_be_bytes());
     out[40..48].copy_from_slice(&(state.len() as u64).to_be_bytes());
     out[48..52].copy_from_slice(&body.finalize().to_be_bytes());
-    let crc = crc32fast::hash(&out[..60]);
-    out[60..64].copy_from_slice(&crc.to_be_bytes());
+    FORMAT.seal(&mut out);
     out
 }
 
 fn decode_header(bytes: &[u8]) -> Option<Header> {
     let header: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
-    if be32(header, 0) != MAGIC || be32(header, 60) != crc32fast::hash(&header[..60]) {
-        return None;
-    }
-    if u16::from_be_bytes([header[4], header[5]]) != VERSION {
+    if !FORMAT.is_valid(header) {
         return None;
     }
     Some(Header {
