@@ -24,11 +24,7 @@ impl<D: Disk> Shared<D> {
         mut write: impl FnMut() -> Result<T, LogError>,
     ) -> Result<T, LogError> {
         with_reserve(&self.disk, &self.dir, || {
-            let written = match write() {
-                Err(LogError::NoSpace { .. }) if self.give_up_spares()? => write(),
-                written => written,
-            };
-            written.inspect_err(|error| {
+            self.write_with_spares(&mut write).inspect_err(|error| {
                 if let LogError::NoSpace { .. } = error {
                     self.reserved.store(false, Ordering::Relaxed);
                     self.tell_no_space(error);

@@ -152,10 +152,7 @@ impl<D: Disk> Shared<D> {
             true => self.regain_space(),
             false => self.prepare_for_load().and_then(|()| self.keep_reserve()),
         };
-        let ahead = self.trim_spares().and_then(|()| match attempt() {
-            Err(LogError::NoSpace { .. }) if self.give_up_spares()? => attempt(),
-            ahead => ahead,
-        });
+        let ahead = self.trim_spares().and_then(|()| self.write_with_spares(attempt));
         if self.is_stopped() {
             return;
         }

@@ -83,6 +83,17 @@ impl<D: Disk> Shared<D> {
         self.remove_spares(0, D::remove)
     }
 
+    /// Runs `write`. If the disk is full and there are spare files, gives them up and runs `write` once more.
+    pub(crate) fn write_with_spares<T>(
+        &self,
+        mut write: impl FnMut() -> Result<T, LogError>,
+    ) -> Result<T, LogError> {
+        match write() {
+            Err(LogError::NoSpace { .. }) if self.give_up_spares()? => write(),
+            written => written,
+        }
+    }
+
     fn remove_spares(
         &self,
         kept: usize,
