@@ -8,15 +8,15 @@
 //! Callers that send at a rate of their own do not come back like that, and would only be delayed. A wait that ends in
 //! vain shows this. Then the leader makes entries at once, and tries again more and more rarely.
 //!
-//! Invariant: this changes only when an entry is made. Few callers, and a full entry, never wait.
+//! Invariant: a wait delays proposals, but never reorders or drops them. Few callers, and a full entry, never wait.
 
 use tokio::time::{Duration, Instant};
 
 /// Fewer callers are not waited for.
 const CALLERS_MIN: usize = 4;
 /// The last tenth of the callers is not waited for.
-const STRAGGLERS_PER_CALLER: usize = 10;
-/// A wait takes at most as long as so many commits. With four, callers that send at a fixed rate seemed to come back.
+const CALLERS_PER_STRAGGLER: usize = 10;
+/// A wait takes at most as long as so many commits. In a longer one, sends at a fixed rate pass for returning callers.
 const COMMITS_WAITED: u32 = 2;
 /// The longest wait, however slow commits are.
 const WAIT_MAX: Duration = Duration::from_millis(4);
@@ -78,7 +78,7 @@ impl Linger {
                 false => Choice::Propose,
             };
         };
-        let wanted = self.callers - self.callers / STRAGGLERS_PER_CALLER;
+        let wanted = self.callers - self.callers / CALLERS_PER_STRAGGLER;
         if has_uncommitted && waiting < wanted {
             return Choice::AwaitCommit;
         }
