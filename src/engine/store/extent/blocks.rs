@@ -1,7 +1,7 @@
 //! The body of an extent's file, checked block by block as it is read.
 //!
-//! A pull needs a few pages of a file that has megabytes. A check of all of it would cost the first pull in each part
-//! of the log a hundred times its own reads.
+//! A pull needs a few pages of a file that has megabytes. A check of the whole file would make the first pull in each
+//! part of the log read those megabytes.
 //!
 //! Invariant: whoever has read a damaged block finds [`Blocks::is_damaged`] true afterwards, and discards the result.
 //! That verdict is final for the file.
