@@ -169,3 +169,13 @@ fn intervals(page: &str) -> Vec<Vec<&str>> {
     let table = page.split("<h2>Every interval</h2>").nth(1).unwrap();
     table.split("<tr>").filter(|row| row.contains("<td")).map(cells).collect()
 }
+
+#[test]
+fn flow_control_is_not_taken_for_a_lost_leader() {
+    let cluster = Cluster::start_with("sendThreadPoolQueueCapacity=16\n");
+    let load = ["produce", "-w", "2048", "-d", "1", "--warmup", "0", "--json"];
+    let output = bench(&cluster, &load);
+    let measured: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(measured["refused"]["14"].as_u64() > Some(0), "{measured}");
+    assert_eq!(measured["connections_lost"], 0, "{measured}");
+}

@@ -206,11 +206,13 @@ fn progress_line(
     }
 }
 
-/// Whether the code says that the broker does not lead, or no longer.
-fn is_not_leader(code: i32) -> bool {
+/// Whether an answer says that the broker does not lead, or no longer. Flow control has the same code, but a new
+/// connection would only leave the sends in flight unanswered, and add as many to the broker's queue.
+fn is_not_leader(code: i32, remark: &str) -> bool {
     const SERVICE_NOT_AVAILABLE: i32 = 14;
     const NOT_LEADER_FOR_QUEUE: i32 = 501;
     matches!(code, SERVICE_NOT_AVAILABLE | NOT_LEADER_FOR_QUEUE)
+        && !remark.starts_with("[OVERLOAD]")
 }
 
 /// Connects to the present leader of `broker_name`. Looks the route up before every attempt.

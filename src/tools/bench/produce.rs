@@ -535,8 +535,8 @@ impl Sender {
             }
             refused += 1;
             *tally.refused.entry(answer.code).or_default() += 1;
-            if super::is_not_leader(answer.code) {
-                let remark = super::frame::remark(&answer.header);
+            let remark = super::frame::remark(&answer.header);
+            if super::is_not_leader(answer.code, &remark) {
                 break Some(PipeError::Refused { code: answer.code, remark });
             }
         };
