@@ -180,6 +180,10 @@ pub mod request {
         /// raftmq's own: a broker tells a name server why its process ends, with the fields `brokerName`, `brokerAddr`,
         /// `raftId`, `exitCode` and `reason`.
         REPORT_ENDED_BROKER = 9025,
+        /// raftmq's own: a follower relays the connection of an MQTT or AMQP client to its leader. `link` numbers the
+        /// connection, and `action` is `open` (with `gateway` and `client`), `write`, `read` or `close`. The bodies
+        /// are the connection's bytes.
+        RELAY_CONNECTION = 9040,
         POP_MESSAGE = 200_050,
         ACK_MESSAGE = 200_051,
         PEEK_MESSAGE = 200_052,

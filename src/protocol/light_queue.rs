@@ -11,10 +11,10 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 
-use super::names;
 use super::properties::{
     self, INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET, PROPERTIES_BYTES_MAX, PROPERTY_SEPARATOR,
 };
+use super::{gateway, names};
 
 /// Prefix of every light queue's name, and of the consumer groups of RocketMQ's MQTT proxy.
 pub const PREFIX: &str = "%LMQ%";
@@ -78,7 +78,7 @@ pub fn wanted(
     let queues = text.split(SEPARATOR);
     let (mut seen, mut count) = (HashSet::new(), 0);
     for queue in queues.clone() {
-        if !is_light(queue) {
+        if !is_light(queue) && !gateway::is_queue(queue) {
             return Err(LightQueueError::Name(queue.to_owned()));
         }
         if !seen.insert(queue) {

@@ -56,6 +56,7 @@ fn fields_of(code: i32) -> &'static str {
         3001..=3010 => "username subject",
         9025 => "brokerName brokerAddr raftId=1 exitCode=3 reason=drawn",
         9023 => "retired=false",
+        9040 => "action=open link=1 gateway=mqtt client=127.0.0.1:1",
         9005 => "address=127.0.0.1",
         9007 => "user=a address=b request=c resource=d before=e after=f",
         // All that these name is in their bodies.
@@ -205,6 +206,7 @@ impl Draw<'_> {
                 "GROUP_TIMELINE",
                 "POP_TABLE",
                 "STUCK_TABLE",
+                "GATEWAY_TABLE",
                 "UNREADABLE_TABLE",
                 "TOPIC_SIZE",
             ]),

@@ -21,9 +21,8 @@ use raftmq_protocol::properties::{
     UNIQ_KEY,
 };
 use raftmq_protocol::record::RecordView;
-use raftmq_protocol::sysflag;
+use raftmq_protocol::{reserved, sysflag};
 
-use super::reserved;
 use super::wire::{
     DeadLetterQueue, Digest, DigestType, Duration, Encoding, FilterExpression, FilterType, Message,
     MessageType, Resource, SystemProperties, Timestamp,
@@ -149,7 +148,7 @@ fn md5(body: &[u8]) -> String {
 }
 
 /// The body before its producer compressed it. A body that cannot be decompressed stays as it is.
-fn plain_body(record: &RecordView<'_>) -> Bytes {
+pub fn plain_body(record: &RecordView<'_>) -> Bytes {
     let stored = || Bytes::copy_from_slice(record.body);
     if record.sys_flag & sysflag::COMPRESSED == 0 {
         return stored();

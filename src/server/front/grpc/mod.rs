@@ -27,11 +27,10 @@ mod direct;
 #[cfg(not(madsim))]
 mod intake;
 pub mod limits;
-mod message;
+pub(crate) mod message;
 mod methods;
 mod produce;
 mod registration;
-mod reserved;
 mod route;
 #[cfg(not(madsim))]
 mod security;

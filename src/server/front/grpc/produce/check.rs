@@ -12,7 +12,6 @@ use raftmq_protocol::properties::{
 use raftmq_protocol::{lite_topic, sysflag};
 
 use crate::front::grpc::message::{BORN_HOST, TRACE_CONTEXT, inflated};
-use crate::front::grpc::reserved;
 use crate::front::grpc::wire::{
     Code, Duration, Encoding, Message, MessageType, Status, SystemProperties, Timestamp,
 };
@@ -159,7 +158,7 @@ fn check_user_properties(
         return Err(refused(Code::MessagePropertiesTooLarge, text));
     }
     for (name, value) in user {
-        if reserved::is_reserved(name) {
+        if raftmq_protocol::reserved::is_reserved(name) {
             let text = format!("property {name} has a name that the system uses: choose another");
             return Err(refused(Code::IllegalMessagePropertyKey, text));
         }
