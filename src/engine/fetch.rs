@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use raft_log::Position;
 use raftmq_protocol::filter::PropertyFilter;
+use raftmq_protocol::gateway;
 use raftmq_protocol::outline::Outline;
 use raftmq_protocol::record::{self, RecordView};
 use smallvec::SmallVec;
@@ -158,7 +159,19 @@ impl GroupView {
             let bounds = QueueBounds::default();
             return Ok(empty(FetchStatus::NoMatchedLogicQueue, 0, bounds));
         };
-        let QueueBounds { min, max } = bounds;
+        self.fetch_within((queue, bounds), offset, limits, wanted, may_read)
+    }
+
+    /// As [`GroupView::fetch_in_turn`], from a queue that was looked up.
+    pub(super) fn fetch_within(
+        &self,
+        (queue, bounds): (QueueKey<'_>, QueueBounds),
+        offset: i64,
+        limits: FetchLimits,
+        wanted: Wanted<'_>,
+        may_read: &dyn Fn(usize) -> bool,
+    ) -> Result<FetchResult, StoreError> {
+        let (topic, QueueBounds { min, max }) = (queue.topic, bounds);
         if max == 0 {
             return Ok(empty(FetchStatus::NoMessageInQueue, 0, bounds));
         }
@@ -265,7 +278,10 @@ impl GroupView {
         offset: i64,
         bounds: QueueBounds,
     ) -> Result<Option<FetchResult>, StoreError> {
-        let min = self.min_offset(queue.topic, queue.queue_id)?;
+        let min = match gateway::is_queue(queue.topic) {
+            true => self.any_light_queue(queue.topic)?.1.min,
+            false => self.min_offset(queue.topic, queue.queue_id)?,
+        };
         // Retention never removed messages from the queue's first offset on.
         let is_gone = offset < min;
         Ok(is_gone.then(|| empty(FetchStatus::MessageWasRemoving, min, bounds)))

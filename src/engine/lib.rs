@@ -31,6 +31,7 @@ mod encryption;
 mod fetch;
 mod former_lives;
 mod founding;
+mod gateways;
 pub mod host;
 mod in_flight;
 mod lease_clock;
@@ -91,6 +92,7 @@ pub use self::proposal::delivery::{
     Advance, DeliveryOutcome, DeliveryProposal, DeliveryReply, DueMessages,
 };
 pub use self::proposal::delivery::{TimersAdvance, TimersRead};
+pub use self::proposal::gateway::{GatewayMessage, GatewayProposal};
 pub use self::proposal::messages::{MessagesProposal, NewMessage, SendOutcome, SendReply, Stored};
 pub use self::proposal::outputs::{Input, OutputsProposal};
 pub use self::proposal::transaction::{

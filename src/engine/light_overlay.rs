@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raftmq_base::hash::FastMap;
-use raftmq_protocol::{light_queue, lite_topic};
+use raftmq_protocol::{gateway, light_queue, lite_topic};
 
 use super::proposal::messages::NewMessage;
 use super::state::State;
@@ -37,7 +37,10 @@ impl LightOverlay {
             Some(changed) => *changed,
             None => state.light_queues().get(queue).map(|queue| queue.next),
         };
-        known.unwrap_or_else(|| self.begin.max(state.light_queues().begin()))
+        known.unwrap_or_else(|| match gateway::is_queue(queue) {
+            true => 0,
+            false => self.begin.max(state.light_queues().begin()),
+        })
     }
 
     pub(crate) fn change(&mut self, queue: &str, next: Option<i64>, state: &State) {

@@ -10,7 +10,7 @@ use raft_log::Position;
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::outline::Outline;
 use raftmq_protocol::topic::{TopicConfig, permission};
-use raftmq_protocol::{light_queue, lite_topic};
+use raftmq_protocol::{gateway, light_queue, lite_topic};
 
 use super::light_overlay::{Ahead, NUMBER_BYTES_MAX};
 use super::proposal::messages::NewMessage;
@@ -26,8 +26,10 @@ const FORGOTTEN_MAX: usize = 10_000;
 
 /// The light queues that the messages of a topic enter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Feeds {
+pub(super) enum Feeds {
     None,
+    /// Only those of the gateways, which the following ones feed too.
+    Gateways,
     /// Those of the lite topics below it.
     LiteTopics,
     All,
@@ -35,7 +37,7 @@ enum Feeds {
 
 impl GroupSequencer {
     /// The light queues that messages of a topic enter now.
-    fn feeds(&self, topic: &str) -> Feeds {
+    pub(super) fn feeds(&self, topic: &str) -> Feeds {
         let is_enabled = self.shared.has_light_queues.load(Ordering::Acquire);
         let level = || self.overlay.level(&self.shared.state.read());
         if is_enabled && light_queue::has_light_queues(topic) && level() >= level::LIGHT_QUEUES {
@@ -45,23 +47,37 @@ impl GroupSequencer {
             || self.shared.topics.read().get(topic).is_some_and(|it| it.config.has_lite_topics());
         if has_lite_topics() && level() >= level::LITE_TOPICS {
             Feeds::LiteTopics
+        } else if self.routing.is_used {
+            Feeds::Gateways
         } else {
             Feeds::None
         }
     }
 
-    /// Writes into messages their offsets in the light queues that they name. Returns the most bytes that the entry's
-    /// command for them takes.
+    /// Writes into messages the gateways' queues that they enter, and their offsets in all light queues. Returns the
+    /// most bytes that the entry's command for them takes.
     pub(super) fn address(
         &self,
         topic: &str,
         messages: &mut [NewMessage],
-        Ahead(ahead): &mut Ahead,
+        ahead: &mut Ahead,
     ) -> usize {
         let feeds = self.feeds(topic);
         if feeds == Feeds::None {
             return 0;
         }
+        messages.iter_mut().for_each(|message| self.route(topic, feeds, &mut message.properties));
+        self.number(topic, feeds, messages, ahead)
+    }
+
+    /// As [`GroupSequencer::address`], for messages that name all of their queues.
+    pub(super) fn number(
+        &self,
+        topic: &str,
+        feeds: Feeds,
+        messages: &mut [NewMessage],
+        Ahead(ahead): &mut Ahead,
+    ) -> usize {
         let state = self.shared.state.read();
         let mut bytes = 0;
         for message in messages {
@@ -103,7 +119,8 @@ impl GroupSequencer {
     /// The command that forgets light queues without a message from a position on.
     pub(super) fn forget_light_queues(&self, position: Position) -> Option<Command> {
         let state = self.shared.state.read();
-        let idle = state.light_queues().idle_below(position, FORGOTTEN_MAX);
+        let idle = state.light_queues().idle_below(position, usize::MAX);
+        let idle = idle.filter(|(name, _)| !state.is_in_use(name)).take(FORGOTTEN_MAX);
         let idle = idle.filter(|(name, queue)| {
             // Otherwise a message is in flight, or the queue is forgotten already.
             let changed = self.overlay.light_queues.changed.get(&**name);
@@ -134,12 +151,17 @@ impl Feeds {
     ) -> Option<impl Iterator<Item = &'a str> + Clone> {
         // Messages that began to wait before there were light queues may name anything.
         let queues = light_queue::wanted(message).ok()??;
-        let are_fed = match self {
+        queues.clone().all(|queue| self.takes(topic, queue)).then_some(queues)
+    }
+
+    /// Whether a message of a topic enters a queue that it names.
+    pub(super) fn takes(self, topic: &str, queue: &str) -> bool {
+        match self {
             Feeds::None => false,
-            Feeds::LiteTopics => queues.clone().all(|queue| lite_topic::is_below(queue, topic)),
+            Feeds::Gateways => gateway::is_queue(queue),
+            Feeds::LiteTopics => lite_topic::is_below(queue, topic) || gateway::is_queue(queue),
             Feeds::All => true,
-        };
-        are_fed.then_some(queues)
+        }
     }
 }
 
@@ -201,14 +223,22 @@ impl GroupView {
         if queue_id != light_queue::QUEUE_ID || !self.shared.knows_light(name) {
             return Ok(None);
         }
+        self.any_light_queue(name).map(Some)
+    }
+
+    /// As [`GroupView::light_queue`], also for the queues that clients cannot name.
+    pub(super) fn any_light_queue<'a>(
+        &self,
+        name: &'a str,
+    ) -> Result<(QueueKey<'a>, QueueBounds), StoreError> {
         let key = QueueKey { topic: name, queue_id: LIGHT_QUEUE_ID, created: Position(0) };
         let (known, begin, bound) = {
             let state = self.shared.state.read();
             let queues = state.light_queues();
-            (queues.get(name).copied(), queues.begin(), self.shared.kept_from(&state))
+            (queues.get(name).copied(), queues.begin_of(name), self.shared.kept_from(&state))
         };
         let Some(known) = known else {
-            return Ok(Some((key, QueueBounds { min: begin, max: begin })));
+            return Ok((key, QueueBounds { min: begin, max: begin }));
         };
         let max = known.next;
         let min = if bound <= known.first_position {
@@ -221,7 +251,7 @@ impl GroupView {
             let first = self.shared.first_kept_offset(key, bound, known.first)?;
             first.map_or(max, |first| first.clamp(known.first, max))
         };
-        Ok(Some((key, QueueBounds { min, max })))
+        Ok((key, QueueBounds { min, max }))
     }
 }
 

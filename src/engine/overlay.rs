@@ -125,6 +125,11 @@ impl Overlay {
         (topic.turn % queues).cast_signed()
     }
 
+    /// The queue for the messages with a number.
+    pub(super) fn queue_for(&self, id: u32, spread: u32) -> i32 {
+        (spread % self.topics[id as usize].write_queue_nums.max(1).cast_unsigned()).cast_signed()
+    }
+
     /// Assigns `count` offsets of a queue and returns the first.
     pub(super) fn assign(
         &mut self,

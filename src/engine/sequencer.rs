@@ -18,6 +18,7 @@ use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
 use super::dedup::KeysInFlight;
 use super::encryption::Encryptor;
+use super::gateways::Routing;
 use super::in_flight::{CopiesInFlight, PoppedInFlight};
 use super::light_overlay::{Ahead, NUMBER_BYTES_MAX, renumber};
 use super::outputs::InputsInFlight;
@@ -44,6 +45,7 @@ pub struct GroupSequencer {
     pub(super) popped: PoppedInFlight,
     pub(super) copies_in_flight: CopiesInFlight,
     pub(super) inputs_in_flight: InputsInFlight,
+    pub(super) routing: Routing,
     /// The last entry that was applied when this term began, or the last one that carries messages.
     pub(super) carried_by: LogIndex,
     last_store_timestamp_ms: i64,
@@ -52,6 +54,8 @@ pub struct GroupSequencer {
     encryptor: Encryptor,
     /// Ordinal of each queue in the entry under construction, in order of appearance.
     ordinals: FastMap<u64, u32>,
+    /// The highest ordinal in that entry.
+    last_ordinal: u32,
 }
 
 /// The entry under construction.
@@ -126,11 +130,13 @@ impl GroupSequencer {
             popped: PoppedInFlight::default(),
             copies_in_flight: CopiesInFlight::new(),
             inputs_in_flight: InputsInFlight::default(),
+            routing: Routing::default(),
             carried_by: LogIndex(0),
             last_store_timestamp_ms: 0,
             founds_group: false,
             encryptor: Encryptor::default(),
             ordinals: FastMap::default(),
+            last_ordinal: 0,
         }
     }
 
@@ -142,6 +148,7 @@ impl GroupSequencer {
             },
             Proposal::Outputs(outputs) => self.take_outputs(plan, *outputs, slot),
             Proposal::Carry(carry) => self.take_carry(plan, carry, slot),
+            Proposal::Gateway(step) => self.take_step(plan, step, slot),
             Proposal::Delivery(delivery) => self.take_delivery(plan, delivery, slot),
             Proposal::Transaction(transaction) => self.take_transaction(plan, transaction, slot),
             Proposal::Copies(copies) => self.take_copies(plan, *copies, slot),
@@ -324,6 +331,15 @@ impl GroupSequencer {
         self.last_store_timestamp_ms.max(slot.now_ms)
     }
 
+    /// Has the next messages of a queue laid out behind all that are planned, and not with the earlier ones of
+    /// their queue.
+    pub(super) fn lay_out_last(&mut self, topic: u32, queue_id: i32) {
+        let key = queue_key(topic, queue_id);
+        if self.ordinals.get(&key) != Some(&self.last_ordinal) {
+            self.ordinals.remove(&key);
+        }
+    }
+
     /// Plans messages at the end of their queue. The topic exists.
     pub(super) fn place(
         &mut self,
@@ -340,9 +356,10 @@ impl GroupSequencer {
         let first_offset = self.overlay.assign(topic, queue_id, count, &|topic, queue_id| {
             self.shared.state.read().topics().next_offset(topic, queue_id)
         });
-        let key = u64::from(topic) << 32 | u64::from(queue_id.cast_unsigned());
-        let next = u32::try_from(self.ordinals.len()).expect("queues of one entry are few");
-        let ordinal = *self.ordinals.entry(key).or_insert(next);
+        let ordinal = *self.ordinals.entry(queue_key(topic, queue_id)).or_insert_with(|| {
+            self.last_ordinal += 1;
+            self.last_ordinal
+        });
         plan.records_bytes += records_bytes;
         plan.record_count += count;
         let proposal = messages;
@@ -359,7 +376,8 @@ impl Sequencer for GroupSequencer {
         proposal.weight()
     }
 
-    fn begin_term(&mut self, _term: Term) {
+    fn begin_term(&mut self, term: Term) {
+        self.routing = Routing::of(&self.shared.state.read(), term);
         mistake!(KeepsOldOffsets => return);
         self.overlay.clear();
         *self.shared.new_timers.lock() = None;
@@ -403,6 +421,7 @@ impl Sequencer for GroupSequencer {
         };
         let mut plan = Plan::new(queue.len());
         self.ordinals.clear();
+        self.last_ordinal = 0;
         while plan.carried.is_none()
             && let Some(proposal) = queue.pop_front()
         {
@@ -434,7 +453,8 @@ impl Sequencer for GroupSequencer {
             Proposal::Delivery(delivery) => delivery.urgency(),
             Proposal::Transaction(transaction) => transaction.urgency(),
             Proposal::Keyed(keyed) => Self::urgency(&keyed.proposal),
-            Proposal::Noted(_) => Urgency::Small,
+            Proposal::Gateway(step) if !step.messages.is_empty() => Urgency::Ordinary,
+            Proposal::Noted(_) | Proposal::Gateway(_) => Urgency::Small,
             Proposal::Command { command, .. } => match command.kind {
                 Some(Kind::Retain(_) | Kind::Offload(_) | Kind::Expire(_)) => Urgency::MakesRoom,
                 _ => Urgency::Small,
@@ -553,6 +573,10 @@ impl Plan {
         assert_eq!(payload.len(), total, "a payload has the length for which it was placed");
         self.pending
     }
+}
+
+fn queue_key(topic: u32, queue_id: i32) -> u64 {
+    u64::from(topic) << 32 | u64::from(queue_id.cast_unsigned())
 }
 
 /// The command that names the records of an entry that enter light queues.

@@ -27,7 +27,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// The highest feature level of the last release.
 const EARLIER_LEVEL: u64 = 6;
 /// The highest feature level of this version.
-const LEVEL: u64 = 11;
+const LEVEL: u64 = 12;
 /// Acknowledged messages between two steps.
 const SENDS: u64 = 300;
 /// Small segments: every member keeps a snapshot of its state where a segment ends, and these must be equal.

@@ -71,8 +71,11 @@ impl Flaw {
 
     /// All mistakes that a drawn run can find.
     pub fn all() -> impl Iterator<Item = Flaw> {
-        let has_own_test =
-            |it| Mistake::OF_STORAGE.contains(it) || Mistake::OF_PIPELINES.contains(it);
+        let has_own_test = |it| {
+            Mistake::OF_STORAGE.contains(it)
+                || Mistake::OF_PIPELINES.contains(it)
+                || Mistake::OF_GATEWAYS.contains(it)
+        };
         let of_brokers = Mistake::ALL.iter().filter(move |it| !has_own_test(*it));
         let of_brokers = of_brokers.copied().map(Flaw::Broker);
         Flaw::OF_DISKS.into_iter().chain(of_brokers)

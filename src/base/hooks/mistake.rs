@@ -152,6 +152,16 @@ mistakes! {
     CarriesOldestValues = "carries-oldest-values",
     /// A consumer of a static topic goes on in the next physical queue before it has read the former one.
     LeavesMovedQueueEarly = "leaves-moved-queue-early",
+    /// A new leader does not know the routes of MQTT and AMQP.
+    ForgetsRoutes = "forgets-routes",
+    /// A gateway answers its clients before its step is committed.
+    AnswersBeforeStep = "answers-before-step",
+    /// The packet ids of messages that arrived with QoS 2 are not stored.
+    ForgetsPacketIds = "forgets-packet-ids",
+    /// A queue of AMQP does not store which of its deliveries are unacknowledged.
+    ForgetsUnacknowledged = "forgets-unacknowledged",
+    /// Retention removes messages that wait in a queue of AMQP.
+    RemovesQueued = "removes-queued",
 }
 
 impl Mistake {
@@ -175,6 +185,15 @@ impl Mistake {
         Mistake::RetainsBeforeCarry,
         Mistake::CarriesOldestValues,
         Mistake::LeavesMovedQueueEarly,
+    ];
+
+    /// Those that need clients of MQTT or AMQP. The simulation of the gateways finds them, and no drawn run can.
+    pub const OF_GATEWAYS: [Mistake; 5] = [
+        Mistake::ForgetsRoutes,
+        Mistake::AnswersBeforeStep,
+        Mistake::ForgetsPacketIds,
+        Mistake::ForgetsUnacknowledged,
+        Mistake::RemovesQueued,
     ];
 }
 

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use raftmq_protocol::properties::{self, CONSUMED_FROM, ORIGIN_GROUP, REAL_TOPIC, RETRY_TOPIC};
-use raftmq_protocol::{light_queue, names};
+use raftmq_protocol::{gateway, light_queue, names};
 
 use super::account::Account;
 use super::guard::Denied;
@@ -66,6 +66,14 @@ impl Asker {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, PUB).map(drop))
     }
 
+    /// Checks the right to consume from a topic.
+    ///
+    /// # Errors
+    /// The missing right.
+    pub fn may_consume(&self, topic: &str) -> Result<(), Denied> {
+        self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, SUB).map(drop))
+    }
+
     /// Checks the right to consume as a member of a group.
     ///
     /// # Errors
@@ -118,7 +126,8 @@ impl Asker {
             None => whole(topic),
         };
         let Err(denied) = user.rule(&topic, actions) else { return Ok(()) };
-        let mut light_queues = light_queue::places(message);
+        let mut light_queues =
+            light_queue::places(message).filter(|(queue, _)| !gateway::is_queue(queue));
         match light_queues.any(|(queue, _)| user.rule(queue, actions).is_ok()) {
             true => Ok(()),
             false => Err(denied),
@@ -200,6 +209,7 @@ mod tests {
             ("Topic:SCHEDULE_TOPIC_XXXX Sub Allow", names::SCHEDULE_TOPIC, "REAL_TOPIC=Pay;", true),
             ("Topic:S* Sub Allow", names::SCHEDULE_TOPIC, "REAL_TOPIC=Pay;", false),
             ("Topic:%LMQ%a Sub Allow", "Pay", light, true),
+            ("Topic:m* Sub Allow", "Pay", &light.replace("%LMQ%a", "mqtt/1"), false),
             ("Topic:Pay Get Allow", "Pay", "", false),
             ("Group:g Sub Allow", "%RETRY%g", "RETRY_TOPIC=Pay;", false),
             ("Group:g Sub Allow", "%RETRY%g", "", true),

@@ -221,7 +221,7 @@ impl<'a> Gatherer<'a> {
                 match &*self.field("statsName") {
                     "TOPIC_TABLE" | "UNREADABLE_TABLE" => self.all(ResourceKind::Topic, LIST),
                     "GROUP_TABLE" | "CLIENT_TABLE" => self.all(ResourceKind::Group, LIST),
-                    "POP_TABLE" | "STUCK_TABLE" => self.all_names(),
+                    "POP_TABLE" | "STUCK_TABLE" | "GATEWAY_TABLE" => self.all_names(),
                     "TOPIC_SIZE" => self.topic(self.field("statsKey"), GET),
                     "GROUP_TIMELINE" => self.group(self.field("statsKey"), GET),
                     _ => {}
@@ -293,6 +293,7 @@ impl<'a> Gatherer<'a> {
             | request::AUTH_DELETE_ACL
             | request::CHECK_ACCESS
             | request::NOTE_CHANGE
+            | request::RELAY_CONNECTION
             | request::TELL_FRONT_END_CLIENTS => UPDATE,
             _ => return false,
         };

@@ -5,6 +5,7 @@
 
 pub(crate) mod carry;
 pub(crate) mod delivery;
+pub(crate) mod gateway;
 pub(crate) mod messages;
 pub(crate) mod outputs;
 pub(crate) mod transaction;
@@ -17,6 +18,7 @@ use raftmq_replication::machine::Refusal;
 
 use self::carry::CarryProposal;
 use self::delivery::{Copies, DeliveryOutcome, DeliveryProposal};
+use self::gateway::GatewayProposal;
 use self::messages::{
     MessagesProposal, NewMessage, OVERHEAD_BYTES, SendOutcome, SendReply, Stored,
 };
@@ -45,6 +47,8 @@ pub enum Proposal {
     Outputs(Box<OutputsProposal>),
     /// Stores messages again before retention removes them.
     Carry(Box<CarryProposal>),
+    /// Changes a gateway's rows, and stores its messages.
+    Gateway(Box<GatewayProposal>),
     /// Changes the state for an operator.
     Noted(Box<NotedProposal>),
     /// Changes the state.
@@ -123,6 +127,7 @@ impl Proposal {
                 outputs.messages.messages.iter().map(|it| it.weight() + OVERHEAD_BYTES).sum()
             }
             Proposal::Carry(carry) => carry.part.records.len() + OVERHEAD_BYTES,
+            Proposal::Gateway(step) => step.weight() + OVERHEAD_BYTES,
             Proposal::Noted(noted) => {
                 noted.command.encoded_len() + noted.note.encoded_len() + OVERHEAD_BYTES
             }
@@ -142,6 +147,7 @@ impl Proposal {
             Proposal::Copies(copies) => (copies.reply)(DeliveryOutcome::Refused(refusal)),
             Proposal::Outputs(outputs) => (outputs.messages.reply)(SendOutcome::Refused(refusal)),
             Proposal::Carry(carry) => (carry.reply)(CommandOutcome::Refused(refusal)),
+            Proposal::Gateway(step) => (step.reply)(CommandOutcome::Refused(refusal)),
             Proposal::Noted(noted) => (noted.reply)(CommandOutcome::Refused(refusal)),
             Proposal::Command { reply, .. } => reply(CommandOutcome::Refused(refusal)),
         }

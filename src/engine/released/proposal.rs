@@ -105,6 +105,7 @@ impl Proposal {
             }
             crate::Proposal::Copies(_)
             | crate::Proposal::Outputs(_)
+            | crate::Proposal::Gateway(_)
             | crate::Proposal::Carry(_) => {
                 unreachable!("no released proposal turns into a later one")
             }

@@ -8,6 +8,7 @@ use raftmq_protocol::topic::TopicConfig;
 
 use super::audit::AuditRecord;
 use super::done_inputs::MarkInputs;
+use super::gateways::ChangeRows;
 use super::kept_queues::{Carry, Expire};
 use super::storage::{MarkRestored, Tier};
 use super::subscriptions::KeptSubscription;
@@ -30,7 +31,7 @@ pub struct Command {
     /// Absent only when a newer version wrote a kind that this one does not know.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73, 80"
     )]
     pub kind: Option<Kind>,
 }
@@ -155,6 +156,9 @@ pub enum Kind {
     /// The records of this entry replace a part of their queue. They keep their offsets.
     #[prost(message, tag = "73")]
     Carry(Carry),
+    /// Sets and removes rows of the gateway for MQTT or AMQP.
+    #[prost(message, tag = "80")]
+    ChangeRows(ChangeRows),
 }
 
 /// A topic's settings in the JSON that the admin protocol uses: one codec wherever they are kept.

@@ -156,6 +156,7 @@ impl Command {
             Some(Kind::Offload(_) | Kind::MarkRestored(_)) => level::ARCHIVE,
             Some(Kind::MarkInputs(_)) => level::EXACTLY_ONCE,
             Some(Kind::SetTopicRules(_) | Kind::Expire(_) | Kind::Carry(_)) => level::TOPIC_RULES,
+            Some(Kind::ChangeRows(_)) => level::GATEWAYS,
             _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
             _ => 0,
         }

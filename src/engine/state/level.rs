@@ -18,12 +18,13 @@
 //! | 9 | the state holds the subscriptions that a member needs before a heartbeat; a group can be retired |
 //! | 10 | entries can be encrypted; a part of the log can be only in the archive; a restore is marked |
 //! | 11 | outputs name their inputs; applications name copies; retention by topic; compacted and static topics |
+//! | 12 | the state holds the sessions, queues and routes of MQTT and AMQP |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 11;
+pub const LEVEL: u32 = 12;
 
 /// From this level on, a topic that is created again goes on with its queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -92,3 +93,6 @@ pub const EXACTLY_ONCE: u32 = 11;
 
 /// From this level on, a topic can have its own retention, be compacted, or be static.
 pub const TOPIC_RULES: u32 = 11;
+
+/// From this level on, the gateways for MQTT and AMQP have rows in the state, and light queues of their own.
+pub const GATEWAYS: u32 = 12;

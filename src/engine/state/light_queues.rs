@@ -4,6 +4,9 @@
 //! begin later, the same one included, begin behind the offsets of all that were forgotten. So a consumer that was
 //! away for long never has an offset beyond the messages that it waits for.
 //!
+//! A gateway's queue begins at zero and is kept while the gateway uses it. So the gateway can tell how many messages
+//! retention has removed.
+//!
 //! Invariant: offsets of a light queue are dense while it is known, and never repeat.
 
 use std::collections::BTreeMap;
@@ -12,7 +15,7 @@ use std::sync::Arc;
 
 use prost::{DecodeError, Message as _};
 use raft_log::Position;
-use raftmq_protocol::lite_topic;
+use raftmq_protocol::{gateway, lite_topic};
 
 use super::QueueRun;
 
@@ -39,6 +42,8 @@ pub struct LightQueues {
     by_name: BTreeMap<Arc<str>, LightQueue>,
     /// The offset at which new queues begin.
     begin: i64,
+    /// How many of them are gateways' queues.
+    of_gateways: usize,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -89,12 +94,17 @@ impl LightQueues {
 
     /// Offset that the next message of a queue gets, whether the queue is known or not.
     pub fn next_offset(&self, name: &str) -> i64 {
-        self.get(name).map_or(self.begin, |queue| queue.next)
+        self.get(name).map_or_else(|| self.begin_of(name), |queue| queue.next)
     }
 
-    /// How many are known.
+    /// The offset at which a queue begins that is not known.
+    pub(crate) fn begin_of(&self, name: &str) -> i64 {
+        if gateway::is_queue(name) { 0 } else { self.begin }
+    }
+
+    /// How many are known that clients can name.
     pub fn count(&self) -> usize {
-        self.by_name.len()
+        self.by_name.len() - self.of_gateways
     }
 
     /// Queues without a message from a position on, so many at most.
@@ -109,7 +119,9 @@ impl LightQueues {
 
     /// Takes in messages of an entry that begins at `at`. They continue the queue.
     pub(super) fn advance(&mut self, at: Position, run: &QueueRun) {
-        let (first, begin) = (run.first_offset, self.begin);
+        let (first, begin) = (run.first_offset, self.begin_of(&run.topic));
+        self.of_gateways +=
+            usize::from(gateway::is_queue(&run.topic) && self.get(&run.topic).is_none());
         let known = self.by_name.entry(Arc::clone(&run.topic)).or_insert(LightQueue {
             first,
             next: begin,
@@ -131,6 +143,7 @@ impl LightQueues {
         let mut forgotten = Vec::new();
         for (name, queue) in known {
             self.begin = self.begin.max(queue.next);
+            self.of_gateways -= usize::from(gateway::is_queue(&name));
             forgotten.push(name);
         }
         forgotten
@@ -139,8 +152,9 @@ impl LightQueues {
     /// As much of them as an entry can meet that names these queues.
     pub(super) fn part<'a>(&self, names: impl Iterator<Item = &'a str>) -> LightQueues {
         let known = names.filter_map(|name| self.by_name.get_key_value(name));
-        let by_name = known.map(|(name, queue)| (Arc::clone(name), *queue)).collect();
-        LightQueues { by_name, begin: self.begin }
+        let by_name = BTreeMap::from_iter(known.map(|(name, queue)| (Arc::clone(name), *queue)));
+        let of_gateways = by_name.keys().filter(|name| gateway::is_queue(name)).count();
+        LightQueues { by_name, begin: self.begin, of_gateways }
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
@@ -158,7 +172,8 @@ impl LightQueues {
             LightQueueValue::decode(value)?;
         let (first_position, last_position) = (Position(first_position), Position(last_position));
         let queue = LightQueue { first, next, first_position, last_position };
-        self.by_name.insert(Arc::from(name), queue);
+        let is_new = self.by_name.insert(Arc::from(name), queue).is_none();
+        self.of_gateways += usize::from(is_new && gateway::is_queue(name));
         Ok(())
     }
 

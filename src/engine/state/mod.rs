@@ -12,6 +12,7 @@ mod continued_queues;
 mod defaults;
 mod done_inputs;
 mod fit;
+mod gateways;
 mod groups;
 mod invariants;
 mod kept_queues;
@@ -62,6 +63,7 @@ pub use self::defaults::{
 };
 pub use self::done_inputs::{DoneInputs, InputState, MarkInputs, Pipeline, PipelineInputs};
 pub use self::fit::{Misfit, VoidEntries};
+pub use self::gateways::{ChangeRows, Row, Rows};
 pub use self::groups::Groups;
 pub use self::kept_queues::{Carry, Expire, KeptQueue, KeptQueues, Stretch};
 pub use self::level::LEVEL;
@@ -122,6 +124,7 @@ pub struct State {
     subscriptions: Subscriptions,
     done_inputs: DoneInputs,
     kept_queues: KeptQueues,
+    gateways: [Rows; 2],
     accounts: Arc<Accounts>,
     audit: Audit,
     min_position: Position,
@@ -290,6 +293,7 @@ impl State {
             Some(Kind::SetTopicRules(set)) => self.set_topic_rules(at, set, effects),
             Some(Kind::Expire(expire)) => self.expire(expire),
             Some(Kind::Carry(carry)) => self.carry(carry),
+            Some(Kind::ChangeRows(change)) => self.change_rows(change),
             Some(Kind::SetAccount(command)) => self.set_account(command),
             Some(Kind::NoteChange(record)) => self.note_change(record),
             None => panic!("{}", Misfit::Unknown),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use prost::Message as _;
 use raft_log::{LogIndex, Position};
 use raftmq_protocol::data_version::DataVersion;
+use raftmq_protocol::gateway::Gateway;
 
 use super::State;
 use super::command::to_json;
@@ -49,6 +50,7 @@ pub(super) enum Key {
     DoneInputs(Arc<Pipeline>, Option<i64>),
     /// With the last offset of a stretch, or for the rest.
     KeptQueue(Arc<str>, i32, Option<i64>),
+    Row(Gateway, Arc<str>),
 }
 
 /// A snapshot or checkpoint that cannot be used.
@@ -206,6 +208,7 @@ impl Key {
             Key::KeptQueue(topic, queue_id, last) => {
                 numbered(61, &format!("{topic}\0{queue_id}"), *last)
             }
+            Key::Row(gateway, key) => [&[70 + *gateway as u8], key.as_bytes()].concat(),
         }
     }
 }
@@ -287,7 +290,7 @@ impl State {
         let keys = keys.chain(light).chain([Key::LightQueuesBegin]);
         let accounts = self.accounts.iter().map(|(user, _)| Key::Account(Arc::clone(user)));
         let keys = keys.chain(accounts).chain(self.audit.numbers().map(Key::Audit));
-        keys.chain(self.done_inputs.keys()).chain(self.kept_queues.keys())
+        keys.chain(self.done_inputs.keys()).chain(self.kept_queues.keys()).chain(self.row_keys())
     }
 
     /// Hands out the pieces changed since the last call.
@@ -366,6 +369,7 @@ impl State {
             Key::KeptQueue(topic, queue_id, last) => {
                 self.kept_queues.encode(topic, *queue_id, *last)
             }
+            Key::Row(gateway, key) => self.rows(*gateway).get(key).map(|value| value.to_vec()),
         }
     }
 
@@ -480,6 +484,7 @@ impl State {
             }
             60 => self.done_inputs.read(name, value)?,
             61 => self.kept_queues.read(name, value)?,
+            70 | 71 => self.gateways[usize::from(kind - 70)].set(&Arc::from(name), Some(value)),
             other => return Err(SnapshotError::Decode(format!("unknown kind {other}"))),
         }
         Ok(())

@@ -1,0 +1,245 @@
+//! The leader's part in MQTT and AMQP: it stores the steps of the gateways, and leads messages into their queues.
+//!
+//! Messages are routed when they get their place in the log. So a delayed message or a transaction reaches those who
+//! subscribe when it is delivered, and a leader routes although it has no gateway itself.
+//!
+//! Invariant: the routes are those of the rows behind all entries in flight. A record names a gateway's queue only if
+//! that gateway or a route has put it there.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use raft_log::{Position, Term};
+use raftmq_protocol::gateway::{self, Gateway, Routes};
+use raftmq_protocol::light_queue;
+use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET};
+use raftmq_protocol::topic::{TopicConfig, permission};
+use raftmq_replication::machine::{Refusal, Slot};
+
+use super::fetch::{FetchLimits, FetchResult, Wanted};
+use super::light_overlay::Ahead;
+use super::light_queues::Feeds;
+use super::proposal::gateway::{GatewayMessage, GatewayProposal};
+use super::proposal::messages::{MessagesProposal, records_bytes};
+use super::proposal::{CommandOutcome, Proposal};
+use super::sequencer::{GroupSequencer, Plan, Taken, encoded_bytes};
+use super::view::GroupView;
+use crate::state::{ChangeRows, Command, Kind, Row, State, level};
+use crate::store::StoreError;
+
+/// The queues with which a gateway's own topic is created.
+const DEFAULT_QUEUES: i32 = 4;
+
+/// The routes of both gateways in one term.
+pub(super) struct Routing {
+    term: Term,
+    /// Whether a gateway has ever stored anything. Until then, no message is looked at.
+    pub(super) is_used: bool,
+    routes: [Routes; 2],
+}
+
+impl Default for Routing {
+    fn default() -> Routing {
+        Routing { term: Term(0), is_used: false, routes: Gateway::ALL.map(Routes::new) }
+    }
+}
+
+impl Routing {
+    pub(super) fn of(state: &State, term: Term) -> Routing {
+        let routes = Gateway::ALL.map(|gateway| routes_of(state, gateway));
+        Routing { term, is_used: state.has_rows(), routes }
+    }
+
+    fn change(&mut self, gateway: Gateway, rows: &[Row]) {
+        let routes = &mut self.routes[gateway as usize];
+        for row in rows {
+            match (gateway::route_of(&row.key), &row.value) {
+                (Some((id, pattern)), Some(_)) => routes.insert(pattern, id),
+                (Some((id, pattern)), None) => routes.remove(pattern, id),
+                (None, _) => {}
+            }
+        }
+    }
+
+    /// The queues of a gateway whose routes match an MQTT topic.
+    fn queues(&self, gateway: Gateway, origin: &str) -> impl Iterator<Item = String> + use<> {
+        let (routes, mut ids) = (&self.routes[gateway as usize], BTreeSet::new());
+        match gateway {
+            _ if routes.is_empty() => {}
+            Gateway::Mqtt => routes.find(origin, &mut ids),
+            Gateway::Amqp => routes.find(&gateway::translated(origin), &mut ids),
+        }
+        ids.into_iter().map(move |id| gateway.queue(id))
+    }
+}
+
+fn routes_of(state: &State, gateway: Gateway) -> Routes {
+    let mut routes = Routes::new(gateway);
+    mistake!(ForgetsRoutes => return routes);
+    let rows = state.rows(gateway).below(gateway::ROUTE_ROWS);
+    for (id, pattern) in rows.filter_map(|(key, _)| gateway::route_of(key)) {
+        routes.insert(pattern, id);
+    }
+    routes
+}
+
+/// The properties with these light queues, and without the given ones.
+fn naming(message: &[u8], queues: &[String], without: &[&str]) -> Bytes {
+    let without = [&[INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET], without].concat();
+    let mut message = properties::without(message, &without);
+    properties::append(&mut message, INNER_MULTI_DISPATCH, &queues.join(","));
+    message.freeze()
+}
+
+impl GroupSequencer {
+    /// Has a message that no gateway has sent name the gateways' queues to which routes lead it, and no others of them.
+    pub(super) fn route(&self, topic: &str, feeds: Feeds, message: &mut Bytes) {
+        let named = properties::get(message, INNER_MULTI_DISPATCH).unwrap_or_default();
+        let origin = properties::get(message, gateway::ORIGIN_TOPIC);
+        let origin = origin.filter(|origin| self.may_reach(topic, origin));
+        let of_gateway = |gateway| origin.map(|origin| self.routing.queues(gateway, origin));
+        let routed = Vec::from_iter(Gateway::ALL.into_iter().filter_map(of_gateway).flatten());
+        if routed.is_empty() && !named.split(',').any(gateway::is_queue) {
+            return;
+        }
+        let own = named.split(',').filter(|queue| !queue.is_empty() && !gateway::is_queue(queue));
+        if !routed.is_empty() {
+            let fed = own.clone().filter(|queue| feeds.takes(topic, queue)).map(str::to_owned);
+            // Consumers of AMQP trust a header, such as its user id, so only that gateway writes one.
+            let of_amqp = [gateway::AMQP_EXCHANGE, gateway::AMQP_ROUTING_KEY, gateway::AMQP_HEADER];
+            let with_routes = naming(message, &Vec::from_iter(fed.chain(routed)), &of_amqp);
+            match light_queue::wanted(&with_routes).map(drop) {
+                Ok(()) => return *message = with_routes,
+                // It began to wait before any gateway was used. Later ones are refused when they are sent.
+                Err(error) => tracing::warn!(topic, %error, "a message reaches no MQTT client"),
+            }
+        }
+        *message = naming(message, &Vec::from_iter(own.map(str::to_owned)), &[]);
+    }
+
+    /// Whether a message of a topic may have this MQTT topic. Who may send to one topic must not speak for another.
+    fn may_reach(&self, topic: &str, origin: &str) -> bool {
+        let first = gateway::first_level(origin);
+        let is_unclaimed = || !self.shared.topics.read().contains_key(first);
+        gateway::is_topic_name(origin)
+            && light_queue::has_light_queues(topic)
+            && (first == topic || (topic == gateway::MQTT_TOPIC && is_unclaimed()))
+    }
+
+    /// Plans a step at the beginning of an entry, so that it fits there or nowhere.
+    pub(super) fn take_step(
+        &mut self,
+        plan: &mut Plan,
+        step: Box<GatewayProposal>,
+        slot: &Slot<'_>,
+    ) -> Taken {
+        if !plan.is_empty() {
+            return Taken::NextEntry(Proposal::Gateway(step));
+        }
+        let GatewayProposal { gateway, term, rows, mut messages, reply } = *step;
+        let has_level = self.overlay.level(&self.shared.state.read()) >= level::GATEWAYS;
+        if term != self.routing.term || !has_level {
+            reply(CommandOutcome::Refused(Refusal::NotLeader { leader: None }));
+            return Taken::Yes;
+        }
+        self.routing.is_used = true;
+        self.routing.change(gateway, &rows);
+        let mut commands =
+            vec![Kind::ChangeRows(ChangeRows { gateway: gateway as u32, rows }).into()];
+        let bytes = self.prepare(gateway, &mut messages, &mut commands);
+        if bytes.is_none_or(|bytes| plan.exceeds(bytes, slot.payload_bytes_limit, true)) {
+            // A gateway has one step in flight, so the applied state has its routes from before this one.
+            self.routing.routes[gateway as usize] = routes_of(&self.shared.state.read(), gateway);
+            reply(CommandOutcome::Refused(Refusal::TooLarge));
+            return Taken::Yes;
+        }
+        for command in commands {
+            self.overlay.command(&command, &self.shared.state.read());
+            plan.command(command);
+        }
+        plan.pending.commands.push(reply);
+        for GatewayMessage { topic, spread, message, .. } in messages {
+            let (id, messages) = (self.known_topic(&topic), smallvec::smallvec![message]);
+            let queue_id = self.overlay.queue_for(id, spread);
+            let bytes = records_bytes(&topic, &messages).expect("the record was measured before");
+            self.lay_out_last(id, queue_id);
+            let (create_topics, reply) = (Vec::new(), Box::new(drop));
+            let send = MessagesProposal { topic, create_topics, messages, queue_id, reply };
+            self.place(plan, id, send, bytes);
+        }
+        Taken::Yes
+    }
+
+    /// Gives messages their light queues, and adds the commands that create their topics. Returns the bytes of both;
+    /// none if a message fits no record.
+    fn prepare(
+        &mut self,
+        gateway: Gateway,
+        messages: &mut [GatewayMessage],
+        commands: &mut Vec<Command>,
+    ) -> Option<usize> {
+        let (mut bytes, mut ahead) = (0, Ahead::default());
+        for GatewayMessage { topic, queues, message, .. } in messages {
+            if !self.will_exist(topic) && **topic != *gateway::COPIES_TOPIC {
+                // The topic was deleted after the check. A moment later the message would have gone here too.
+                *topic = gateway.default_topic().into();
+            }
+            if !self.will_exist(topic) && !commands.iter().any(|command| command.creates(topic)) {
+                let config = TopicConfig::new(&**topic, DEFAULT_QUEUES, permission::READ_WRITE);
+                commands.push(Command::create_topic_if_absent(&config));
+            }
+            let mut names = Vec::from_iter(queues.iter().map(|id| gateway.queue(*id)));
+            if let Some(origin) = properties::get(&message.properties, gateway::ORIGIN_TOPIC) {
+                names.extend(self.routing.queues(Gateway::Mqtt, origin));
+                // The gateway for AMQP has followed its bindings itself.
+                if gateway == Gateway::Mqtt {
+                    names.extend(self.routing.queues(Gateway::Amqp, origin));
+                }
+            }
+            if !names.is_empty() {
+                message.properties = naming(&message.properties, &names, &[]);
+                light_queue::wanted(&message.properties).ok()?;
+            }
+            let message = std::slice::from_mut(message);
+            bytes += self.number(topic, Feeds::Gateways, message, &mut ahead);
+            bytes += records_bytes(topic, message)?;
+        }
+        Some(bytes + commands.iter().map(encoded_bytes).sum::<usize>())
+    }
+
+    fn will_exist(&mut self, topic: &str) -> bool {
+        let id = self.known_topic(topic);
+        self.overlay.exists(id)
+    }
+}
+
+impl GroupView {
+    /// The messages of a gateway's queue from an offset on.
+    ///
+    /// # Errors
+    /// As [`GroupView::fetch`].
+    pub fn fetch_for_gateway(
+        &self,
+        queue: &str,
+        offset: i64,
+        limits: FetchLimits,
+    ) -> Result<FetchResult, StoreError> {
+        self.fetch_within(self.any_light_queue(queue)?, offset, limits, Wanted::All, &|_| true)
+    }
+
+    /// The position of the first message that a gateway's queue keeps from an offset on.
+    ///
+    /// # Errors
+    /// When an index is damaged and cannot be rebuilt.
+    pub fn position_for_gateway(
+        &self,
+        queue: &str,
+        offset: i64,
+    ) -> Result<Option<Position>, StoreError> {
+        let (queue, bounds) = self.any_light_queue(queue)?;
+        let offset = offset.max(bounds.min);
+        let unit =
+            if offset < bounds.max { self.shared.extents.unit(queue, offset)? } else { None };
+        Ok(unit.map(|unit| unit.position))
+    }
+}

@@ -1,0 +1,119 @@
+//! The rows of the gateways for MQTT and AMQP; see [`raftmq_protocol::gateway`].
+//!
+//! Invariant: a row is what the last entry has set. Only the gateway decodes it, so a gateway that is switched off
+//! loses nothing.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raftmq_protocol::gateway::{self, Gateway};
+
+use super::State;
+use super::snapshot::Key;
+
+/// About how much memory a row takes beside its key and value, here and in its gateway.
+const ROW_OVERHEAD_BYTES: usize = 256;
+
+/// See [`super::Kind::ChangeRows`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ChangeRows {
+    /// The number of the gateway.
+    #[prost(uint32, tag = "1")]
+    pub gateway: u32,
+    /// The rows that change.
+    #[prost(message, repeated, tag = "2")]
+    pub rows: Vec<Row>,
+}
+
+/// A row that changes.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Row {
+    /// Its key.
+    #[prost(string, tag = "1")]
+    pub key: String,
+    /// Its value from now on; none to remove it.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: Option<Bytes>,
+}
+
+/// The rows of one gateway.
+#[derive(Debug, Clone, Default)]
+pub struct Rows {
+    by_key: BTreeMap<Arc<str>, Bytes>,
+    bytes: usize,
+}
+
+impl Rows {
+    /// The value of a row.
+    pub fn get(&self, key: &str) -> Option<&Bytes> {
+        self.by_key.get(key)
+    }
+
+    /// The rows whose keys begin with a text, in the order of the keys.
+    pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a Bytes)> {
+        let from = self.by_key.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        from.take_while(move |(key, _)| key.starts_with(prefix))
+    }
+
+    /// About how much memory they take. Zero if there are none.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The value is copied, so that a row does not keep a whole entry in memory.
+    pub(super) fn set(&mut self, key: &Arc<str>, value: Option<&[u8]>) {
+        let weight = |value: &[u8]| key.len() + value.len() + ROW_OVERHEAD_BYTES;
+        let before = match value {
+            Some(value) => self.by_key.insert(Arc::clone(key), Bytes::copy_from_slice(value)),
+            None => self.by_key.remove(key),
+        };
+        self.bytes = self.bytes + value.map_or(0, weight) - before.as_deref().map_or(0, weight);
+    }
+}
+
+impl State {
+    /// The rows of a gateway.
+    pub fn rows(&self, gateway: Gateway) -> &Rows {
+        &self.gateways[gateway as usize]
+    }
+
+    /// Whether any gateway has stored anything.
+    pub fn has_rows(&self) -> bool {
+        self.gateways.iter().any(|rows| rows.bytes > 0)
+    }
+
+    /// The gateways' queues that keep their messages from retention, each with the offset of the oldest such message.
+    pub fn held_queues(&self) -> Vec<(String, i64)> {
+        let of_gateway = |gateway: Gateway| {
+            self.rows(gateway).below(gateway::QUEUE_ROWS).filter_map(move |(key, row)| {
+                let name = gateway.queue(key[gateway::QUEUE_ROWS.len()..].parse().ok()?);
+                let offset = gateway::held_offset(row)?;
+                (offset < self.light_queues.next_offset(&name)).then_some((name, offset))
+            })
+        };
+        Gateway::ALL.into_iter().flat_map(of_gateway).collect()
+    }
+
+    /// Whether a gateway uses this light queue. Its offsets then have to go on, however long it is idle.
+    pub(crate) fn is_in_use(&self, queue: &str) -> bool {
+        gateway::queue_of(queue)
+            .is_some_and(|(gateway, id)| self.rows(gateway).get(&gateway::queue_key(id)).is_some())
+    }
+
+    pub(super) fn change_rows(&mut self, change: &ChangeRows) {
+        let Some(&gateway) = Gateway::ALL.get(change.gateway as usize) else { return };
+        for Row { key, value } in &change.rows {
+            let key = Arc::from(key.as_str());
+            self.gateways[gateway as usize].set(&key, value.as_deref());
+            self.changed.insert(Key::Row(gateway, key));
+        }
+    }
+
+    pub(super) fn row_keys(&self) -> impl Iterator<Item = Key> + '_ {
+        Gateway::ALL.into_iter().flat_map(|gateway| {
+            self.rows(gateway).by_key.keys().map(move |key| Key::Row(gateway, Arc::clone(key)))
+        })
+    }
+}
