@@ -68,6 +68,7 @@ pub use disks::GroupDisks;
 pub use handle::{PeerState, PeerStatus, ReplicaHandle, ReplicaStatus, Role};
 pub use member::MemberName;
 pub use options::{FlushMode, Listen, ReplicaOptions, ScrubPace, StartError, handover_limit};
+pub use owner::linger;
 pub use repair::{MendedLog, mend_log, open_log};
 pub use stats::ReplicaFigures;
 

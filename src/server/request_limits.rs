@@ -75,6 +75,7 @@ pub fn check(command: &RemotingCommand) -> Result<(), OverLimit> {
         | request::SEND_REPLY_MESSAGE
         | request::SEND_REPLY_MESSAGE_V2
         | request::STORE_COPIES
+        | request::RELAY_CONNECTION
         | request::CHECK_TRANSACTION_STATE
         | request::CHECK_ACCESS => return Ok(()),
         // A compressed one is decoded as it is inflated.

@@ -40,7 +40,7 @@ impl Admission {
     }
 
     /// Returns the connection if there is room for one more beside `connections`.
-    pub(super) fn admit(
+    pub fn admit(
         &self,
         stream: TcpStream,
         connections: usize,
@@ -68,7 +68,7 @@ impl Admission {
     }
 
     /// Records that the system could not accept a connection.
-    pub(super) fn cannot_accept(&self, error: &std::io::Error) {
+    pub fn cannot_accept(&self, error: &std::io::Error) {
         if self.is_to_be_told() {
             tracing::warn!(%error, "connections cannot be accepted for now");
         }

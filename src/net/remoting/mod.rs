@@ -26,6 +26,7 @@ mod socket;
 #[cfg(test)]
 mod tests;
 
+pub use address_limit::AddressLimit;
 pub use admission::Admission;
 pub use client::{ClientOptions, RemotingClient, RequestTemplate, Security};
 pub use command::{Language, RemotingCommand, SerializeType};
@@ -36,9 +37,7 @@ pub use frame::{FrameError, FrameLimits};
 pub use responder::Responder;
 pub use server::{RemotingServer, ServerOptions, ServerSecurity};
 pub use shortcut::Shortcut;
-// The front end and the load generator use these, which a simulation does not have.
-#[cfg(not(madsim))]
-pub use address_limit::AddressLimit;
+// The load generator uses it, which a simulation does not have.
 #[cfg(not(madsim))]
 pub use socket::connect;
 pub use socket::listen_if_free;

@@ -26,7 +26,7 @@ const DISTRUST_MAX: u32 = 4_096;
 
 /// What a leader does with the proposals that wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Choice {
+pub enum Choice {
     /// It makes an entry now.
     Propose,
     /// It lets other tasks read their connections first.
@@ -39,7 +39,7 @@ pub(super) enum Choice {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Linger {
+pub struct Linger {
     /// The proposals that were in flight or waiting at the last commit.
     callers: usize,
     /// Until when they may come back; none if they are not waited for.

@@ -17,7 +17,7 @@ mod fetch;
 mod hint;
 mod history;
 mod lead;
-mod linger;
+pub mod linger;
 mod members;
 mod memory;
 mod older_copy;

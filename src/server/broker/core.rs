@@ -31,6 +31,7 @@ use super::consume::Consuming;
 use super::current_accounts::CurrentAccounts;
 use super::disk::LogDisk;
 use super::drain::Drain;
+use super::gateways::Gateways;
 use super::lead::agreement::Agreement;
 use super::lead::kept_topics::KeptTopics;
 use super::lead::registrar::Registrar;
@@ -88,6 +89,8 @@ pub struct Core {
     pub clients: ClientManager,
     /// The clients of front ends for other protocols.
     pub front_ends: FrontEnds,
+    /// The gateways for MQTT and AMQP.
+    pub gateways: Arc<Gateways>,
     /// The client lists of large groups, while other members are asked for them too.
     pub known_lists: KnownLists,
     /// Counts the clients that were refused because of a limit on connections or open files.

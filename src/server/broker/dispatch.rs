@@ -27,8 +27,8 @@ use super::core::Core;
 use super::fields::{body, header};
 use super::forward::lead_or_forward;
 use super::{
-    aliases, audit, auth, clients, consume, current_accounts, follower_read, lead, long_names,
-    operate, produce, repair_wait, static_topics, stats,
+    aliases, audit, auth, clients, consume, current_accounts, follower_read, gateways, lead,
+    long_names, operate, produce, repair_wait, static_topics, stats,
 };
 
 /// Handles the requests of clients, tools and other members to one broker.
@@ -94,6 +94,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         (request::UPDATE_CONSUMER_OFFSET, _) => consume::offsets::commit(core, request),
         (request::HEART_BEAT, _) => clients::heartbeat::heartbeat(core, request, &admitted.caller),
         (request::TELL_FRONT_END_CLIENTS, _) => clients::heartbeat::front_end(core, request),
+        (request::RELAY_CONNECTION, _) => gateways::relay::handle(core, request),
         (_, Some(duty)) => spawn(core, request, duty, admitted.asker(core, code)),
         (_, None) => {
             let remark = format!(" request type {code} not supported");
@@ -106,6 +107,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
 fn forget(core: &Arc<Core>, connection: &Connection) {
     let departures = core.clients.connection_closed(connection.id());
     core.front_ends.connection_closed(connection.id());
+    core.gateways.connection_closed(connection.id());
     core.drain.connection_closed(connection.id());
     consume::queue_locks::left(core, departures, true);
     core.consuming.long_polling.connection_closed(connection.id());

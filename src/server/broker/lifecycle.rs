@@ -53,7 +53,7 @@ use super::secured::Secured;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
-use super::{aliases, auth, disk_reserve, storage};
+use super::{aliases, auth, disk_reserve, gateways, storage};
 use crate::config::{BrokerConfig, BrokerSettings, Extras};
 
 #[cfg(not(madsim))]
@@ -202,10 +202,12 @@ impl Broker {
             long_polling: long_polling.clone(),
             waiting_pops: waiting_pops.clone(),
             lite: lite.clone(),
+            gateways: Arc::default(),
             registrar: registrar.clone(),
         };
         let open::Store { mut log, group, storage, key_file } =
             open::open(host, &settings, &effects, &mut options, distrust).await?;
+        let gateway_ports = gateways::listen(&settings, secured.clients.clone()).await?;
         let BrokerSettings { config, extras } = settings;
         let root = &config.store_path_root_dir;
         // Removed entries are deleted before anything else is written, because the disk may be full.
@@ -257,6 +259,7 @@ impl Broker {
             status,
             clients: ClientManager::new(true),
             front_ends: FrontEnds::default(),
+            gateways: effects.gateways,
             known_lists: KnownLists::default(),
             admission: server.admission(),
             producing: Producing::new(address),
@@ -314,6 +317,7 @@ impl Broker {
             )),
         ]);
         tasks.extend(storage::start(&core, archived, key_file));
+        tasks.extend(gateway_ports.serve(&core));
         if core.guard.authenticates() {
             tasks.push(tokio::spawn(current_accounts::confirm(core.clone())));
         }

@@ -9,6 +9,7 @@
 //! | [`produce`] | sends, messages that consumers send back, delay levels |
 //! | [`consume`] | pulls, long polling, offsets and their commits, queue locks |
 //! | [`clients`] | the connected clients, and notices to consumers that their group changed |
+//! | [`gateways`] | the ports for MQTT and AMQP, and their machines on the leader |
 //! | [`lead`] | duties that no request triggers, mostly those of a leader |
 //! | [`operate`] | requests of operators |
 //! | [`static_topics`] | logical queues, which move between groups |
@@ -35,6 +36,7 @@ mod error;
 mod fields;
 mod follower_read;
 mod forward;
+mod gateways;
 mod static_topics;
 mod stats;
 mod storage;

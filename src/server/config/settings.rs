@@ -66,6 +66,25 @@ settings! {
             "A message that deletes a key stays at least so long, so that consumers learn of it.";
     }
 
+    "MQTT and AMQP" => {
+        mqtt_port: u16 = "mqttPort", "0", "", Any,
+            "The port for MQTT 3.1.1 and 5 over TCP, TLS and WebSocket, usually 1883; 0 for none. \
+             Give all members of one broker group a port.";
+        mqtt_anonymous_user: String = "mqttAnonymousUser", "", "", Any,
+            "With accounts, clients of MQTT that name no user have the rights of this one. Without \
+             it they are refused. The leader's counts.";
+        mqtt_keep_alive_max_s: u16 = "mqttKeepAliveMax", "0", "s", Any,
+            "Clients of MQTT 5 get no longer keep-alive; 0 for no limit. The leader's counts.";
+        amqp_port: u16 = "amqpPort", "0", "", Any,
+            "The port for AMQP 0-9-1 over TCP and TLS, usually 5672; 0 for none. Give all members \
+             of one broker group a port.";
+        amqp_virtual_hosts: String = "amqpVirtualHosts", "/", "", Any,
+            "The virtual hosts that clients may open, with semicolons between. The leader's counts.";
+        gateway_state_bytes_max: usize = "gatewayStateBytesMax", "268435456", "bytes", Between(0, i64::MAX),
+            "Memory for the sessions, subscriptions and retained messages of MQTT, and as much for \
+             the exchanges, queues and bindings of AMQP. Above it, new ones are refused.";
+    }
+
     "Several disks" => {
         store_path_commit_log: Paths = "storePathCommitLog", "", "", Any,
             "Directories for new segments, with commas between; each segment goes to the emptiest. \

@@ -25,6 +25,7 @@ use crate::broker::consume::pop::lite::subscriptions::LiteSubscriptions;
 use crate::broker::consume::pop::waiting::WaitingPops;
 use crate::broker::consume::stuck;
 use crate::broker::core::Core;
+use crate::broker::gateways::{self, Gateways};
 
 /// A waiting pull may exceed its deadline by this time.
 const SWEEP_PERIOD: Duration = Duration::from_millis(50);
@@ -40,6 +41,8 @@ pub struct Effects {
     pub waiting_pops: Arc<WaitingPops>,
     /// The clients that wait for messages of lite topics.
     pub lite: Arc<LiteSubscriptions>,
+    /// The gateways for MQTT and AMQP.
+    pub gateways: Arc<Gateways>,
     /// Registers the topics with the name servers.
     pub registrar: Arc<Registrar>,
 }
@@ -50,6 +53,7 @@ impl EffectsSink for Effects {
             self.long_polling.arrived(&arrival.topic, arrival.queue_id, arrival.max_offset);
             self.waiting_pops.arrived(&arrival.topic, arrival.queue_id);
             self.lite.arrived(&arrival.topic);
+            self.gateways.arrived(&arrival.topic);
         }
     }
 
@@ -142,7 +146,9 @@ pub async fn follow_role(core: Arc<Core>) {
                 tokio::spawn(after_quiet(core.clone(), term, revival::revive));
                 tokio::spawn(after_quiet(core.clone(), term, timers::deliver));
                 tokio::spawn(after_quiet(core.clone(), term, transactions::check));
+                gateways::lead(&core, term);
             }
+            core.gateways.role_changed();
             before = now;
         }
         tokio::select! {

@@ -14,7 +14,7 @@
 //! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
 //!   it applies the entry.
 //! - No waiting message is removed, however full the disk is. Timers and half messages are stored again first. Delayed
-//!   messages and messages in flight keep their segment until they have left it.
+//!   messages, messages in flight and those in queues of AMQP keep their segment until they have left it.
 //! - Messages that their topic keeps for longer are [carried](kept_topics) first.
 
 mod tiered;
@@ -231,15 +231,19 @@ async fn poll<D: Disk>(
     let before =
         |first: Option<Position>, end| first.map_or(end, |at| log.segment_start(at).min(end));
     let without_delayed = before(waiting::first_delayed(core), choice.position);
-    let position = before(waiting::first_in_flight(core), without_delayed);
+    let without_queued = before(waiting::first_queued(core), without_delayed);
+    let position = before(waiting::first_in_flight(core), without_queued);
     core.disk.note_retention_waits(position < choice.position);
     let is_forced = fullest.used_percent >= forced_percent(core);
-    let leaving_below = if is_forced { without_delayed } else { Position(0) };
+    let leaving_below = if is_forced { without_queued } else { Position(0) };
     core.disk.note_leaving_below(leaving_below);
     if position <= core.view.min_position() {
-        let kind = match position < without_delayed {
-            true => "popped messages are in flight there: acknowledge them sooner",
-            false => "delayed messages wait there: shorten messageDelayLevel",
+        let kind = if position < without_queued {
+            "popped messages are in flight there: acknowledge them sooner"
+        } else if without_queued < without_delayed {
+            "a queue of AMQP has messages there: consume or purge it (see gatewayStatus)"
+        } else {
+            "delayed messages wait there: shorten messageDelayLevel"
         };
         if throttle.is_due(kind.to_owned()) {
             tracing::warn!(

@@ -58,6 +58,7 @@ impl Broker {
             grpc.shutdown().await;
         }
         core.stopping.send_replace(true);
+        core.gateways.role_changed();
         core.consuming.release_waiting();
         if registrations > 0 {
             // These tasks end first, so that no registration follows the unregistration.

@@ -7,12 +7,12 @@
 
 use std::collections::BTreeSet;
 
-use raftmq_engine::state::{Kind, SetRetired, level};
+use raftmq_engine::state::{Kind, SetRetired, State, level};
 use raftmq_net::remoting::{FieldError, RemotingCommand};
 use raftmq_protocol::code::response;
-use raftmq_protocol::names;
 use raftmq_protocol::remains::{LISTED_MAX, Remains};
 use raftmq_protocol::topic::permission;
+use raftmq_protocol::{gateway, names};
 
 use crate::broker::answer::{Failure, Outcome, success, success_json};
 use crate::broker::consume::backlog::{self, Progress};
@@ -113,6 +113,14 @@ fn count(core: &Core) -> Result<Remains, Failure> {
                 remains.unconsumed_by.push((group.to_string(), topic, lag));
             }
             read.insert(topic);
+        }
+    }
+    // Each such queue has a message at least. Later ones may be settled.
+    for (queue, first) in view.with_state(State::held_queues) {
+        let lag = view.with_state(|state| state.light_queues().next_offset(&queue)) - first;
+        remains.unconsumed += lag;
+        if remains.unconsumed_by.len() < LISTED_MAX {
+            remains.unconsumed_by.push((queue, gateway::AMQP_TOPIC.to_owned(), lag));
         }
     }
     for topic in view.topics().0 {

@@ -1,11 +1,11 @@
 //! Prepares messages that are to enter light queues, see [`light_queue`] and [`lite_topic`].
 
 use bytes::Bytes;
-use raftmq_engine::state::level;
+use raftmq_engine::state::{LightQueues, State, level};
 use raftmq_protocol::code::response;
 use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH, LITE_TOPIC};
 use raftmq_protocol::topic::TopicConfig;
-use raftmq_protocol::{light_queue, lite_topic};
+use raftmq_protocol::{gateway, light_queue, lite_topic};
 
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
@@ -23,6 +23,7 @@ pub fn prepare(
     message: &mut Bytes,
 ) -> Result<(), Failure> {
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
+    check_room_for_routes(core, message).map_err(illegal)?;
     let lite = config.has_lite_topics().then(|| properties::get(message, LITE_TOPIC)).flatten();
     let (what, needed, code) = match lite {
         Some(name) => {
@@ -48,9 +49,11 @@ pub fn prepare(
     }
     feature_level::require(core.view.level(), needed, &format!("a message with {what}"))?;
     let queues_max = core.config.max_lmq_consume_queue_num;
+    let is_new =
+        |known: &LightQueues, queue| known.get(queue).is_none() && !gateway::is_queue(queue);
     let is_one_too_many = core.view.with_state(|state| {
         let known = state.light_queues();
-        known.count() >= queues_max && queues.any(|queue| known.get(queue).is_none())
+        known.count() >= queues_max && queues.any(|queue| is_new(known, queue))
     });
     if is_one_too_many {
         let remark = format!(
@@ -58,6 +61,22 @@ pub fn prepare(
              maxLmqConsumeQueueNum: raise it, or wait until old messages are removed"
         );
         return Err(Failure::new(code, remark));
+    }
+    Ok(())
+}
+
+/// Checks that a message for clients of MQTT or AMQP has room for the names of their queues.
+fn check_room_for_routes(core: &Core, message: &[u8]) -> Result<(), String> {
+    let bytes_max = gateway::PROPERTIES_BYTES_MAX;
+    // The offset in a light queue takes less than four times its name.
+    if 5 * message.len() <= bytes_max || properties::get(message, gateway::ORIGIN_TOPIC).is_none() {
+        return Ok(());
+    }
+    let named = properties::get(message, INNER_MULTI_DISPATCH).unwrap_or_default();
+    if message.len() + 4 * named.len() > bytes_max && core.view.with_state(State::has_rows) {
+        return Err(format!(
+            "a message with originMqttTopic has at most {bytes_max} bytes of properties"
+        ));
     }
     Ok(())
 }

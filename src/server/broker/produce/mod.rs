@@ -24,7 +24,7 @@ use tokio::time::Instant;
 /// The shared parts for storing messages only.
 pub struct Producing {
     /// Creates unique keys for messages that arrive without one.
-    unique_ids: UniqueIdGenerator,
+    pub unique_ids: UniqueIdGenerator,
     /// The next queue for a delayed message whose destination may be any queue. The queue is chosen before the
     /// message waits.
     queue_turn: AtomicU32,

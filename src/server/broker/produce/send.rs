@@ -589,7 +589,7 @@ fn batch_messages(core: &Core, sending: &Sending<'_>) -> Result<(Messages, Featu
     Ok((messages, Features { has_own, ..Features::default() }))
 }
 
-pub(super) fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
+pub fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
     let bytes_max = core.config.max_message_size;
     if bytes > bytes_max {
         let remark =

@@ -6,6 +6,7 @@
 //! count this three times.
 
 mod archive;
+mod gateways;
 mod pipelines;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +51,7 @@ pub fn page(core: &Core) -> String {
     peers(core, &own, &mut page);
     dedup(core, &own, &mut page);
     pipelines::write(core, &own, &mut page);
+    gateways::write(core, &own, &mut page);
     work(core, &own, &mut page);
     archive::write(core, &own, &mut page);
     page.finish()

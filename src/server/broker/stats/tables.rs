@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use raftmq_protocol::body::ClientConnection;
+use raftmq_protocol::gateway::report;
 use raftmq_protocol::{names, version};
 use serde::Serialize;
 
@@ -26,6 +27,7 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
         "GROUP_TABLE" => success_json(&groups(core)),
         "CLIENT_TABLE" => success_json(&clients(core)),
         "POP_TABLE" => success_json(&popped(core)),
+        report::TABLE => success_json(&core.gateways.reports()),
         "STUCK_TABLE" => success_json(&stuck(core)),
         "UNREADABLE_TABLE" => success_json(&stored::unreadable(core, key)),
         "TOPIC_SIZE" => topic_size(core, &names::kept_topic(key.to_owned())),

@@ -120,8 +120,8 @@ async fn expire<D: Disk>(core: &Core, log: &LogReader<D>) {
         |end| core.view.stored_ms_from(end, TIME_SEARCH_BYTES).is_some_and(|ms| ms <= oldest_ms);
     let expired = ends.take(SEGMENTS_AT_ONCE).take_while(|end| *end <= local && is_over(*end));
     let Some(position) = expired.last() else { return };
-    let position =
-        waiting::first_in_flight(core).map_or(position, |at| log.segment_start(at).min(position));
+    let held = waiting::first_in_flight(core).into_iter().chain(waiting::first_queued(core));
+    let position = held.map(|at| log.segment_start(at)).fold(position, Position::min);
     if position <= first {
         return;
     }

@@ -1,4 +1,5 @@
-//! Finds the waiting messages that retention cannot store again: delayed messages, and popped messages in flight.
+//! Finds the waiting messages that retention cannot store again: delayed messages, popped messages in flight, and
+//! those in the queues of AMQP.
 //!
 //! Their place in a queue is part of what they wait for. So their segment stays until they have left it.
 //!
@@ -22,6 +23,13 @@ pub fn first_delayed(core: &Core) -> Option<Position> {
         position_from(core, SCHEDULE_TOPIC, queue_id, core.view.schedule_next(queue_id))
     });
     lowest(core, heads)
+}
+
+/// The position of the oldest message that a queue of AMQP has not settled.
+pub fn first_queued(core: &Core) -> Option<Position> {
+    mistake!(RemovesQueued => return None);
+    let held = core.view.with_state(State::held_queues).into_iter();
+    lowest(core, held.map(|(queue, offset)| core.view.position_for_gateway(&queue, offset)))
 }
 
 /// The position of the oldest message in flight.

@@ -1,0 +1,382 @@
+//! Channels: finds the operation for each frame, and opens and closes them.
+//!
+//! Invariant: a method that looks at a queue sees the messages that its connection has published before.
+
+use std::collections::BTreeMap;
+
+use amq_protocol::protocol::{AMQPClass, basic, channel, confirm, exchange, queue, tx};
+use raftmq_gateway::Context;
+
+use crate::consume::{Settling, Unacked};
+use crate::error::{
+    CHANNEL_ERROR, COMMAND_INVALID, Error, NOT_ALLOWED, NOT_FOUND, NOT_IMPLEMENTED,
+    PRECONDITION_FAILED, UNEXPECTED_FRAME,
+};
+use crate::frames::{self, Frame, short};
+use crate::publish::{Incoming, Transaction};
+use crate::{Amqp, Place};
+
+/// When a method is carried out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Done {
+    Now,
+    /// After a step was applied. The connection waits meanwhile.
+    Later,
+}
+
+#[derive(Default)]
+pub struct Channel {
+    /// The server has closed it, and waits for the client's answer.
+    is_closing: bool,
+    /// How many messages were published since confirms were selected.
+    pub confirmed: Option<u64>,
+    pub transaction: Option<Transaction>,
+    /// The message whose frames are arriving.
+    pub incoming: Option<Incoming>,
+    /// The most unacknowledged messages of each consumer that begins from now on; zero for no limit.
+    pub consumer_prefetch: usize,
+    /// The same for the channel as a whole.
+    pub prefetch: usize,
+    /// By tag.
+    pub consumers: BTreeMap<String, u64>,
+    pub unacked: BTreeMap<u64, Unacked>,
+    pub last_delivery_tag: u64,
+    /// The queue that an empty name stands for.
+    pub last_queue: String,
+}
+
+impl Amqp {
+    pub(crate) fn channel(&mut self, place: Place) -> &mut Channel {
+        self.connection(place.connection)
+            .channels
+            .get_mut(&place.channel)
+            .expect("only open channels are named")
+    }
+
+    pub(crate) fn handle_on_channel(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        frame: &Frame,
+    ) -> Result<Done, Error> {
+        let connection = self.connection(place.connection);
+        let (is_applied, state) =
+            (context.is_applied(connection.published_in), connection.channels.get(&place.channel));
+        let method = match (frame, state) {
+            (Frame::Method(method), _) if let AMQPClass::Channel(method) = &**method => {
+                return self.handle_channel(context, place, method).map(|()| Done::Now);
+            }
+            (_, None) => return Err(CHANNEL_ERROR.because("expected 'channel.open'")),
+            (_, Some(Channel { is_closing: true, .. })) | (Frame::Heartbeat, _) => {
+                return Ok(Done::Now);
+            }
+            (Frame::Header(bytes, header), _) => {
+                return self.take_header(context, place, *bytes, header).map(|()| Done::Now);
+            }
+            (Frame::Body(part), _) => {
+                return self.take_body(context, place, part).map(|()| Done::Now);
+            }
+            (_, Some(Channel { incoming: Some(_), .. })) => {
+                return Err(UNEXPECTED_FRAME.because("content was expected"));
+            }
+            (Frame::Method(method), _) => &**method,
+        };
+        let answer = match method {
+            AMQPClass::Queue(
+                queue::AMQPMethod::Declare(_)
+                | queue::AMQPMethod::Purge(_)
+                | queue::AMQPMethod::Delete(_),
+            )
+            | AMQPClass::Basic(basic::AMQPMethod::Get(_))
+                if !is_applied =>
+            {
+                return Ok(Done::Later);
+            }
+            AMQPClass::Basic(basic::AMQPMethod::Get(get)) => return self.get(context, place, get),
+            AMQPClass::Basic(method) => {
+                self.handle_basic(context, place, method)?.map(AMQPClass::Basic)
+            }
+            AMQPClass::Exchange(method) => {
+                self.handle_exchange(context, place, method)?.map(AMQPClass::Exchange)
+            }
+            AMQPClass::Queue(method) => {
+                self.handle_queue(context, place, method)?.map(AMQPClass::Queue)
+            }
+            AMQPClass::Tx(method) => Some(AMQPClass::Tx(self.handle_tx(context, place, method)?)),
+            AMQPClass::Confirm(confirm::AMQPMethod::Select(select)) => {
+                let channel = self.channel(place);
+                if channel.transaction.is_some() {
+                    return Err(
+                        PRECONDITION_FAILED.because("cannot switch from tx to confirm mode")
+                    );
+                }
+                channel.confirmed.get_or_insert(0);
+                (!select.nowait).then_some(AMQPClass::Confirm(confirm::AMQPMethod::SelectOk(
+                    confirm::SelectOk {},
+                )))
+            }
+            AMQPClass::Access(_) => {
+                return Err(NOT_IMPLEMENTED.because("AMQP 0-9-1 has no access.request"));
+            }
+            _ => return Err(unexpected()),
+        };
+        answer.into_iter().for_each(|answer| frames::send(context, place, answer));
+        Ok(Done::Now)
+    }
+
+    fn handle_channel(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        method: &channel::AMQPMethod,
+    ) -> Result<(), Error> {
+        use channel::AMQPMethod as Method;
+        let connection = self.connection(place.connection);
+        let is_closing = connection.channels.get(&place.channel).map(|channel| channel.is_closing);
+        let answer = match (method, is_closing) {
+            (Method::Open(_), None) if place.channel > connection.channels_max => {
+                return Err(
+                    NOT_ALLOWED.because(format!("channel_max is {}", connection.channels_max))
+                );
+            }
+            (Method::Open(_), None) => {
+                connection.channels.insert(place.channel, Channel::default());
+                Method::OpenOk(channel::OpenOk {})
+            }
+            // Both sides have closed the channel at once, and the server's close is still answered.
+            (Method::Close(_), Some(true)) => Method::CloseOk(channel::CloseOk {}),
+            (Method::Close(_), Some(false)) => {
+                self.release_channel(context, place);
+                self.connection(place.connection).channels.remove(&place.channel);
+                Method::CloseOk(channel::CloseOk {})
+            }
+            (Method::CloseOk(_), Some(true) | None) => {
+                connection.channels.remove(&place.channel);
+                return Ok(());
+            }
+            (Method::Open(_), Some(_)) => {
+                return Err(CHANNEL_ERROR.because("second 'channel.open' seen"));
+            }
+            (_, Some(true)) => return Ok(()),
+            (_, None) => return Err(CHANNEL_ERROR.because("expected 'channel.open'")),
+            (Method::Flow(flow), _) if flow.active => {
+                Method::FlowOk(channel::FlowOk { active: true })
+            }
+            // As in RabbitMQ: a prefetch count holds deliveries back.
+            (Method::Flow(_), _) => return Err(NOT_IMPLEMENTED.because("active=false")),
+            _ => return Err(unexpected()),
+        };
+        frames::send(context, place, AMQPClass::Channel(answer));
+        Ok(())
+    }
+
+    fn handle_basic(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        method: &basic::AMQPMethod,
+    ) -> Result<Option<basic::AMQPMethod>, Error> {
+        use basic::AMQPMethod as Method;
+        let refusing = |requeue| if requeue { Settling::Requeue } else { Settling::Reject };
+        match method {
+            Method::Publish(publish) => self.begin_publish(place, publish)?,
+            Method::Ack(ack) => self.acknowledge(
+                context,
+                place,
+                (ack.delivery_tag, ack.multiple),
+                Settling::Accept,
+            )?,
+            Method::Nack(it) => self.acknowledge(
+                context,
+                place,
+                (it.delivery_tag, it.multiple),
+                refusing(it.requeue),
+            )?,
+            Method::Reject(it) => {
+                self.acknowledge(context, place, (it.delivery_tag, false), refusing(it.requeue))?
+            }
+            Method::Consume(consume) => return self.consume(context, place, consume),
+            Method::Cancel(cancel) => return Ok(self.cancel(context, place, cancel)),
+            // Some clients answer the server's cancel.
+            Method::CancelOk(_) => {}
+            Method::Qos(qos) => {
+                let channel = self.channel(place);
+                *(if qos.global {
+                    &mut channel.prefetch
+                } else {
+                    &mut channel.consumer_prefetch
+                }) = qos.prefetch_count.into();
+                self.wake_channel(place);
+                return Ok(Some(Method::QosOk(basic::QosOk {})));
+            }
+            Method::Recover(basic::Recover { requeue })
+            | Method::RecoverAsync(basic::RecoverAsync { requeue }) => {
+                if !requeue {
+                    return Err(NOT_IMPLEMENTED.because("requeue=false"));
+                }
+                for unacked in std::mem::take(&mut self.channel(place).unacked).into_values() {
+                    self.settle(context, place, unacked, Settling::Requeue);
+                }
+                return Ok(matches!(method, Method::Recover(_))
+                    .then_some(Method::RecoverOk(basic::RecoverOk {})));
+            }
+            _ => return Err(unexpected()),
+        }
+        Ok(None)
+    }
+
+    fn handle_exchange(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        method: &exchange::AMQPMethod,
+    ) -> Result<Option<exchange::AMQPMethod>, Error> {
+        use exchange::AMQPMethod as Method;
+        let (nowait, answer) = match method {
+            Method::Declare(it) => {
+                self.declare_exchange(context, place, it)?;
+                (it.nowait, Method::DeclareOk(exchange::DeclareOk {}))
+            }
+            Method::Delete(it) => {
+                self.delete_exchange(context, place, it)?;
+                (it.nowait, Method::DeleteOk(exchange::DeleteOk {}))
+            }
+            Method::Bind(it) => {
+                let row = self.binding_to_exchange(
+                    context,
+                    place,
+                    (&it.source, &it.destination),
+                    &it.routing_key,
+                )?;
+                self.bind(context, place, row, &it.arguments)?;
+                (it.nowait, Method::BindOk(exchange::BindOk {}))
+            }
+            Method::Unbind(it) => {
+                let row = self.binding_to_exchange(
+                    context,
+                    place,
+                    (&it.source, &it.destination),
+                    &it.routing_key,
+                )?;
+                self.unbind(context, &row, &it.arguments);
+                (it.nowait, Method::UnbindOk(exchange::UnbindOk {}))
+            }
+            _ => return Err(unexpected()),
+        };
+        Ok((!nowait).then_some(answer))
+    }
+
+    fn handle_queue(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        method: &queue::AMQPMethod,
+    ) -> Result<Option<queue::AMQPMethod>, Error> {
+        use queue::AMQPMethod as Method;
+        let (nowait, answer) = match method {
+            Method::Declare(it) => {
+                (it.nowait, Method::DeclareOk(self.declare_queue(context, place, it)?))
+            }
+            Method::Purge(it) => {
+                (it.nowait, Method::PurgeOk(self.purge_queue(context, place, it)?))
+            }
+            Method::Delete(it) => {
+                (it.nowait, Method::DeleteOk(self.delete_queue(context, place, it)?))
+            }
+            Method::Bind(it) => {
+                let row = self.binding_to_queue(
+                    context,
+                    place,
+                    (&it.exchange, &it.queue),
+                    &it.routing_key,
+                )?;
+                self.bind(context, place, row, &it.arguments)?;
+                (it.nowait, Method::BindOk(queue::BindOk {}))
+            }
+            Method::Unbind(it) => {
+                match self.binding_to_queue(
+                    context,
+                    place,
+                    (&it.exchange, &it.queue),
+                    &it.routing_key,
+                ) {
+                    Ok(row) => self.unbind(context, &row, &it.arguments),
+                    Err(error) if error.code == NOT_FOUND => {}
+                    Err(error) => return Err(error),
+                }
+                (false, Method::UnbindOk(queue::UnbindOk {}))
+            }
+            _ => return Err(unexpected()),
+        };
+        Ok((!nowait).then_some(answer))
+    }
+
+    fn handle_tx(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        method: &tx::AMQPMethod,
+    ) -> Result<tx::AMQPMethod, Error> {
+        use tx::AMQPMethod as Method;
+        match method {
+            Method::Select(_) if self.channel(place).confirmed.is_some() => {
+                Err(PRECONDITION_FAILED.because("cannot switch from confirm to tx mode"))
+            }
+            Method::Select(_) => {
+                self.channel(place).transaction.get_or_insert_default();
+                Ok(Method::SelectOk(tx::SelectOk {}))
+            }
+            Method::Commit(_) | Method::Rollback(_)
+                if self.channel(place).transaction.is_none() =>
+            {
+                Err(PRECONDITION_FAILED.because("channel is not transactional"))
+            }
+            Method::Commit(_) => {
+                self.commit(context, place).map(|()| Method::CommitOk(tx::CommitOk {}))
+            }
+            Method::Rollback(_) => {
+                self.roll_back(place);
+                Ok(Method::RollbackOk(tx::RollbackOk {}))
+            }
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Tells a client why its channel ends.
+    pub(crate) fn close_channel(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        error: &Error,
+        cause: (u16, u16),
+    ) {
+        self.release_channel(context, place);
+        self.channel(place).is_closing = true;
+        let (reply_code, reply_text, (class_id, method_id)) =
+            (error.code.0, short(&error.text), cause);
+        let close = channel::Close { reply_code, reply_text, class_id, method_id };
+        frames::send(context, place, AMQPClass::Channel(channel::AMQPMethod::Close(close)));
+    }
+
+    /// Ends the consumers of a channel, and returns its deliveries.
+    pub(crate) fn release_channel(&mut self, context: &mut Context, place: Place) {
+        self.roll_back(place);
+        self.take_incoming(place);
+        let Channel { consumers, unacked, .. } = std::mem::take(self.channel(place));
+        unacked
+            .into_values()
+            .for_each(|unacked| self.settle(context, place, unacked, Settling::Requeue));
+        consumers.into_values().for_each(|consumer| self.remove_consumer(context, consumer));
+    }
+
+    /// Has the queues served from which a channel consumes.
+    pub(crate) fn wake_channel(&mut self, place: Place) {
+        for consumer in Vec::from_iter(self.channel(place).consumers.values().copied()) {
+            self.wake(self.consumers[&consumer].queue);
+        }
+    }
+}
+
+fn unexpected() -> Error {
+    COMMAND_INVALID.because("a client does not send this method")
+}

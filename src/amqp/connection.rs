@@ -1,0 +1,357 @@
+//! Connections: the handshake, the frames of channel 0, heartbeats, and the end.
+//!
+//! Invariant: when a connection begins to close, its deliveries are returned and its exclusive queues are deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use amq_protocol::protocol::AMQPClass;
+use amq_protocol::protocol::connection::{
+    AMQPMethod as Method, Close, CloseOk, Open, OpenOk, Start, StartOk, Tune, TuneOk,
+};
+use amq_protocol::types::{AMQPValue, FieldTable};
+use bytes::Bytes;
+use raftmq_gateway::{ConnectionId, Context, Reading, Right, User};
+
+use crate::channel::{Channel, Done};
+use crate::error::{
+    ACCESS_REFUSED, CHANNEL_ERROR, COMMAND_INVALID, CONNECTION_FORCED, Error, NOT_ALLOWED,
+    NOT_IMPLEMENTED, UNEXPECTED_FRAME,
+};
+use crate::frames::{self, FRAME_BYTES_MAX, FRAME_BYTES_MIN, Frame, HEARTBEAT, short};
+use crate::{Amqp, Place, arguments};
+
+const PROTOCOL_HEADER: &[u8; 8] = b"AMQP\x00\x00\x09\x01";
+const CHANNELS_MAX: u16 = 2_047;
+/// The heartbeat that is offered.
+const HEARTBEAT_S: u16 = 60;
+/// How long the handshake may take, and the answer to a close.
+const PATIENCE_MS: i64 = 10_000;
+const CAPABILITIES: [&str; 6] = [
+    "publisher_confirms",
+    "basic.nack",
+    "consumer_cancel_notify",
+    "exchange_exchange_bindings",
+    "authentication_failure_close",
+    "per_consumer_qos",
+];
+
+/// What the server waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    ProtocolHeader,
+    StartOk,
+    TuneOk,
+    Open,
+    Anything,
+    /// Or the end of the socket, if the client has closed.
+    CloseOk,
+}
+
+pub struct Connection {
+    pub stage: Stage,
+    /// When the handshake began, or the close.
+    since_ms: i64,
+    pub user: User,
+    /// What the client calls the connection.
+    pub name: String,
+    pub virtual_host: String,
+    pub frame_bytes_max: usize,
+    pub channels_max: u16,
+    heartbeat_s: u16,
+    /// Whether the client understands that the server cancels a consumer.
+    pub takes_cancels: bool,
+    pub channels: BTreeMap<u16, Channel>,
+    /// Its exclusive queues.
+    pub queues: BTreeSet<u64>,
+    /// The last step to which it has added a message.
+    pub published_in: u64,
+    /// A method that is carried out when a step is applied, with its channel.
+    waiting: Option<(u16, Box<AMQPClass>)>,
+    /// The bytes of unfinished messages and transactions.
+    pub held_bytes: usize,
+}
+
+impl Connection {
+    pub fn new(context: &Context, id: ConnectionId) -> Connection {
+        let address = context.connections.peer(id).map(|peer| peer.to_string()).unwrap_or_default();
+        Connection {
+            stage: Stage::ProtocolHeader,
+            since_ms: context.connections.elapsed_ms(),
+            user: User::vouched("", &address),
+            name: String::new(),
+            virtual_host: String::new(),
+            frame_bytes_max: FRAME_BYTES_MAX,
+            channels_max: CHANNELS_MAX,
+            heartbeat_s: 0,
+            takes_cancels: false,
+            channels: BTreeMap::new(),
+            queues: BTreeSet::new(),
+            published_in: 0,
+            waiting: None,
+            held_bytes: 0,
+        }
+    }
+
+    fn sign_in(&mut self, context: &Context, start: &StartOk) -> Result<Method, Error> {
+        let told = start.client_properties.inner();
+        let name =
+            ["connection_name", "product"].iter().find_map(|it| arguments::text(told.get(*it)?));
+        self.name = short(name.unwrap_or_default()).into();
+        let capabilities = told.get("capabilities").and_then(AMQPValue::as_field_table);
+        let cancels = capabilities.and_then(|it| it.inner().get("consumer_cancel_notify"));
+        self.takes_cancels = cancels == Some(&AMQPValue::Boolean(true));
+        let mut parts = start.response.as_bytes().splitn(3, |byte| *byte == 0).skip(1);
+        let (Some(Ok(name)), Some(password), "PLAIN") =
+            (parts.next().map(str::from_utf8), parts.next(), start.mechanism.as_str())
+        else {
+            return Err(ACCESS_REFUSED.because("sign in with the mechanism PLAIN"));
+        };
+        if context.host.has_accounts() {
+            (self.user.name, self.user.password) =
+                (name.to_owned(), Some(Bytes::copy_from_slice(password)));
+        }
+        if let Err(reason) = context.host.check(&self.user, Right::SignIn) {
+            context.host.note_denied(&self.user, &reason);
+            // The text does not tell which users exist.
+            return Err(ACCESS_REFUSED.because("the user name or the password is wrong"));
+        }
+        self.stage = Stage::TuneOk;
+        let frame_max = FRAME_BYTES_MAX as u32;
+        Ok(Method::Tune(Tune { channel_max: CHANNELS_MAX, frame_max, heartbeat: HEARTBEAT_S }))
+    }
+
+    fn tune(&mut self, tune: &TuneOk) -> Result<(), Error> {
+        let frame_bytes_max =
+            Some(tune.frame_max as usize).filter(|it| *it > 0).unwrap_or(FRAME_BYTES_MAX);
+        if !(FRAME_BYTES_MIN..=FRAME_BYTES_MAX).contains(&frame_bytes_max) {
+            let reason = format!("frame_max is between {FRAME_BYTES_MIN} and {FRAME_BYTES_MAX}");
+            return Err(NOT_ALLOWED.because(reason));
+        }
+        self.channels_max =
+            if tune.channel_max > 0 { tune.channel_max.min(CHANNELS_MAX) } else { CHANNELS_MAX };
+        (self.frame_bytes_max, self.heartbeat_s, self.stage) =
+            (frame_bytes_max, tune.heartbeat, Stage::Open);
+        Ok(())
+    }
+}
+
+fn send(context: &mut Context, connection: ConnectionId, method: Method) {
+    frames::send(context, Place { connection, channel: 0 }, AMQPClass::Connection(method));
+}
+
+fn start() -> Method {
+    let table = |pairs: &[(&str, AMQPValue)]| {
+        FieldTable::from(BTreeMap::from_iter(
+            pairs.iter().map(|(name, value)| (short(name), value.clone())),
+        ))
+    };
+    let server_properties = table(&[
+        ("product", AMQPValue::LongString("raftmq".into())),
+        ("version", AMQPValue::LongString(env!("CARGO_PKG_VERSION").into())),
+        ("capabilities", table(&CAPABILITIES.map(|name| (name, true.into()))).into()),
+    ]);
+    let (mechanisms, locales) = ("PLAIN".into(), "en_US".into());
+    Method::Start(Start {
+        version_major: 0,
+        version_minor: 9,
+        server_properties,
+        mechanisms,
+        locales,
+    })
+}
+
+impl Amqp {
+    pub(crate) fn connection(&mut self, id: ConnectionId) -> &mut Connection {
+        self.connections.get_mut(&id).expect("only open connections are named")
+    }
+
+    pub(crate) fn read_frame(&mut self, context: &mut Context, id: ConnectionId) -> Reading {
+        let Some((connection, input)) =
+            self.connections.get_mut(&id).zip(context.connections.input(id))
+        else {
+            return Reading::Incomplete(0);
+        };
+        let decoded = match connection.waiting.take() {
+            Some((channel, method)) => Ok(Some((channel, Frame::Method(method)))),
+            None if connection.stage == Stage::ProtocolHeader => return self.greet(context, id),
+            None => frames::decode(input, connection.frame_bytes_max),
+        };
+        let (channel, frame) = match decoded {
+            Ok(Some(decoded)) => decoded,
+            Ok(None) => return Reading::Incomplete(connection.held_bytes),
+            Err(error) => {
+                // The next frame cannot be found, so no answer is awaited.
+                self.close_connection(context, id, &error, (0, 0));
+                self.end_connection(context, id);
+                return Reading::Handled;
+            }
+        };
+        let place = Place { connection: id, channel };
+        let cause = match &frame {
+            Frame::Method(method) => (method.get_amqp_class_id(), method.get_amqp_method_id()),
+            // Content follows basic.publish.
+            _ => (60, 40),
+        };
+        match (self.handle(context, place, &frame), frame) {
+            (Ok(Done::Later), Frame::Method(method)) => {
+                self.connection(id).waiting = Some((channel, method));
+                return Reading::Waits;
+            }
+            (Ok(_), _) => {}
+            (Err(error), _) if error.is_hard() || channel == 0 => {
+                self.close_connection(context, id, &error, cause)
+            }
+            (Err(error), _) => self.close_channel(context, place, &error, cause),
+        }
+        Reading::Handled
+    }
+
+    fn greet(&mut self, context: &mut Context, id: ConnectionId) -> Reading {
+        let input =
+            context.connections.input(id).filter(|input| input.len() >= PROTOCOL_HEADER.len());
+        let Some(header) = input.map(|input| input.split_to(PROTOCOL_HEADER.len())) else {
+            return Reading::Incomplete(0);
+        };
+        if header[..] == *PROTOCOL_HEADER {
+            self.connection(id).stage = Stage::StartOk;
+            send(context, id, start());
+        } else {
+            context.connections.write(id, |output| output.extend_from_slice(PROTOCOL_HEADER));
+            self.end_connection(context, id);
+        }
+        Reading::Handled
+    }
+
+    fn handle(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        frame: &Frame,
+    ) -> Result<Done, Error> {
+        let (id, stage) = (place.connection, self.connection(place.connection).stage);
+        let method = match frame {
+            Frame::Heartbeat => return Ok(Done::Now),
+            Frame::Method(method) if place.channel == 0 => match &**method {
+                AMQPClass::Connection(method) => method,
+                _ if stage == Stage::CloseOk => return Ok(Done::Now),
+                _ => {
+                    return Err(
+                        CHANNEL_ERROR.because("channel 0 takes only methods of the connection")
+                    );
+                }
+            },
+            _ if stage == Stage::CloseOk => return Ok(Done::Now),
+            _ if stage == Stage::Anything && place.channel > 0 => {
+                return self.handle_on_channel(context, place, frame);
+            }
+            _ => return Err(UNEXPECTED_FRAME.because("a method of the connection was expected")),
+        };
+        match (stage, method) {
+            (Stage::StartOk, Method::StartOk(start)) => {
+                let tune = self.connection(id).sign_in(context, start)?;
+                send(context, id, tune);
+            }
+            (Stage::TuneOk, Method::TuneOk(tune)) => self.connection(id).tune(tune)?,
+            (Stage::Open, Method::Open(open)) => self.open_host(context, id, open)?,
+            (_, Method::Close(_)) => {
+                // The client closes the socket. If the server did, clients could report that as a failure.
+                self.begin_close(context, id);
+                send(context, id, Method::CloseOk(CloseOk {}));
+            }
+            (Stage::CloseOk, Method::CloseOk(_)) => self.end_connection(context, id),
+            (Stage::CloseOk, _) => {}
+            (_, Method::UpdateSecret(_)) => {
+                return Err(NOT_IMPLEMENTED.because("connect again with the new secret"));
+            }
+            _ => return Err(COMMAND_INVALID.because("this method was not expected now")),
+        }
+        Ok(Done::Now)
+    }
+
+    fn open_host(
+        &mut self,
+        context: &mut Context,
+        id: ConnectionId,
+        open: &Open,
+    ) -> Result<(), Error> {
+        let name = open.virtual_host.as_str();
+        if !self.settings.virtual_hosts.iter().any(|known| known == name) {
+            return Err(
+                NOT_ALLOWED.because(format!("vhost {name} not found: add it to amqpVirtualHosts"))
+            );
+        }
+        self.host_mut(name);
+        let connection = self.connection(id);
+        (connection.virtual_host, connection.stage) = (name.to_owned(), Stage::Anything);
+        send(context, id, Method::OpenOk(OpenOk {}));
+        Ok(())
+    }
+
+    fn begin_close(&mut self, context: &mut Context, id: ConnectionId) {
+        self.release_connection(context, id);
+        let connection = self.connection(id);
+        if std::mem::replace(&mut connection.stage, Stage::CloseOk) != Stage::CloseOk {
+            connection.since_ms = context.connections.elapsed_ms();
+        }
+    }
+
+    /// Tells a client why its connection ends, and waits for its answer.
+    fn close_connection(
+        &mut self,
+        context: &mut Context,
+        id: ConnectionId,
+        error: &Error,
+        cause: (u16, u16),
+    ) {
+        tracing::debug!(peer = ?context.connections.peer(id), ?error, "an AMQP connection is closed");
+        self.begin_close(context, id);
+        let (reply_code, reply_text, (class_id, method_id)) =
+            (error.code.0, short(&error.text), cause);
+        send(context, id, Method::Close(Close { reply_code, reply_text, class_id, method_id }));
+    }
+
+    pub(crate) fn end_connection(&mut self, context: &mut Context, id: ConnectionId) {
+        context.connections.close(id);
+        self.release_connection(context, id);
+        self.connections.remove(&id);
+    }
+
+    fn release_connection(&mut self, context: &mut Context, id: ConnectionId) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let (channels, queues) =
+            (Vec::from_iter(connection.channels.keys().copied()), connection.queues.clone());
+        connection.waiting = None;
+        for channel in channels {
+            self.release_channel(context, Place { connection: id, channel });
+        }
+        self.connection(id).channels.clear();
+        queues.into_iter().for_each(|queue| self.remove_queue(context, queue));
+    }
+
+    /// Sends heartbeats, and ends the connections that are silent for too long or whose accounts are gone.
+    pub(crate) fn sweep(&mut self, context: &mut Context) {
+        let version = context.host.accounts_version();
+        let have_changed = std::mem::replace(&mut self.accounts_version, version) != version;
+        for id in Vec::from_iter(self.connections.keys().copied()) {
+            let connection = &self.connections[&id];
+            let ((unheard_ms, untold_ms), beat_ms) =
+                (context.connections.silence_ms(id), i64::from(connection.heartbeat_s) * 1_000);
+            let is_late = match connection.stage {
+                Stage::Anything => {
+                    beat_ms > 0 && unheard_ms > 2 * beat_ms && connection.waiting.is_none()
+                }
+                _ => context.connections.elapsed_ms() - connection.since_ms > PATIENCE_MS,
+            };
+            let is_checked = have_changed && connection.stage == Stage::Anything;
+            if is_late {
+                self.end_connection(context, id);
+            } else if let Some(Err(reason)) =
+                is_checked.then(|| context.host.check(&connection.user, Right::SignIn))
+            {
+                self.close_connection(context, id, &CONNECTION_FORCED.because(reason), (0, 0));
+            } else if beat_ms > 0 && untold_ms >= beat_ms / 2 {
+                context.connections.write(id, |output| output.extend_from_slice(&HEARTBEAT));
+            }
+        }
+    }
+}

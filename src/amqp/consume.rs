@@ -1,0 +1,185 @@
+//! Consumers, and what they say of their deliveries.
+//!
+//! Invariant: a delivery that is not settled is listed in exactly one channel, or in that channel's transaction.
+
+use amq_protocol::protocol::AMQPClass;
+use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
+use raftmq_gateway::Context;
+
+use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, NOT_IMPLEMENTED, PRECONDITION_FAILED};
+use crate::frames::{self, short};
+use crate::{Amqp, Place, arguments};
+
+/// The most consumers of one channel.
+const CONSUMERS_MAX: usize = 1_000;
+
+pub struct Consumer {
+    pub place: Place,
+    pub tag: String,
+    pub queue: u64,
+    pub no_ack: bool,
+    is_exclusive: bool,
+    /// The most unacknowledged messages; zero for no limit.
+    pub prefetch: usize,
+    pub unacked: usize,
+}
+
+/// A delivery that is not settled.
+#[derive(Debug, Clone, Copy)]
+pub struct Unacked {
+    pub queue: u64,
+    pub offset: i64,
+    /// Zero if it answered a get.
+    pub consumer: u64,
+}
+
+/// What a client does with a delivery.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Settling {
+    Accept,
+    Requeue,
+    Reject,
+}
+
+impl Amqp {
+    pub(crate) fn consume(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        consume: &basic::Consume,
+    ) -> Result<Option<Method>, Error> {
+        if consume.no_local {
+            return Err(NOT_IMPLEMENTED.because("no_local=true"));
+        }
+        let id = self.queue(context, place, consume.queue.as_str())?;
+        arguments::check_consumer(&consume.arguments)?;
+        let queue = &self.queues[&id];
+        if queue
+            .consumers
+            .front()
+            .is_some_and(|other| consume.exclusive || self.consumers[other].is_exclusive)
+        {
+            return Err(
+                ACCESS_REFUSED.because(format!("queue '{}' in exclusive use", queue.row.name))
+            );
+        }
+        let number = self.last_consumer + 1;
+        let tag = match consume.consumer_tag.as_str() {
+            // A client that recovers its consumers brings the tags of an earlier leader.
+            "" => format!("amq.ctag-{}", context.new_id()),
+            given => given.to_owned(),
+        };
+        let channel = self.channel(place);
+        if channel.consumers.contains_key(&tag) {
+            return Err(NOT_ALLOWED.because(format!("attempt to reuse consumer tag '{tag}'")));
+        }
+        if channel.consumers.len() >= CONSUMERS_MAX {
+            return Err(
+                NOT_ALLOWED.because(format!("a channel has at most {CONSUMERS_MAX} consumers"))
+            );
+        }
+        channel.consumers.insert(tag.clone(), number);
+        let (consumer_tag, prefetch) = (short(&tag), channel.consumer_prefetch);
+        let (no_ack, is_exclusive) = (consume.no_ack, consume.exclusive);
+        self.consumers.insert(
+            number,
+            Consumer { place, tag, queue: id, no_ack, is_exclusive, prefetch, unacked: 0 },
+        );
+        self.last_consumer = number;
+        let queue = self.queues.get_mut(&id).expect("it was found");
+        queue.consumers.push_back(number);
+        if queue.row.is_auto_delete && !std::mem::replace(&mut queue.row.was_consumed, true) {
+            queue.save(context, id);
+        }
+        self.wake(id);
+        Ok((!consume.nowait).then_some(Method::ConsumeOk(basic::ConsumeOk { consumer_tag })))
+    }
+
+    pub(crate) fn cancel(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        cancel: &basic::Cancel,
+    ) -> Option<Method> {
+        if let Some(consumer) = self.channel(place).consumers.remove(cancel.consumer_tag.as_str()) {
+            self.remove_consumer(context, consumer);
+        }
+        (!cancel.nowait).then(|| {
+            Method::CancelOk(basic::CancelOk { consumer_tag: cancel.consumer_tag.clone() })
+        })
+    }
+
+    /// Ends a consumer whose queue is gone.
+    pub(crate) fn cancel_by_server(&mut self, context: &mut Context, id: u64) {
+        let Some(Consumer { place, tag, .. }) = self.consumers.remove(&id) else { return };
+        self.channel(place).consumers.remove(&tag);
+        if self.connection(place.connection).takes_cancels {
+            let cancel = basic::Cancel { consumer_tag: short(&tag), nowait: true };
+            frames::send(context, place, AMQPClass::Basic(Method::Cancel(cancel)));
+        }
+    }
+
+    /// Ends a consumer that its channel no longer lists.
+    pub(crate) fn remove_consumer(&mut self, context: &mut Context, id: u64) {
+        let Some(Consumer { queue: number, .. }) = self.consumers.remove(&id) else { return };
+        let Some(queue) = self.queues.get_mut(&number) else { return };
+        queue.consumers.retain(|other| *other != id);
+        queue.touch(context.host.now_ms());
+        if queue.row.is_auto_delete && queue.consumers.is_empty() {
+            self.remove_queue(context, number);
+        }
+        self.wake(number);
+    }
+
+    /// Takes an ack, a nack or a reject, for one delivery tag or all up to it.
+    pub(crate) fn acknowledge(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        (tag, is_multiple): (u64, bool),
+        how: Settling,
+    ) -> Result<(), Error> {
+        let channel = self.channel(place);
+        let tags = match (tag, is_multiple) {
+            (0, true) => 0..=u64::MAX,
+            _ if !channel.unacked.contains_key(&tag) => {
+                return Err(PRECONDITION_FAILED.because(format!("unknown delivery tag {tag}")));
+            }
+            (_, true) => 0..=tag,
+            (_, false) => tag..=tag,
+        };
+        let named = channel.unacked.extract_if(tags, |_, _| true);
+        if let Some(transaction) = &mut channel.transaction {
+            transaction.settled.extend(named.map(|(tag, unacked)| (tag, (unacked, how))));
+            return Ok(());
+        }
+        for (_, unacked) in Vec::from_iter(named) {
+            self.settle(context, place, unacked, how);
+        }
+        Ok(())
+    }
+
+    /// Ends a delivery that its channel no longer lists.
+    pub(crate) fn settle(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        unacked: Unacked,
+        how: Settling,
+    ) {
+        if let Some(consumer) = self.consumers.get_mut(&unacked.consumer) {
+            consumer.unacked -= 1;
+        }
+        if self.channel(place).prefetch > 0 {
+            self.wake_channel(place);
+        }
+        let Some(queue) = self.changing(context, unacked.queue) else { return };
+        match how {
+            Settling::Requeue => queue.deliveries.give_back(unacked.offset),
+            Settling::Reject if queue.row.rules.dead_letter_exchange.is_some() => {
+                _ = queue.rejected.insert(unacked.offset)
+            }
+            Settling::Accept | Settling::Reject => queue.deliveries.settle(unacked.offset),
+        }
+    }
+}

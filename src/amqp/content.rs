@@ -1,0 +1,155 @@
+//! A message of AMQP as a record.
+//!
+//! Invariant: a consumer gets the content header byte for byte as it was published, unless the server has to change it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use amq_protocol::protocol::basic::AMQPProperties;
+use amq_protocol::types::{AMQPValue, FieldTable, ShortString};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::{Bytes, BytesMut};
+use raftmq_gateway::properties::{complete, spread};
+use raftmq_gateway::{Publication, Stored};
+use raftmq_protocol::gateway::{
+    self, AMQP_EXCHANGE, AMQP_HEADER, AMQP_ROUTING_KEY, COPIES_TOPIC, ORIGIN_TOPIC, QUEUES_MAX,
+};
+use raftmq_protocol::properties::{RETRY_TOPIC, append};
+
+use crate::arguments::{self, TIME_MS_MAX};
+use crate::frames;
+use crate::topology::SHARED_EXCHANGE;
+
+/// The longest properties of a published message. The rest of a record's room is for the headers of dead letters.
+pub const HEADER_BYTES_MAX: usize = 8 << 10;
+/// The longest properties of a dead letter. In base64 they fit a record beside names of any length.
+pub const STORED_HEADER_BYTES_MAX: usize = 11_000;
+const PERSISTENT: u8 = 2;
+
+/// A message.
+#[derive(Debug, Clone)]
+pub struct Content {
+    pub exchange: String,
+    pub routing_key: String,
+    pub properties: AMQPProperties,
+    /// The properties in their encoded form.
+    pub header: Bytes,
+    pub body: Bytes,
+}
+
+impl Content {
+    /// The message in a record. One of another protocol came through `amq.topic`, and has its properties as headers.
+    pub fn of_record(stored: &Stored) -> Content {
+        let text = |name| stored.property(name).unwrap_or_default().to_owned();
+        let header = stored.property(AMQP_HEADER).and_then(|text| STANDARD.decode(text).ok());
+        if let Some((properties, header)) =
+            header.and_then(|it| Some((frames::properties(&it)?, it)))
+        {
+            let (exchange, routing_key) = (text(AMQP_EXCHANGE), text(AMQP_ROUTING_KEY));
+            return Content {
+                exchange,
+                routing_key,
+                properties,
+                header: header.into(),
+                body: stored.payload(),
+            };
+        }
+        let mut headers = FieldTable::default();
+        for (name, value) in stored.users_properties() {
+            if let Ok(name) = ShortString::try_new(name) {
+                headers.insert(name, AMQPValue::LongString(value.into()));
+            }
+        }
+        let properties =
+            AMQPProperties::default().with_headers(headers).with_delivery_mode(PERSISTENT);
+        Content {
+            exchange: SHARED_EXCHANGE.to_owned(),
+            routing_key: frames::short(&gateway::translated(&text(ORIGIN_TOPIC))).into(),
+            header: frames::header(&properties).expect("a table of texts is valid"),
+            properties,
+            body: stored.payload(),
+        }
+    }
+
+    /// A header by its name.
+    pub fn header_named(&self, name: &str) -> Option<&AMQPValue> {
+        self.properties.headers().as_ref()?.inner().get(name)
+    }
+
+    /// The time to live that it names. The error says that it is no such time.
+    pub fn expiration_ms(&self) -> Result<Option<i64>, ()> {
+        let parse = |text: &ShortString| {
+            text.as_str().parse().ok().filter(|it| (0..=TIME_MS_MAX).contains(it))
+        };
+        self.properties.expiration().as_ref().map(|text| parse(text).ok_or(())).transpose()
+    }
+
+    /// The records that bring it into these queues. The first one is stored in `topic`. Further ones are needed for
+    /// many queues, and are copies. None if its names cannot be stored.
+    pub fn records(&self, route: &Route<'_>, queues: &[u64]) -> Option<Vec<Publication>> {
+        let parts = queues.chunks(QUEUES_MAX).chain(queues.is_empty().then_some(queues));
+        let record = |(number, queues): (usize, &[u64])| {
+            let is_copy = route.is_copy || number > 0;
+            let mut own = BytesMut::with_capacity(256 + 2 * self.header.len());
+            append(&mut own, AMQP_EXCHANGE, &self.exchange);
+            append(&mut own, AMQP_ROUTING_KEY, &self.routing_key);
+            append(&mut own, AMQP_HEADER, &STANDARD.encode(&self.header));
+            match (is_copy, &route.mqtt_topic) {
+                (true, _) => append(&mut own, RETRY_TOPIC, route.topic),
+                (false, Some(topic)) => append(&mut own, ORIGIN_TOPIC, topic),
+                (false, None) => {}
+            }
+            let headers = self.properties.headers().iter().flatten();
+            let texts =
+                headers.filter_map(|(name, value)| Some((name.as_str(), arguments::text(value)?)));
+            let (properties, body) = complete(own, texts, self.body.clone())?;
+            let topic = Arc::from(if is_copy { COPIES_TOPIC } else { route.topic });
+            let (spread, born_host) = (spread(&self.routing_key), route.born_host);
+            Some(Publication {
+                topic,
+                spread,
+                queues: queues.to_vec(),
+                born_host,
+                properties,
+                body,
+            })
+        };
+        parts.enumerate().map(record).collect()
+    }
+}
+
+/// Where a message is stored.
+pub struct Route<'a> {
+    /// The RocketMQ topic to which it belongs.
+    pub topic: &'a str,
+    /// Whether that topic has it already.
+    pub is_copy: bool,
+    /// The topic under which clients of MQTT get it.
+    pub mqtt_topic: Option<String>,
+    pub born_host: SocketAddr,
+}
+
+/// The same properties with other headers, and without an expiration unless it is kept.
+pub fn rebuilt(
+    given: &AMQPProperties,
+    headers: FieldTable,
+    keeps_expiration: bool,
+) -> AMQPProperties {
+    let mut made = AMQPProperties::default().with_headers(headers);
+    macro_rules! copy {
+        ($($get:ident $set:ident),*) => {$(
+            if let Some(value) = given.$get() {
+                made = made.$set(Clone::clone(value));
+            }
+        )*};
+    }
+    copy!(content_type with_content_type, content_encoding with_content_encoding, priority with_priority);
+    copy!(delivery_mode with_delivery_mode, correlation_id with_correlation_id, reply_to with_reply_to);
+    copy!(message_id with_message_id, timestamp with_timestamp, kind with_type, user_id with_user_id);
+    copy!(app_id with_app_id, cluster_id with_cluster_id);
+    if keeps_expiration {
+        copy!(expiration with_expiration);
+    }
+    made
+}

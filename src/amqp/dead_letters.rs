@@ -1,0 +1,189 @@
+//! Messages that expire, are rejected, or leave a queue that is too long. They go to the queue's dead letter exchange.
+//!
+//! Invariant: a message leaves its queue by the step that stores its dead letter. While that cannot be stored, the
+//! message stays.
+
+use std::collections::BTreeMap;
+
+use amq_protocol::types::{AMQPValue, FieldArray, FieldTable, ShortString};
+use raftmq_gateway::{Context, Stored, User};
+use raftmq_protocol::gateway::COPIES_TOPIC;
+use raftmq_protocol::properties::RETRY_TOPIC;
+
+use crate::content::{self, Content, Route, STORED_HEADER_BYTES_MAX};
+use crate::deliver::Stuck;
+use crate::frames::{self, short};
+use crate::{Amqp, arguments, publish};
+
+const DEATHS: &str = "x-death";
+
+/// Why a message leaves its queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Death {
+    Rejected,
+    Expired,
+    Overflow,
+}
+
+impl Death {
+    /// RabbitMQ's word.
+    fn reason(self) -> &'static str {
+        match self {
+            Death::Rejected => "rejected",
+            Death::Expired => "expired",
+            Death::Overflow => "maxlen",
+        }
+    }
+}
+
+type Table = BTreeMap<ShortString, AMQPValue>;
+
+fn text(text: &str) -> AMQPValue {
+    AMQPValue::LongString(text.into())
+}
+
+fn field<'a>(death: &'a Table, name: &str) -> Option<&'a str> {
+    death.get(name).and_then(arguments::text)
+}
+
+/// The message's deaths with this one, the newest first. Those in the same queue for the same reason are counted.
+fn deaths(content: &Content, queue: &str, reason: &str, now_ms: i64) -> Vec<Table> {
+    let earlier = content.header_named(DEATHS).and_then(AMQPValue::as_array).into_iter().flatten();
+    let mut deaths =
+        Vec::from_iter(earlier.filter_map(|it| Some(it.as_field_table()?.inner().clone())));
+    let same = deaths
+        .iter()
+        .position(|it| (field(it, "queue"), field(it, "reason")) == (Some(queue), Some(reason)));
+    let mut death = same.map(|at| deaths.remove(at)).unwrap_or_else(|| {
+        let fields = [
+            ("queue", text(queue)),
+            ("reason", text(reason)),
+            ("exchange", text(&content.exchange)),
+            ("routing-keys", FieldArray::from(vec![text(&content.routing_key)]).into()),
+            ("time", AMQPValue::Timestamp(now_ms.unsigned_abs() / 1_000)),
+        ];
+        let expiration = content
+            .properties
+            .expiration()
+            .as_ref()
+            .map(|it| ("original-expiration", text(it.as_str())));
+        fields.into_iter().chain(expiration).map(|(name, value)| (short(name), value)).collect()
+    });
+    let count = death.get("count").and_then(arguments::integer).unwrap_or(0);
+    death.insert(short("count"), count.saturating_add(1).into());
+    deaths.insert(0, death);
+    deaths
+}
+
+/// Gives a message the headers of a dead letter. The oldest deaths are left out if they have no room.
+fn mark(content: &mut Content, mut deaths: Vec<Table>) -> Option<()> {
+    let mut headers =
+        content.properties.headers().as_ref().map(|it| it.inner().clone()).unwrap_or_default();
+    for name in ["queue", "reason", "exchange"] {
+        let value = deaths.first()?.get(name).cloned().unwrap_or(AMQPValue::Void);
+        headers.entry(short(&format!("x-first-death-{name}"))).or_insert(value);
+    }
+    loop {
+        let list = Vec::from_iter(
+            deaths.iter().map(|death| AMQPValue::from(FieldTable::from(death.clone()))),
+        );
+        headers.insert(short(DEATHS), FieldArray::from(list).into());
+        content.properties = content::rebuilt(&content.properties, headers.clone().into(), false);
+        content.header = frames::header(&content.properties)?;
+        if content.header.len() <= STORED_HEADER_BYTES_MAX {
+            return Some(());
+        }
+        deaths.pop()?;
+    }
+}
+
+impl Amqp {
+    /// Takes the first waiting message out of a queue.
+    pub(crate) fn bury_first(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+        stored: &Stored,
+        death: Death,
+    ) -> Result<(), Stuck> {
+        self.store_dead_letter(context, id, stored, death)?;
+        let deliveries = &mut self.changing(context, id).expect("it is being served").deliveries;
+        deliveries.take(stored.offset);
+        deliveries.settle(stored.offset);
+        Ok(())
+    }
+
+    /// Takes the messages out of a queue that consumers have rejected.
+    pub(crate) fn bury_rejected(&mut self, context: &mut Context, id: u64) -> Result<(), Stuck> {
+        while !context.is_full()
+            && let Some(&offset) = self.queues[&id].rejected.first()
+        {
+            let (_, found) = context.read(id, offset, 1).ok_or(Stuck)?;
+            match found.first().filter(|stored| stored.offset == offset) {
+                Some(stored) => self.store_dead_letter(context, id, stored, Death::Rejected)?,
+                None => context.note_removed(1, &self.queues[&id].row.name),
+            }
+            let queue = self.changing(context, id).expect("it is being served");
+            queue.rejected.remove(&offset);
+            queue.deliveries.settle(offset);
+        }
+        Ok(())
+    }
+
+    fn store_dead_letter(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+        stored: &Stored,
+        death: Death,
+    ) -> Result<(), Stuck> {
+        let row = &self.queues[&id].row;
+        let Some(exchange) = &row.rules.dead_letter_exchange else { return Ok(()) };
+        let mut content = Content::of_record(stored);
+        let deaths = deaths(&content, &row.name, death.reason(), context.host.now_ms());
+        let key = row.rules.dead_letter_key.clone().unwrap_or_else(|| content.routing_key.clone());
+        let mut queues = self.route(
+            (&row.virtual_host, exchange),
+            &[&key],
+            content.properties.headers().as_ref(),
+        );
+        // A message that went round without any consumer's rejection would go round for ever.
+        let unattended =
+            deaths.iter().take_while(|it| field(it, "reason") != Some(Death::Rejected.reason()));
+        let passed = Vec::from_iter(unattended.filter_map(|it| field(it, "queue")));
+        queues.retain(|queue| !passed.contains(&&*self.queues[queue].row.name));
+        if queues.is_empty() {
+            context.warn(&format!(
+                "a dead letter of the AMQP queue {} reaches no queue, and is dropped",
+                row.name
+            ));
+            return Ok(());
+        }
+        if !context.host.takes_copies()
+            || !queues.iter().all(|queue| self.has_room_in(context, *queue))
+        {
+            return Err(Stuck);
+        }
+        (content.exchange, content.routing_key) = (exchange.clone(), key);
+        let first = stored.property(RETRY_TOPIC).filter(|_| stored.topic == COPIES_TOPIC);
+        let born_host = User::vouched("", "").address;
+        let route = Route {
+            topic: first.unwrap_or(&stored.topic),
+            is_copy: true,
+            mqtt_topic: None,
+            born_host,
+        };
+        let records = mark(&mut content, deaths).and_then(|()| content.records(&route, &queues));
+        let Some(records) =
+            records.filter(|it| publish::weight(it) <= context.limits.work_bytes_max)
+        else {
+            context.warn(&format!(
+                "a dead letter of the AMQP queue {} is too large, so the message stays",
+                row.name
+            ));
+            return Err(Stuck);
+        };
+        self.enqueue(context, records);
+        Ok(())
+    }
+}

@@ -1,0 +1,396 @@
+//! Declares, binds, purges and deletes.
+//!
+//! For rights, a queue is the consumer group of its name, and an exchange is the topic that stores its messages.
+//!
+//! Invariant: a method that is refused changes nothing.
+
+use amq_protocol::protocol::{exchange, queue};
+use amq_protocol::types::{FieldTable, ShortString};
+use bytes::Bytes;
+use prost::Message as _;
+use raftmq_gateway::{Context, Deliveries, Right};
+use raftmq_protocol::gateway::{self, QUEUES_MAX};
+
+use crate::error::{
+    ACCESS_REFUSED, COMMAND_INVALID, Error, NOT_FOUND, PRECONDITION_FAILED, RESOURCE_LOCKED,
+    require,
+};
+use crate::frames::{self, short};
+use crate::rows::{self, BindingRow, ExchangeRow, QueueRow};
+use crate::topology::{Exchange, Queue, topic_for};
+use crate::{Amqp, Place, arguments};
+
+/// The most bindings of a group. One step can then remove them all.
+const BINDINGS_MAX: usize = 100_000;
+/// The longest arguments of a binding.
+const ARGUMENTS_BYTES_MAX: usize = 8 << 10;
+const RESERVED_PREFIX: &str = "amq.";
+
+fn may_grow(context: &Context) -> Result<(), Error> {
+    context.host.may_grow().map_err(|reason| PRECONDITION_FAILED.because(reason))
+}
+
+/// Checks the name of what is to be created.
+fn check_new_name(what: &str, name: &str) -> Result<(), Error> {
+    if name.starts_with(RESERVED_PREFIX) {
+        return Err(ACCESS_REFUSED
+            .because(format!("{what} name '{name}' contains reserved prefix 'amq.*'")));
+    }
+    if name.contains(char::is_control) {
+        return Err(
+            PRECONDITION_FAILED.because(format!("{what} name contains a control character"))
+        );
+    }
+    Ok(())
+}
+
+fn not_on_default() -> Error {
+    ACCESS_REFUSED.because("operation not permitted on the default exchange")
+}
+
+/// Refuses a declaration that differs from the first one. Each pair is a name and whether the two agree in it.
+fn check_same(what: &str, name: &str, parts: &[(&str, bool)]) -> Result<(), Error> {
+    let Some((part, _)) = parts.iter().find(|(_, is_same)| !is_same) else { return Ok(()) };
+    Err(PRECONDITION_FAILED.because(format!("inequivalent arg '{part}' for {what} '{name}'")))
+}
+
+/// A count as a method has it.
+pub fn counted(count: u64) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+impl Amqp {
+    pub(crate) fn exchange(&self, place: Place, name: &str) -> Result<&Exchange, Error> {
+        let virtual_host = &self.connections[&place.connection].virtual_host;
+        let found = self.hosts[virtual_host].exchanges.get(name);
+        found.ok_or_else(|| {
+            NOT_FOUND.because(format!("no exchange '{name}' in vhost '{virtual_host}'"))
+        })
+    }
+
+    /// The queue that a method names, if its channel may use it.
+    pub(crate) fn queue(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        name: &str,
+    ) -> Result<u64, Error> {
+        let connection = &self.connections[&place.connection];
+        let name =
+            if name.is_empty() { &connection.channels[&place.channel].last_queue } else { name };
+        let virtual_host = &connection.virtual_host;
+        let missing = NOT_FOUND.because(format!("no queue '{name}' in vhost '{virtual_host}'"));
+        let Some(&id) = self.hosts[virtual_host].queues.get(name) else { return Err(missing) };
+        let queue = &self.queues[&id];
+        if queue.consumers.is_empty() && queue.ends_ms.is_some_and(|it| it <= context.host.now_ms())
+        {
+            self.remove_queue(context, id);
+            return Err(missing);
+        }
+        match queue.owner {
+            Some(owner) if owner == place.connection => {}
+            Some(_) => {
+                let reason = format!("cannot obtain exclusive access to locked queue '{name}'");
+                return Err(RESOURCE_LOCKED.because(reason));
+            }
+            None => require(context, &connection.user, Right::Join(name))?,
+        }
+        Ok(id)
+    }
+
+    pub(crate) fn declare_exchange(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        declare: &exchange::Declare,
+    ) -> Result<(), Error> {
+        let (name, connection) = (declare.exchange.as_str(), &self.connections[&place.connection]);
+        if name.is_empty() {
+            return Err(not_on_default());
+        }
+        if declare.passive {
+            return self.exchange(place, name).map(drop);
+        }
+        // Publishers and consumers both declare the exchanges that they use.
+        let topic = topic_for(&*context.host, name, "");
+        if context.host.check(&connection.user, Right::Consume(topic)).is_err() {
+            require(context, &connection.user, Right::Send(topic))?;
+        }
+        if !["direct", "fanout", "topic", "headers"].contains(&declare.kind.as_str()) {
+            return Err(
+                COMMAND_INVALID.because(format!("unknown exchange type '{}'", declare.kind))
+            );
+        }
+        let row = ExchangeRow {
+            virtual_host: connection.virtual_host.clone(),
+            name: name.to_owned(),
+            kind: declare.kind.to_string(),
+            is_durable: declare.durable,
+            is_auto_delete: declare.auto_delete,
+            is_internal: declare.internal,
+            alternate: arguments::of_exchange(&declare.arguments)?,
+        };
+        if let Ok(Exchange { row: first, .. }) = self.exchange(place, name) {
+            let parts = [
+                ("type", first.kind == row.kind),
+                ("durable", first.is_durable == row.is_durable),
+                ("auto_delete", first.is_auto_delete == row.is_auto_delete),
+                ("internal", first.is_internal == row.is_internal),
+                ("alternate-exchange", first.alternate == row.alternate),
+            ];
+            return check_same("exchange", name, &parts);
+        }
+        check_new_name("exchange", name)?;
+        if let Some(alternate) = &row.alternate {
+            require(
+                context,
+                &connection.user,
+                Right::Send(topic_for(&*context.host, alternate, "")),
+            )?;
+        }
+        may_grow(context)?;
+        let id = context.new_id();
+        context.put(format!("{}{id}", rows::EXCHANGES), row.encode_to_vec());
+        self.host_mut(&row.virtual_host)
+            .exchanges
+            .insert(name.to_owned(), Exchange::new(id, row.clone()));
+        Ok(())
+    }
+
+    pub(crate) fn delete_exchange(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        delete: &exchange::Delete,
+    ) -> Result<(), Error> {
+        let (name, connection) = (delete.exchange.as_str(), &self.connections[&place.connection]);
+        if name.is_empty() || name.starts_with(RESERVED_PREFIX) {
+            return Err(
+                ACCESS_REFUSED.because(format!("deletion of system exchange '{name}' not allowed"))
+            );
+        }
+        require(context, &connection.user, Right::Send(topic_for(&*context.host, name, "")))?;
+        if delete.if_unused && self.exchange(place, name).is_ok_and(|it| !it.bindings.is_empty()) {
+            return Err(PRECONDITION_FAILED.because(format!("exchange '{name}' in use")));
+        }
+        let bindings = self.remove_exchange(context, &connection.virtual_host.clone(), name);
+        self.remove_bindings(context, bindings);
+        Ok(())
+    }
+
+    pub(crate) fn declare_queue(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        declare: &queue::Declare,
+    ) -> Result<queue::DeclareOk, Error> {
+        let name = declare.queue.as_str();
+        let found = match name {
+            "" if !declare.passive => Err(NOT_FOUND.because("")),
+            _ => self.queue(context, place, name),
+        };
+        let id = match found {
+            Ok(id) if declare.passive => id,
+            Ok(id) => {
+                let (first, rules) =
+                    (&self.queues[&id].row, arguments::of_queue(&declare.arguments)?);
+                if declare.exclusive != first.is_exclusive {
+                    let reason = format!("cannot obtain exclusive access to locked queue '{name}'");
+                    return Err(RESOURCE_LOCKED.because(reason));
+                }
+                let parts = [
+                    ("durable", first.is_durable == declare.durable || first.is_exclusive),
+                    ("auto_delete", first.is_auto_delete == declare.auto_delete),
+                    ("arguments", first.rules == rules),
+                ];
+                check_same("queue", name, &parts).map(|()| id)?
+            }
+            Err(error) if error.code == NOT_FOUND && !declare.passive => {
+                self.create_queue(context, place, declare)?
+            }
+            Err(error) => return Err(error),
+        };
+        let queue = self.queues.get_mut(&id).expect("it was found or created");
+        if !declare.passive {
+            queue.touch(context.host.now_ms());
+        }
+        let answer = queue::DeclareOk {
+            queue: short(&queue.row.name),
+            message_count: counted(queue.deliveries.waiting(context.host.end(id))),
+            consumer_count: counted(queue.consumers.len() as u64),
+        };
+        self.channel(place).last_queue = answer.queue.to_string();
+        Ok(answer)
+    }
+
+    fn create_queue(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        declare: &queue::Declare,
+    ) -> Result<u64, Error> {
+        let (given, connection) = (declare.queue.as_str(), &self.connections[&place.connection]);
+        check_new_name("queue", given)?;
+        let rules = arguments::of_queue(&declare.arguments)?;
+        if let Some(exchange) = &rules.dead_letter_exchange {
+            let key = rules.dead_letter_key.as_deref().unwrap_or_default();
+            require(
+                context,
+                &connection.user,
+                Right::Send(topic_for(&*context.host, exchange, key)),
+            )?;
+        }
+        // Nobody else can use a private queue whose name the server chooses, so it needs no right.
+        if !given.is_empty() || !declare.exclusive {
+            let name = if given.is_empty() { "amq.gen-" } else { given };
+            require(context, &connection.user, Right::Join(name))?;
+        }
+        may_grow(context)?;
+        let id = context.new_id();
+        let row = QueueRow {
+            virtual_host: connection.virtual_host.clone(),
+            name: if given.is_empty() { format!("amq.gen-{id}") } else { given.to_owned() },
+            is_durable: declare.durable,
+            is_exclusive: declare.exclusive,
+            is_auto_delete: declare.auto_delete,
+            rules,
+            was_consumed: false,
+        };
+        let mut queue = Queue::new(row, Deliveries::new(0), context.host.now_ms());
+        if declare.exclusive {
+            queue.owner = Some(place.connection);
+            self.connection(place.connection).queues.insert(id);
+        }
+        queue.save(context, id);
+        self.add_queue(id, queue);
+        self.changing(context, id);
+        Ok(id)
+    }
+
+    pub(crate) fn purge_queue(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        purge: &queue::Purge,
+    ) -> Result<queue::PurgeOk, Error> {
+        let id = self.queue(context, place, purge.queue.as_str())?;
+        let end = context.host.end(id);
+        let deliveries = &mut self.changing(context, id).expect("it was found").deliveries;
+        let message_count = counted(deliveries.waiting(end));
+        deliveries.purge(end);
+        Ok(queue::PurgeOk { message_count })
+    }
+
+    pub(crate) fn delete_queue(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        delete: &queue::Delete,
+    ) -> Result<queue::DeleteOk, Error> {
+        let id = match self.queue(context, place, delete.queue.as_str()) {
+            Err(error) if error.code == NOT_FOUND => {
+                return Ok(queue::DeleteOk { message_count: 0 });
+            }
+            found => found?,
+        };
+        let queue = &self.queues[&id];
+        let waiting = queue.deliveries.waiting(context.host.end(id));
+        if delete.if_unused && !queue.consumers.is_empty() {
+            return Err(PRECONDITION_FAILED.because(format!("queue '{}' in use", queue.row.name)));
+        }
+        if delete.if_empty && waiting + queue.deliveries.in_flight() as u64 > 0 {
+            return Err(
+                PRECONDITION_FAILED.because(format!("queue '{}' not empty", queue.row.name))
+            );
+        }
+        self.remove_queue(context, id);
+        Ok(queue::DeleteOk { message_count: counted(waiting) })
+    }
+
+    /// A binding to a queue, without its arguments, if the channel may change the queue.
+    pub(crate) fn binding_to_queue(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        (source, name): (&ShortString, &ShortString),
+        key: &ShortString,
+    ) -> Result<BindingRow, Error> {
+        if source.is_empty() {
+            return Err(not_on_default());
+        }
+        let queue = self.queue(context, place, name.as_str())?;
+        let row = &self.queues[&queue].row;
+        let key =
+            if name.is_empty() && key.is_empty() { row.name.clone() } else { key.to_string() };
+        let (virtual_host, source) = (row.virtual_host.clone(), source.to_string());
+        Ok(BindingRow { virtual_host, source, key, queue, ..BindingRow::default() })
+    }
+
+    /// A binding to an exchange, without its arguments, if the channel may send to that exchange.
+    pub(crate) fn binding_to_exchange(
+        &self,
+        context: &Context,
+        place: Place,
+        (source, exchange): (&ShortString, &ShortString),
+        key: &ShortString,
+    ) -> Result<BindingRow, Error> {
+        if source.is_empty() || exchange.is_empty() {
+            return Err(not_on_default());
+        }
+        let connection = &self.connections[&place.connection];
+        let topic = topic_for(&*context.host, exchange.as_str(), key.as_str());
+        require(context, &connection.user, Right::Send(topic))?;
+        let (virtual_host, source) = (connection.virtual_host.clone(), source.to_string());
+        let (key, exchange) = (key.to_string(), exchange.to_string());
+        Ok(BindingRow { virtual_host, source, key, exchange, ..BindingRow::default() })
+    }
+
+    pub(crate) fn bind(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        mut row: BindingRow,
+        table: &FieldTable,
+    ) -> Result<(), Error> {
+        let user = &self.connections[&place.connection].user;
+        require(context, user, Right::Consume(topic_for(&*context.host, &row.source, &row.key)))?;
+        arguments::check_binding(table, &self.exchange(place, &row.source)?.row.kind)?;
+        if row.queue == 0 {
+            self.exchange(place, &row.exchange)?;
+        }
+        let encoded =
+            frames::encode_table(table).filter(|bytes| bytes.len() <= ARGUMENTS_BYTES_MAX);
+        row.arguments =
+            encoded.ok_or_else(|| PRECONDITION_FAILED.because("the arguments are too long"))?;
+        if self.bindings_like(&row).any(|id| self.bindings[&id].arguments == row.arguments) {
+            return Ok(());
+        }
+        if self.bindings.len() >= BINDINGS_MAX {
+            return Err(PRECONDITION_FAILED
+                .because(format!("a broker group has at most {BINDINGS_MAX} bindings")));
+        }
+        if row.is_shared() && !self.crossing.has_room_for(&row.key) {
+            let reason = format!(
+                "a message to amq.topic could reach more than {QUEUES_MAX} queues: use another exchange"
+            );
+            return Err(PRECONDITION_FAILED.because(reason));
+        }
+        may_grow(context)?;
+        let id = context.new_id();
+        context.put(format!("{}{id}", rows::BINDINGS), row.encode_to_vec());
+        if row.is_shared() {
+            context.put(gateway::route_key(row.queue, &row.key), Bytes::new());
+        }
+        self.add_binding(id, row).expect("both of its ends were found");
+        Ok(())
+    }
+
+    pub(crate) fn unbind(&mut self, context: &mut Context, row: &BindingRow, table: &FieldTable) {
+        let arguments = frames::encode_table(table);
+        let same = self
+            .bindings_like(row)
+            .filter(|id| Some(&self.bindings[id].arguments) == arguments.as_ref());
+        let same = same.collect();
+        self.remove_bindings(context, same);
+    }
+}

@@ -1,0 +1,239 @@
+//! Serves a queue: its first message expires, goes to a consumer, or leaves a queue that is too long.
+//!
+//! Invariant: a message is open in the log before a client has it. So every later delivery is marked as redelivered.
+
+use amq_protocol::protocol::AMQPClass;
+use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
+use raftmq_gateway::{Context, Right, Stored};
+
+use crate::channel::Done;
+use crate::consume::Unacked;
+use crate::content::Content;
+use crate::dead_letters::Death;
+use crate::declare::counted;
+use crate::error::{Error, require};
+use crate::frames::{self, short};
+use crate::{Amqp, Place};
+
+/// The most messages of one queue in one turn.
+const TURN_MAX: usize = 64;
+/// The pause before a queue goes on whose message could not be read, or stored as a dead letter.
+const RETRY_MS: i64 = 200;
+/// Class and method of basic.consume.
+const CONSUME: (u16, u16) = (60, 20);
+
+/// The queue cannot go on at the moment.
+pub struct Stuck;
+
+impl Amqp {
+    /// Gives a queue one turn.
+    pub(crate) fn serve(&mut self, context: &mut Context, id: u64) {
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        queue.is_on_agenda = false;
+        context.weigh(0);
+        let (now_ms, ends_ms) =
+            (context.host.now_ms(), queue.ends_ms.filter(|_| queue.consumers.is_empty()));
+        if ends_ms.is_some_and(|ends_ms| ends_ms <= now_ms) {
+            return self.remove_queue(context, id);
+        }
+        // A dead letter that cannot be stored does not hold up the other messages.
+        let turn = self.bury_rejected(context, id).and(self.hand_out(context, id));
+        let Some(queue) = self.queues.get(&id) else { return };
+        let head = queue.head.filter(|(offset, _)| *offset == queue.deliveries.head());
+        let next_ms = if turn.is_ok() {
+            head.map(|(_, expires_ms)| expires_ms)
+        } else {
+            Some(now_ms + RETRY_MS)
+        };
+        self.set_timer(id, next_ms.into_iter().chain(ends_ms).filter(|it| *it < i64::MAX).min());
+    }
+
+    fn hand_out(&mut self, context: &mut Context, id: u64) -> Result<(), Stuck> {
+        let (queue, now_ms) = (&self.queues[&id], context.host.now_ms());
+        let (rules, waiting) = (&queue.row.rules, queue.deliveries.waiting(context.host.end(id)));
+        let excess = rules
+            .length_max
+            .filter(|_| !rules.refuses_overflow)
+            .map_or(0, |max| waiting.saturating_sub(max));
+        let room = self.next_consumer(context, id).map_or(0, |(_, room)| room);
+        let head = queue.head.filter(|(offset, _)| *offset == queue.deliveries.head());
+        let count = match head {
+            _ if waiting == 0 => return Ok(()),
+            Some((_, expires_ms)) if expires_ms <= now_ms => TURN_MAX,
+            Some(_) if room == 0 && excess == 0 => return Ok(()),
+            _ => room.max(excess as usize),
+        };
+        for (number, stored) in (0..).zip(self.look(context, id, count)?) {
+            if context.is_full() {
+                self.wake(id);
+                break;
+            }
+            let (content, consumer) =
+                (Content::of_record(&stored), self.next_consumer(context, id));
+            let expires_ms = self.expires_ms(id, &stored, &content);
+            // A time to live of zero means: deliver it at once, or never.
+            let is_at_once = expires_ms == stored.stored_ms && consumer.is_some();
+            match consumer {
+                _ if expires_ms <= now_ms && !is_at_once => {
+                    self.bury_first(context, id, &stored, Death::Expired)?
+                }
+                Some((turn, _)) if !self.deliver_to(context, (id, turn), &stored, &content) => {
+                    break;
+                }
+                Some(_) => {}
+                None if number < excess => {
+                    self.bury_first(context, id, &stored, Death::Overflow)?
+                }
+                None => {
+                    self.queues.get_mut(&id).expect("it is being served").head =
+                        Some((stored.offset, expires_ms));
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The next messages of a queue.
+    fn look(&mut self, context: &mut Context, id: u64, count: usize) -> Result<Vec<Stored>, Stuck> {
+        let queue = self.queues.get_mut(&id).expect("it is being served");
+        let head = queue.deliveries.head();
+        let messages = queue.deliveries.look(context, (id, &queue.row.name), count);
+        if queue.deliveries.head() != head {
+            self.changing(context, id);
+        }
+        messages.ok_or(Stuck)
+    }
+
+    fn expires_ms(&self, id: u64, stored: &Stored, content: &Content) -> i64 {
+        let lives_ms = [
+            self.queues[&id].row.rules.message_ttl_ms,
+            content.expiration_ms().unwrap_or_default(),
+        ];
+        lives_ms.into_iter().flatten().min().map_or(i64::MAX, |life_ms| stored.stored_ms + life_ms)
+    }
+
+    /// The place in the queue's list of the next consumer that has room, and for how many messages.
+    fn next_consumer(&self, context: &mut Context, id: u64) -> Option<(usize, usize)> {
+        let queue = &self.queues[&id];
+        let active = if queue.row.rules.has_single_consumer { 1 } else { usize::MAX };
+        queue.consumers.iter().take(active).enumerate().find_map(|(turn, consumer)| {
+            let consumer = &self.consumers[consumer];
+            let channel =
+                &self.connections[&consumer.place.connection].channels[&consumer.place.channel];
+            let left = |max: usize, used| {
+                if max == 0 || consumer.no_ack { TURN_MAX } else { max.saturating_sub(used) }
+            };
+            let room = left(consumer.prefetch, consumer.unacked)
+                .min(left(channel.prefetch, channel.unacked.len()));
+            let has_room = room > 0 && context.connections.has_room(consumer.place.connection);
+            has_room.then_some((turn, room))
+        })
+    }
+
+    /// False if the consumer has lost its right. Its channel is then closed, and the queue may have changed or gone.
+    fn deliver_to(
+        &mut self,
+        context: &mut Context,
+        (id, turn): (u64, usize),
+        stored: &Stored,
+        content: &Content,
+    ) -> bool {
+        let (queue, number) = (&self.queues[&id], self.queues[&id].consumers[turn]);
+        let consumer = &self.consumers[&number];
+        let (place, no_ack, consumer_tag) = (consumer.place, consumer.no_ack, short(&consumer.tag));
+        let user = &self.connections[&place.connection].user;
+        let rights = queue
+            .owner
+            .is_none()
+            .then_some(Right::Join(&queue.row.name))
+            .into_iter()
+            .chain([Right::Read(stored)]);
+        let refusal = rights.filter_map(|right| require(context, user, right).err()).next();
+        if let Some(error) = refusal {
+            self.close_channel(context, place, &error, CONSUME);
+            return false;
+        }
+        let (delivery_tag, redelivered) = self.hand_over(
+            context,
+            place,
+            Unacked { queue: id, offset: stored.offset, consumer: number },
+            no_ack,
+        );
+        if let Some(queue) = self.queues.get_mut(&id).filter(|it| !it.row.rules.has_single_consumer)
+        {
+            queue.consumers.rotate_left(turn + 1);
+        }
+        let (exchange, routing_key) = (short(&content.exchange), short(&content.routing_key));
+        let deliver =
+            basic::Deliver { consumer_tag, delivery_tag, redelivered, exchange, routing_key };
+        self.send_message(context, place, Method::Deliver(deliver), content);
+        true
+    }
+
+    /// Takes the first message of a queue for a channel. Returns its delivery tag, and whether it was delivered before.
+    fn hand_over(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        delivery: Unacked,
+        no_ack: bool,
+    ) -> (u64, bool) {
+        let deliveries =
+            &mut self.changing(context, delivery.queue).expect("it is being served").deliveries;
+        let is_again = deliveries.take(delivery.offset);
+        if no_ack {
+            deliveries.settle(delivery.offset);
+        } else if let Some(consumer) = self.consumers.get_mut(&delivery.consumer) {
+            consumer.unacked += 1;
+        }
+        let channel = self.channel(place);
+        channel.last_delivery_tag += 1;
+        channel.unacked.extend((!no_ack).then_some((channel.last_delivery_tag, delivery)));
+        (channel.last_delivery_tag, is_again)
+    }
+
+    fn send_message(&self, context: &mut Context, place: Place, method: Method, content: &Content) {
+        let frame_bytes_max = self.connections[&place.connection].frame_bytes_max;
+        frames::send(context, place, AMQPClass::Basic(method));
+        frames::send_content(context, place, frame_bytes_max, &content.header, &content.body);
+    }
+
+    pub(crate) fn get(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        get: &basic::Get,
+    ) -> Result<Done, Error> {
+        let (id, now_ms) = (self.queue(context, place, get.queue.as_str())?, context.host.now_ms());
+        self.queues.get_mut(&id).expect("it was found").touch(now_ms);
+        while !context.is_full() && context.connections.has_room(place.connection) {
+            let Ok(found) = self.look(context, id, 1) else { break };
+            let Some(stored) = found.first() else {
+                frames::send(
+                    context,
+                    place,
+                    AMQPClass::Basic(Method::GetEmpty(basic::GetEmpty {})),
+                );
+                return Ok(Done::Now);
+            };
+            let content = Content::of_record(stored);
+            if self.expires_ms(id, stored, &content) <= now_ms {
+                match self.bury_first(context, id, stored, Death::Expired) {
+                    Ok(()) => continue,
+                    Err(Stuck) => break,
+                }
+            }
+            require(context, &self.connections[&place.connection].user, Right::Read(stored))?;
+            let delivery = Unacked { queue: id, offset: stored.offset, consumer: 0 };
+            let (delivery_tag, redelivered) = self.hand_over(context, place, delivery, get.no_ack);
+            let message_count = counted(self.queues[&id].deliveries.waiting(context.host.end(id)));
+            let (exchange, routing_key) = (short(&content.exchange), short(&content.routing_key));
+            let answer =
+                basic::GetOk { delivery_tag, redelivered, exchange, routing_key, message_count };
+            self.send_message(context, place, Method::GetOk(answer), &content);
+            return Ok(Done::Now);
+        }
+        Ok(Done::Later)
+    }
+}

@@ -1,0 +1,148 @@
+//! AMQP 0-9-1 with RabbitMQ's extensions, as a [`Protocol`] of the gateway.
+//!
+//! Each queue is a light queue, so a message is stored once however many queues get it. Exchanges, queues and bindings
+//! are rows.
+//!
+//! Invariant: a message leaves its queue only by an acknowledgement, a rejection, a purge, or a limit that the queue
+//! was declared with. Its dead letter is stored by the same step.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+mod arguments;
+mod channel;
+mod connection;
+mod consume;
+mod content;
+mod dead_letters;
+mod declare;
+mod deliver;
+mod error;
+mod frames;
+mod load;
+mod publish;
+mod report;
+mod rows;
+#[cfg(test)]
+mod tests;
+mod topology;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use raftmq_gateway::{ConnectionId, Context, Protocol, Reading};
+use raftmq_protocol::gateway::report::Report;
+use raftmq_protocol::gateway::{self, Routes};
+
+use self::connection::Connection;
+use self::consume::Consumer;
+use self::rows::BindingRow;
+use self::topology::{Queue, VirtualHost};
+
+pub use self::load::load;
+
+/// How often connections are checked for silence.
+const SWEEP_PERIOD_MS: i64 = 200;
+
+/// What the configuration says of AMQP.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// The virtual hosts that clients may open.
+    pub virtual_hosts: Vec<String>,
+}
+
+/// A channel of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Place {
+    connection: ConnectionId,
+    channel: u16,
+}
+
+/// All exchanges, queues and connections of a group.
+struct Amqp {
+    settings: Settings,
+    connections: BTreeMap<ConnectionId, Connection>,
+    hosts: BTreeMap<String, VirtualHost>,
+    /// By the number of the light queue.
+    queues: BTreeMap<u64, Queue>,
+    bindings: BTreeMap<u64, BindingRow>,
+    /// The bindings through which other protocols reach queues, to bound how many of them one message matches.
+    crossing: Routes,
+    consumers: BTreeMap<u64, Consumer>,
+    last_consumer: u64,
+    /// The queues that may have work, in the order of their turns.
+    agenda: VecDeque<u64>,
+    /// When the first message of a queue expires, or the queue itself, or when it is read again.
+    timers: BTreeSet<(i64, u64)>,
+    /// The queues that have moved in this step.
+    changed: BTreeSet<u64>,
+    swept_ms: i64,
+    accounts_version: u64,
+}
+
+impl Protocol for Amqp {
+    fn open(&mut self, context: &mut Context, id: ConnectionId) {
+        self.connections.insert(id, Connection::new(context, id));
+    }
+
+    fn read(&mut self, context: &mut Context, id: ConnectionId) -> Reading {
+        self.read_frame(context, id)
+    }
+
+    fn lose(&mut self, context: &mut Context, id: ConnectionId) {
+        self.end_connection(context, id);
+    }
+
+    fn relieve(&mut self, id: ConnectionId) {
+        let channels = self.connections.get(&id).into_iter().flat_map(|it| it.channels.keys());
+        for channel in Vec::from_iter(channels.copied()) {
+            self.wake_channel(Place { connection: id, channel });
+        }
+    }
+
+    fn arrive(&mut self, queue: u64) {
+        self.wake(queue);
+    }
+
+    fn tick(&mut self, context: &mut Context) {
+        let now_ms = context.host.now_ms();
+        while let Some(&(due_ms, id)) = self.timers.first()
+            && due_ms <= now_ms
+        {
+            self.set_timer(id, None);
+            self.wake(id);
+        }
+        if context.connections.elapsed_ms() - self.swept_ms >= SWEEP_PERIOD_MS {
+            self.swept_ms = context.connections.elapsed_ms();
+            self.sweep(context);
+        }
+    }
+
+    fn has_work(&self) -> bool {
+        !self.agenda.is_empty()
+    }
+
+    fn deliver(&mut self, context: &mut Context) {
+        while !context.is_full()
+            && let Some(id) = self.agenda.pop_front()
+        {
+            self.serve(context, id);
+        }
+    }
+
+    fn save(&mut self, context: &mut Context) {
+        for id in std::mem::take(&mut self.changed) {
+            if let Some(queue) = self.queues.get(&id) {
+                context.put(gateway::queue_key(id), queue.deliveries.encode());
+            }
+        }
+    }
+
+    fn report(&self, context: &Context) -> Report {
+        report::of(self, &*context.host)
+    }
+}

@@ -1,0 +1,61 @@
+//! Makes exchanges, queues and bindings again from the rows, when a member begins to lead.
+//!
+//! Invariant: loading writes no row, so it cannot make a step too large.
+
+use prost::Message as _;
+use raftmq_gateway::{BadRow, Deliveries, Host, Protocol, Rows};
+use raftmq_protocol::gateway::{self, Gateway, Routes};
+
+use crate::rows::{self, BindingRow, ExchangeRow, QueueRow};
+use crate::topology::{Exchange, Queue};
+use crate::{Amqp, Settings};
+
+/// How long the consumers of a former leader have to come back, before a queue goes that is deleted with its last one.
+const GRACE_MS: i64 = 30_000;
+
+/// The gateway for AMQP as its rows describe it.
+///
+/// # Errors
+/// When a row cannot be used.
+pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn Protocol>, BadRow> {
+    let (connections, hosts, queues, bindings, consumers, agenda, timers, changed) =
+        Default::default();
+    let mut amqp = Amqp {
+        settings,
+        connections,
+        hosts,
+        queues,
+        bindings,
+        crossing: Routes::new(Gateway::Amqp),
+        consumers,
+        last_consumer: 0,
+        agenda,
+        timers,
+        changed,
+        swept_ms: 0,
+        accounts_version: host.accounts_version(),
+    };
+    for (id, row) in rows.numbered(rows::EXCHANGES, |row| ExchangeRow::decode(row))? {
+        let virtual_host = amqp.host_mut(&row.virtual_host);
+        virtual_host.exchanges.insert(row.name.clone(), Exchange::new(id, row));
+    }
+    let mut progress = rows.numbered(gateway::QUEUE_ROWS, Deliveries::decode)?.into_iter();
+    for (id, row) in rows.numbered(rows::QUEUES, |row| QueueRow::decode(row))? {
+        let own = progress.next().filter(|(number, _)| *number == id);
+        let (_, deliveries) = own.ok_or_else(|| BadRow(gateway::queue_key(id)))?;
+        let (now_ms, was_consumed) = (host.now_ms(), row.was_consumed);
+        let mut queue = Queue::new(row, deliveries, now_ms);
+        if queue.row.is_exclusive {
+            // Its connection has ended.
+            queue.ends_ms = Some(i64::MIN);
+        } else if was_consumed {
+            queue.ends_ms = Some(queue.ends_ms.unwrap_or(i64::MAX).min(now_ms + GRACE_MS));
+        }
+        amqp.add_queue(id, queue);
+    }
+    for (id, row) in rows.numbered(rows::BINDINGS, |row| BindingRow::decode(row))? {
+        amqp.host_mut(&row.virtual_host);
+        amqp.add_binding(id, row).ok_or_else(|| BadRow(format!("{}{id}", rows::BINDINGS)))?;
+    }
+    Ok(Box::new(amqp))
+}

@@ -1,0 +1,403 @@
+//! Takes the messages that clients publish, alone or in transactions.
+//!
+//! Invariant: a message is confirmed only by the step that stores it, and one step holds all of a transaction. A
+//! message that cannot be stored is answered with a nack, or closes its channel or connection.
+
+use std::collections::BTreeMap;
+
+use amq_protocol::protocol::AMQPClass;
+use amq_protocol::protocol::basic::{self, AMQPMethod as Method, AMQPProperties};
+use amq_protocol::types::{AMQPValue, FieldTable};
+use bytes::{Bytes, BytesMut};
+use raftmq_gateway::{Context, Publication, Refusal};
+use raftmq_protocol::gateway;
+
+use crate::consume::{Settling, Unacked};
+use crate::content::{self, Content, HEADER_BYTES_MAX, Route};
+use crate::error::{
+    ACCESS_REFUSED, CONTENT_TOO_LARGE, Error, FRAME_ERROR, NOT_IMPLEMENTED, PRECONDITION_FAILED,
+    UNEXPECTED_FRAME,
+};
+use crate::frames::{self, short};
+use crate::topology::{SHARED_EXCHANGE, SHARED_HOST, topic_for};
+use crate::{Amqp, Place, arguments};
+
+const NO_ROUTE: u16 = 312;
+/// The most messages of a transaction.
+const TRANSACTION_MESSAGES_MAX: usize = 10_000;
+
+/// A message whose frames are arriving.
+pub struct Incoming {
+    publish: basic::Publish,
+    /// The size of its body, and its properties in both forms.
+    header: Option<(usize, AMQPProperties, Bytes)>,
+    body: BytesMut,
+}
+
+/// A message that has passed its checks.
+pub struct Checked {
+    content: Content,
+    is_mandatory: bool,
+    /// The keys by which it is routed beside its routing key.
+    more_keys: Vec<String>,
+    /// The RocketMQ topic that stores it.
+    topic: String,
+}
+
+/// What a channel has done since its last commit.
+#[derive(Default)]
+pub struct Transaction {
+    messages: Vec<Checked>,
+    /// By delivery tag.
+    pub settled: BTreeMap<u64, (Unacked, Settling)>,
+    bytes: usize,
+}
+
+/// Where a message goes.
+struct Routed {
+    records: Vec<Publication>,
+    /// It is given back to its publisher.
+    is_returned: bool,
+    /// A queue that is full has refused it.
+    is_refused: bool,
+}
+
+/// The keys in a header of RabbitMQ's sender-selected distribution.
+fn keys_in(content: &Content, header: &str) -> Result<Vec<String>, Error> {
+    match content.header_named(header) {
+        None => Ok(Vec::new()),
+        Some(AMQPValue::FieldArray(keys)) => {
+            Ok(keys.as_slice().iter().filter_map(arguments::text).map(str::to_owned).collect())
+        }
+        Some(_) => Err(PRECONDITION_FAILED.because(format!("the header {header} is not an array"))),
+    }
+}
+
+impl Amqp {
+    pub(crate) fn begin_publish(
+        &mut self,
+        place: Place,
+        publish: &basic::Publish,
+    ) -> Result<(), Error> {
+        if publish.immediate {
+            return Err(NOT_IMPLEMENTED.because("immediate=true"));
+        }
+        self.channel(place).incoming =
+            Some(Incoming { publish: publish.clone(), header: None, body: BytesMut::new() });
+        Ok(())
+    }
+
+    pub(crate) fn take_header(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        bytes: u64,
+        header: &Bytes,
+    ) -> Result<(), Error> {
+        let incoming = self.channel(place).incoming.as_mut().filter(|it| it.header.is_none());
+        let incoming =
+            incoming.ok_or_else(|| UNEXPECTED_FRAME.because("no content header was expected"))?;
+        let bytes_max = context.limits.message_bytes_max;
+        let Some(bytes) = usize::try_from(bytes).ok().filter(|bytes| *bytes <= bytes_max) else {
+            let reason = format!(
+                "message size {bytes} is larger than configured max size {bytes_max} (maxMessageSize)"
+            );
+            return Err(PRECONDITION_FAILED.because(reason));
+        };
+        if header.len() > HEADER_BYTES_MAX {
+            return Err(CONTENT_TOO_LARGE
+                .because(format!("properties and headers have at most {HEADER_BYTES_MAX} bytes")));
+        }
+        let properties = frames::properties(header)
+            .ok_or_else(|| FRAME_ERROR.because("the properties are malformed"))?;
+        incoming.header = Some((bytes, properties, Bytes::copy_from_slice(header)));
+        self.connection(place.connection).held_bytes += header.len();
+        if bytes == 0 { self.finish(context, place, Bytes::new()) } else { Ok(()) }
+    }
+
+    pub(crate) fn take_body(
+        &mut self,
+        context: &mut Context,
+        place: Place,
+        part: &Bytes,
+    ) -> Result<(), Error> {
+        let Some(Incoming { header: Some((bytes, ..)), body, .. }) =
+            &mut self.channel(place).incoming
+        else {
+            return Err(UNEXPECTED_FRAME.because("no content body was expected"));
+        };
+        if body.len() + part.len() > *bytes {
+            return Err(FRAME_ERROR.because("a body is longer than its header says"));
+        }
+        if part.len() == *bytes {
+            return self.finish(context, place, part.clone());
+        }
+        body.extend_from_slice(part);
+        let is_complete = body.len() == *bytes;
+        self.connection(place.connection).held_bytes += part.len();
+        if is_complete { self.finish(context, place, Bytes::new()) } else { Ok(()) }
+    }
+
+    pub(crate) fn take_incoming(&mut self, place: Place) -> Option<Incoming> {
+        let incoming = self.channel(place).incoming.take()?;
+        let header_bytes = incoming.header.as_ref().map_or(0, |(_, _, header)| header.len());
+        self.connection(place.connection).held_bytes -= header_bytes + incoming.body.len();
+        Some(incoming)
+    }
+
+    /// Publishes the message whose last frame has come. `whole` is its body, if one frame had all of it.
+    fn finish(&mut self, context: &mut Context, place: Place, whole: Bytes) -> Result<(), Error> {
+        let Some(Incoming { publish, header: Some((_, properties, header)), body }) =
+            self.take_incoming(place)
+        else {
+            return Ok(());
+        };
+        let (exchange, routing_key) = (publish.exchange.into(), publish.routing_key.into());
+        let body = if body.is_empty() { whole } else { body.freeze() };
+        let checked = self.check(
+            context,
+            place,
+            Content { exchange, routing_key, properties, header, body },
+            publish.mandatory,
+        )?;
+        let user = &self.connections[&place.connection].user;
+        let admitted = context.host.admit(user, &checked.topic, checked.content.body.len());
+        let channel = self.channel(place);
+        let is_taken = match admitted {
+            Err(Refusal::Busy(_)) if channel.confirmed.is_some() => false,
+            Err(refusal) => return Err(refusal.into()),
+            Ok(()) if channel.transaction.is_some() => {
+                return self.add_to_transaction(context, place, checked);
+            }
+            Ok(()) => {
+                let routed = self.find_queues(context, place, &checked)?;
+                let is_refused = routed.is_refused;
+                self.store(context, place, &checked.content, routed);
+                !is_refused
+            }
+        };
+        if let Some(count) = &mut self.channel(place).confirmed {
+            *count += 1;
+            let answer = match is_taken {
+                true => Method::Ack(basic::Ack { delivery_tag: *count, multiple: false }),
+                false => Method::Nack(basic::Nack {
+                    delivery_tag: *count,
+                    multiple: false,
+                    requeue: false,
+                }),
+            };
+            frames::send(context, place, AMQPClass::Basic(answer));
+        }
+        Ok(())
+    }
+
+    fn check(
+        &self,
+        context: &Context,
+        place: Place,
+        mut content: Content,
+        is_mandatory: bool,
+    ) -> Result<Checked, Error> {
+        if self.exchange(place, &content.exchange)?.row.is_internal {
+            return Err(ACCESS_REFUSED
+                .because(format!("cannot publish to internal exchange '{}'", content.exchange)));
+        }
+        if content.expiration_ms().is_err() {
+            return Err(
+                PRECONDITION_FAILED.because("invalid expiration: give milliseconds as digits")
+            );
+        }
+        // These two separate the properties of a record.
+        if content.routing_key.contains(['\u{1}', '\u{2}']) {
+            return Err(
+                PRECONDITION_FAILED.because("a routing key has no character U+0001 or U+0002")
+            );
+        }
+        let user = &self.connections[&place.connection].user.name;
+        if let Some(claimed) =
+            content.properties.user_id().as_ref().filter(|_| context.host.has_accounts())
+            && claimed.as_str() != user
+        {
+            let reason =
+                format!("user_id property set to '{claimed}' but authenticated user was '{user}'");
+            return Err(PRECONDITION_FAILED.because(reason));
+        }
+        let more_keys = [keys_in(&content, "CC")?, keys_in(&content, "BCC")?].concat();
+        let topic = topic_for(&*context.host, &content.exchange, &content.routing_key).to_owned();
+        // Otherwise the right to one topic would reach the queues of another.
+        if more_keys.iter().any(|key| topic_for(&*context.host, &content.exchange, key) != topic) {
+            return Err(
+                PRECONDITION_FAILED.because("the keys in CC and BCC belong to another topic")
+            );
+        }
+        if let Some(headers) =
+            content.properties.headers().as_ref().filter(|it| it.contains_key("BCC"))
+        {
+            let mut headers = headers.inner().clone();
+            headers.remove("BCC");
+            content.properties =
+                content::rebuilt(&content.properties, FieldTable::from(headers), true);
+            content.header = frames::header(&content.properties).unwrap_or(content.header);
+        }
+        Ok(Checked { content, is_mandatory, more_keys, topic })
+    }
+
+    fn find_queues(
+        &self,
+        context: &Context,
+        place: Place,
+        checked: &Checked,
+    ) -> Result<Routed, Error> {
+        let (Checked { content, topic, .. }, connection) =
+            (checked, &self.connections[&place.connection]);
+        let keys = Vec::from_iter(
+            [&content.routing_key].into_iter().chain(&checked.more_keys).map(String::as_str),
+        );
+        let source = (&*connection.virtual_host, &*content.exchange);
+        let mut queues = self.route(source, &keys, content.properties.headers().as_ref());
+        let (is_returned, found) = (checked.is_mandatory && queues.is_empty(), queues.len());
+        queues.retain(|id| self.has_room_in(context, *id));
+        let mqtt_topic = (source == (SHARED_HOST, SHARED_EXCHANGE))
+            .then(|| gateway::translated(&content.routing_key));
+        let mqtt_topic = mqtt_topic.filter(|topic| gateway::is_topic_name(topic));
+        // Clients of the other protocols may read what no queue gets.
+        let is_read_elsewhere =
+            found == 0 && !is_returned && (mqtt_topic.is_some() || topic != gateway::AMQP_TOPIC);
+        let route = Route { topic, is_copy: false, mqtt_topic, born_host: connection.user.address };
+        let records = if queues.is_empty() && !is_read_elsewhere {
+            Some(Vec::new())
+        } else {
+            content.records(&route, &queues)
+        };
+        let fits = |records: &Vec<_>| weight(records) <= context.limits.work_bytes_max;
+        let too_large = || {
+            CONTENT_TOO_LARGE
+                .because(format!("the message is too large for {} queues", queues.len()))
+        };
+        Ok(Routed {
+            records: records.filter(fits).ok_or_else(too_large)?,
+            is_returned,
+            is_refused: queues.len() < found,
+        })
+    }
+
+    /// Whether a queue takes another message.
+    pub(crate) fn has_room_in(&self, context: &Context, id: u64) -> bool {
+        let queue = &self.queues[&id];
+        let length_max = queue.row.rules.length_max.filter(|_| queue.row.rules.refuses_overflow);
+        length_max.is_none_or(|max| {
+            queue.deliveries.waiting(context.host.end(id).max(queue.expected_end)) < max
+        })
+    }
+
+    /// Adds records to the step.
+    pub(crate) fn enqueue(&mut self, context: &mut Context, records: Vec<Publication>) {
+        for record in records {
+            for id in &record.queues {
+                if let Some(queue) =
+                    self.queues.get_mut(id).filter(|it| it.row.rules.refuses_overflow)
+                {
+                    queue.expected_end = context.host.end(*id).max(queue.expected_end) + 1;
+                }
+            }
+            context.publish(record);
+        }
+    }
+
+    fn store(&mut self, context: &mut Context, place: Place, content: &Content, routed: Routed) {
+        let connection = self.connection(place.connection);
+        if !routed.records.is_empty() {
+            connection.published_in = context.step_number();
+        }
+        if routed.is_returned {
+            let (exchange, routing_key) = (short(&content.exchange), short(&content.routing_key));
+            let returned = basic::Return {
+                reply_code: NO_ROUTE,
+                reply_text: short("NO_ROUTE"),
+                exchange,
+                routing_key,
+            };
+            frames::send(context, place, AMQPClass::Basic(Method::Return(returned)));
+            frames::send_content(
+                context,
+                place,
+                connection.frame_bytes_max,
+                &content.header,
+                &content.body,
+            );
+        }
+        self.enqueue(context, routed.records);
+    }
+
+    fn add_to_transaction(
+        &mut self,
+        context: &Context,
+        place: Place,
+        mut checked: Checked,
+    ) -> Result<(), Error> {
+        // A copy, because a transaction may stay for long, and must not keep the connection's buffers.
+        checked.content.body = Bytes::copy_from_slice(&checked.content.body);
+        let bytes =
+            checked.content.body.len() + checked.content.header.len() + size_of::<Checked>();
+        let transaction = self.channel(place).transaction.get_or_insert_default();
+        if transaction.messages.len() >= TRANSACTION_MESSAGES_MAX
+            || transaction.bytes + bytes > context.limits.work_bytes_max
+        {
+            return Err(too_large_transaction(context));
+        }
+        transaction.messages.push(checked);
+        transaction.bytes += bytes;
+        self.connection(place.connection).held_bytes += bytes;
+        Ok(())
+    }
+
+    pub(crate) fn commit(&mut self, context: &mut Context, place: Place) -> Result<(), Error> {
+        let transaction =
+            self.connections[&place.connection].channels[&place.channel].transaction.iter();
+        let messages = transaction.flat_map(|it| &it.messages);
+        let routed: Vec<Routed> =
+            messages.map(|it| self.find_queues(context, place, it)).collect::<Result<_, _>>()?;
+        if routed.iter().any(|routed| routed.is_refused) {
+            return Err(
+                PRECONDITION_FAILED.because("a queue is full, so the transaction is rolled back")
+            );
+        }
+        if routed.iter().map(|routed| weight(&routed.records)).sum::<usize>()
+            > context.limits.work_bytes_max
+        {
+            return Err(too_large_transaction(context));
+        }
+        let Transaction { messages, settled, .. } = self.take_transaction(place);
+        for (checked, routed) in messages.iter().zip(routed) {
+            self.store(context, place, &checked.content, routed);
+        }
+        settled.into_values().for_each(|(unacked, how)| self.settle(context, place, unacked, how));
+        Ok(())
+    }
+
+    /// Drops the messages of a channel's transaction. What it has acknowledged is unacknowledged again.
+    pub(crate) fn roll_back(&mut self, place: Place) {
+        let settled = self.take_transaction(place).settled.into_iter();
+        self.channel(place).unacked.extend(settled.map(|(tag, (unacked, _))| (tag, unacked)));
+    }
+
+    fn take_transaction(&mut self, place: Place) -> Transaction {
+        let transaction =
+            self.channel(place).transaction.as_mut().map(std::mem::take).unwrap_or_default();
+        self.connection(place.connection).held_bytes -= transaction.bytes;
+        transaction
+    }
+}
+
+/// An upper bound for the bytes that records add to an entry.
+pub fn weight(records: &[Publication]) -> usize {
+    records.iter().map(Publication::weight).sum()
+}
+
+fn too_large_transaction(context: &Context) -> Error {
+    let bytes_max = context.limits.work_bytes_max;
+    let reason = format!(
+        "a transaction has at most {TRANSACTION_MESSAGES_MAX} messages and {bytes_max} bytes"
+    );
+    PRECONDITION_FAILED.because(reason)
+}

@@ -1,0 +1,92 @@
+//! The rows of AMQP. A queue also has the row of its light queue, with its [`raftmq_gateway::Deliveries`]. A binding
+//! that other protocols can follow also has the row of a route; see [`raftmq_protocol::gateway`].
+//!
+//! Invariant: these are stored formats. A field keeps its number and its meaning.
+
+/// `x/NUMBER`: an [`ExchangeRow`]. The exchanges that every virtual host has are not stored.
+pub const EXCHANGES: &str = "x/";
+/// `d/QUEUE`: a [`QueueRow`].
+pub const QUEUES: &str = "d/";
+/// `b/NUMBER`: a [`BindingRow`].
+pub const BINDINGS: &str = "b/";
+
+/// An exchange as it was declared.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ExchangeRow {
+    #[prost(string, tag = "1")]
+    pub virtual_host: String,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    /// `direct`, `fanout`, `topic` or `headers`.
+    #[prost(string, tag = "3")]
+    pub kind: String,
+    #[prost(bool, tag = "4")]
+    pub is_durable: bool,
+    #[prost(bool, tag = "5")]
+    pub is_auto_delete: bool,
+    #[prost(bool, tag = "6")]
+    pub is_internal: bool,
+    /// The exchange that gets what this one cannot route.
+    #[prost(string, optional, tag = "7")]
+    pub alternate: Option<String>,
+}
+
+/// A queue.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct QueueRow {
+    #[prost(string, tag = "1")]
+    pub virtual_host: String,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    #[prost(bool, tag = "3")]
+    pub is_durable: bool,
+    #[prost(bool, tag = "4")]
+    pub is_exclusive: bool,
+    #[prost(bool, tag = "5")]
+    pub is_auto_delete: bool,
+    #[prost(message, required, tag = "6")]
+    pub rules: Rules,
+    /// Whether it has had a consumer. Noted only if it is deleted with its last one.
+    #[prost(bool, tag = "7")]
+    pub was_consumed: bool,
+}
+
+/// The arguments with which a queue was declared.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Rules {
+    #[prost(string, optional, tag = "1")]
+    pub dead_letter_exchange: Option<String>,
+    #[prost(string, optional, tag = "2")]
+    pub dead_letter_key: Option<String>,
+    #[prost(int64, optional, tag = "3")]
+    pub message_ttl_ms: Option<i64>,
+    /// The queue is deleted when it was not used for so long.
+    #[prost(int64, optional, tag = "4")]
+    pub expires_ms: Option<i64>,
+    #[prost(uint64, optional, tag = "5")]
+    pub length_max: Option<u64>,
+    /// At that length, new messages are refused. Otherwise the oldest ones leave.
+    #[prost(bool, tag = "6")]
+    pub refuses_overflow: bool,
+    #[prost(bool, tag = "7")]
+    pub has_single_consumer: bool,
+}
+
+/// A binding.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct BindingRow {
+    #[prost(string, tag = "1")]
+    pub virtual_host: String,
+    #[prost(string, tag = "2")]
+    pub source: String,
+    #[prost(string, tag = "3")]
+    pub key: String,
+    /// The queue to which it leads; zero if it leads to an exchange.
+    #[prost(uint64, tag = "4")]
+    pub queue: u64,
+    #[prost(string, tag = "5")]
+    pub exchange: String,
+    /// Its arguments, as a field table of AMQP.
+    #[prost(bytes = "vec", tag = "6")]
+    pub arguments: Vec<u8>,
+}

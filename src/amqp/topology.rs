@@ -1,0 +1,311 @@
+//! Exchanges, queues and bindings, and the way of a message through them.
+//!
+//! Invariant: every binding has its source and its destination. Each of the two lists it.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use amq_protocol::types::FieldTable;
+use prost::Message as _;
+use raftmq_gateway::{ConnectionId, Context, Deliveries, Host};
+use raftmq_protocol::gateway::{self, AMQP_TOPIC, Gateway, Routes};
+
+use crate::rows::{self, BindingRow, ExchangeRow, QueueRow};
+use crate::{Amqp, arguments, frames};
+
+/// The exchange that AMQP shares with the other protocols.
+pub const SHARED_EXCHANGE: &str = "amq.topic";
+/// The virtual host in which it does.
+pub const SHARED_HOST: &str = "/";
+/// The exchanges that every virtual host has, with their kinds.
+const STANDARD: [(&str, &str); 6] = [
+    ("", "direct"),
+    ("amq.direct", "direct"),
+    ("amq.fanout", "fanout"),
+    (SHARED_EXCHANGE, "topic"),
+    ("amq.headers", "headers"),
+    ("amq.match", "headers"),
+];
+
+pub struct VirtualHost {
+    pub exchanges: BTreeMap<String, Exchange>,
+    pub queues: BTreeMap<String, u64>,
+}
+
+impl VirtualHost {
+    fn new(virtual_host: &str) -> VirtualHost {
+        let standard = STANDARD.map(|(name, kind)| {
+            let (virtual_host, name, kind) =
+                (virtual_host.to_owned(), name.to_owned(), kind.to_owned());
+            let row =
+                ExchangeRow { virtual_host, name, kind, is_durable: true, ..Default::default() };
+            (row.name.clone(), Exchange::new(0, row))
+        });
+        VirtualHost { exchanges: standard.into(), queues: BTreeMap::new() }
+    }
+}
+
+pub struct Exchange {
+    /// The number of its row; zero if it has none.
+    pub id: u64,
+    pub row: ExchangeRow,
+    /// The bindings that begin here, by their keys.
+    pub bindings: BTreeMap<String, BTreeSet<u64>>,
+    /// The same as patterns, in a topic exchange.
+    patterns: Routes,
+    /// The arguments of each, in a headers exchange.
+    tables: BTreeMap<u64, FieldTable>,
+    /// The bindings that lead here.
+    pub incoming: BTreeSet<u64>,
+}
+
+impl Exchange {
+    pub fn new(id: u64, row: ExchangeRow) -> Exchange {
+        let (bindings, tables, incoming) = Default::default();
+        Exchange { id, row, bindings, patterns: Routes::new(Gateway::Amqp), tables, incoming }
+    }
+
+    /// The bindings that a message follows.
+    fn follow(&self, keys: &[&str], headers: Option<&FieldTable>) -> BTreeSet<u64> {
+        match &*self.row.kind {
+            "direct" => {
+                keys.iter().filter_map(|key| self.bindings.get(*key)).flatten().copied().collect()
+            }
+            "fanout" => self.bindings.values().flatten().copied().collect(),
+            "topic" => keys.iter().fold(BTreeSet::new(), |mut found, key| {
+                self.patterns.find(key, &mut found);
+                found
+            }),
+            _ => {
+                let matching =
+                    self.tables.iter().filter(|it| arguments::match_headers(it.1, headers));
+                matching.map(|(id, _)| *id).collect()
+            }
+        }
+    }
+}
+
+pub struct Queue {
+    pub row: QueueRow,
+    pub deliveries: Deliveries,
+    /// The connection of an exclusive queue.
+    pub owner: Option<ConnectionId>,
+    pub bindings: BTreeSet<u64>,
+    /// The first one has the next turn.
+    pub consumers: VecDeque<u64>,
+    /// Open messages that were rejected, and become dead letters. A new leader delivers them again instead.
+    pub rejected: BTreeSet<i64>,
+    /// Where the queue ends with the messages that are not applied yet, if it refuses overflow.
+    pub expected_end: i64,
+    /// The offset of the first waiting message and when that expires, if it was read.
+    pub head: Option<(i64, i64)>,
+    /// When it is deleted unless it has a consumer or is used again.
+    pub ends_ms: Option<i64>,
+    timer_ms: Option<i64>,
+    pub is_on_agenda: bool,
+}
+
+impl Queue {
+    pub fn new(row: QueueRow, deliveries: Deliveries, now_ms: i64) -> Queue {
+        Queue {
+            ends_ms: row.rules.expires_ms.map(|expires_ms| now_ms + expires_ms),
+            row,
+            deliveries,
+            owner: None,
+            bindings: BTreeSet::new(),
+            consumers: VecDeque::new(),
+            rejected: BTreeSet::new(),
+            expected_end: 0,
+            head: None,
+            timer_ms: None,
+            is_on_agenda: false,
+        }
+    }
+
+    pub fn save(&self, context: &mut Context, id: u64) {
+        context.put(format!("{}{id}", rows::QUEUES), self.row.encode_to_vec());
+    }
+
+    /// Notes that it is used, so that it does not expire yet.
+    pub fn touch(&mut self, now_ms: i64) {
+        self.ends_ms = self.row.rules.expires_ms.map(|expires_ms| now_ms + expires_ms);
+    }
+}
+
+impl BindingRow {
+    /// Whether messages of other protocols follow it.
+    pub fn is_shared(&self) -> bool {
+        self.queue > 0 && self.source == SHARED_EXCHANGE && self.virtual_host == SHARED_HOST
+    }
+}
+
+/// The RocketMQ topic that stores what is published to an exchange with a key.
+pub fn topic_for<'a>(host: &dyn Host, exchange: &'a str, key: &'a str) -> &'a str {
+    let (named, default) = match exchange {
+        "" => (key, AMQP_TOPIC),
+        SHARED_EXCHANGE => (key.split('.').next().unwrap_or_default(), gateway::MQTT_TOPIC),
+        _ => (exchange, AMQP_TOPIC),
+    };
+    if host.is_topic(named) { named } else { default }
+}
+
+impl Amqp {
+    pub(crate) fn host_mut(&mut self, name: &str) -> &mut VirtualHost {
+        self.hosts.entry(name.to_owned()).or_insert_with(|| VirtualHost::new(name))
+    }
+
+    /// The queues that a message reaches from an exchange.
+    pub(crate) fn route(
+        &self,
+        (virtual_host, exchange): (&str, &str),
+        keys: &[&str],
+        headers: Option<&FieldTable>,
+    ) -> Vec<u64> {
+        let (host, mut queues) = (&self.hosts[virtual_host], BTreeSet::new());
+        let (mut seen, mut ahead) = (BTreeSet::new(), vec![exchange]);
+        while let Some(name) = ahead.pop() {
+            let Some(exchange) = host.exchanges.get(name).filter(|_| seen.insert(name)) else {
+                continue;
+            };
+            if name.is_empty() {
+                queues.extend(keys.iter().filter_map(|key| host.queues.get(*key)));
+            }
+            let followed = exchange.follow(keys, headers);
+            ahead.extend(exchange.row.alternate.as_deref().filter(|_| followed.is_empty()));
+            for binding in followed.iter().map(|id| &self.bindings[id]) {
+                match binding.queue {
+                    0 => ahead.push(&binding.exchange),
+                    queue => _ = queues.insert(queue),
+                }
+            }
+        }
+        queues.into_iter().collect()
+    }
+
+    /// Has a queue served.
+    pub(crate) fn wake(&mut self, id: u64) {
+        if let Some(queue) = self.queues.get_mut(&id).filter(|queue| !queue.is_on_agenda) {
+            queue.is_on_agenda = true;
+            self.agenda.push_back(id);
+        }
+    }
+
+    /// A queue whose deliveries have to be saved with this step, and that may have work.
+    pub(crate) fn changing(&mut self, context: &mut Context, id: u64) -> Option<&mut Queue> {
+        self.wake(id);
+        let queue = self.queues.get_mut(&id)?;
+        if self.changed.insert(id) {
+            context.weigh(queue.deliveries.weight());
+        }
+        Some(queue)
+    }
+
+    pub(crate) fn set_timer(&mut self, id: u64, due_ms: Option<i64>) {
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        if let Some(before_ms) = std::mem::replace(&mut queue.timer_ms, due_ms) {
+            self.timers.remove(&(before_ms, id));
+        }
+        self.timers.extend(due_ms.map(|due_ms| (due_ms, id)));
+    }
+
+    pub(crate) fn add_queue(&mut self, id: u64, queue: Queue) {
+        self.host_mut(&queue.row.virtual_host).queues.insert(queue.row.name.clone(), id);
+        self.queues.insert(id, queue);
+        self.wake(id);
+    }
+
+    /// Adds a binding in memory. None if one of its ends is missing.
+    pub(crate) fn add_binding(&mut self, id: u64, row: BindingRow) -> Option<()> {
+        let exchanges = &mut self.hosts.get_mut(&row.virtual_host)?.exchanges;
+        match row.queue {
+            0 => exchanges.get_mut(&row.exchange)?.incoming.insert(id),
+            queue => self.queues.get_mut(&queue)?.bindings.insert(id),
+        };
+        let source = exchanges.get_mut(&row.source)?;
+        source.bindings.entry(row.key.clone()).or_default().insert(id);
+        match &*source.row.kind {
+            "topic" => source.patterns.insert(&row.key, id),
+            "headers" => _ = source.tables.insert(id, frames::decode_table(&row.arguments)?),
+            _ => {}
+        }
+        if row.is_shared() {
+            self.crossing.insert(&row.key, row.queue);
+        }
+        self.bindings.insert(id, row);
+        Some(())
+    }
+
+    /// The bindings with the source, the key and the destination of this one.
+    pub(crate) fn bindings_like<'a>(
+        &'a self,
+        row: &'a BindingRow,
+    ) -> impl Iterator<Item = u64> + 'a {
+        let exchanges = &self.hosts[&row.virtual_host].exchanges;
+        let from = exchanges.get(&row.source).and_then(|source| source.bindings.get(&row.key));
+        let to = match row.queue {
+            0 => exchanges.get(&row.exchange).map(|exchange| &exchange.incoming),
+            queue => self.queues.get(&queue).map(|queue| &queue.bindings),
+        };
+        from.zip(to).into_iter().flat_map(|(from, to)| from.intersection(to).copied())
+    }
+
+    /// Removes bindings, and the exchanges that are deleted with their last one.
+    pub(crate) fn remove_bindings(&mut self, context: &mut Context, mut ids: Vec<u64>) {
+        while let Some(id) = ids.pop() {
+            let Some(row) = self.bindings.remove(&id) else { continue };
+            context.remove(format!("{}{id}", rows::BINDINGS));
+            if let Some(queue) = self.queues.get_mut(&row.queue) {
+                queue.bindings.remove(&id);
+            }
+            let exchanges = &mut self.host_mut(&row.virtual_host).exchanges;
+            if let Some(destination) = exchanges.get_mut(&row.exchange) {
+                destination.incoming.remove(&id);
+            }
+            if let Some(source) = exchanges.get_mut(&row.source) {
+                source.patterns.remove(&row.key, id);
+                source.tables.remove(&id);
+                if source
+                    .bindings
+                    .get_mut(&row.key)
+                    .is_some_and(|same| same.remove(&id) && same.is_empty())
+                {
+                    source.bindings.remove(&row.key);
+                }
+                if source.row.is_auto_delete && source.bindings.is_empty() {
+                    ids.extend(self.remove_exchange(context, &row.virtual_host, &row.source));
+                }
+            }
+            if row.is_shared() && self.bindings_like(&row).next().is_none() {
+                self.crossing.remove(&row.key, row.queue);
+                context.remove(gateway::route_key(row.queue, &row.key));
+            }
+        }
+    }
+
+    /// Removes an exchange. Returns its bindings, which have to be removed next.
+    pub(crate) fn remove_exchange(
+        &mut self,
+        context: &mut Context,
+        virtual_host: &str,
+        name: &str,
+    ) -> Vec<u64> {
+        let Some(exchange) = self.host_mut(virtual_host).exchanges.remove(name) else {
+            return Vec::new();
+        };
+        context.remove(format!("{}{}", rows::EXCHANGES, exchange.id));
+        exchange.bindings.into_values().flatten().chain(exchange.incoming).collect()
+    }
+
+    /// Removes a queue with its messages, its bindings and its consumers.
+    pub(crate) fn remove_queue(&mut self, context: &mut Context, id: u64) {
+        self.set_timer(id, None);
+        let Some(queue) = self.queues.remove(&id) else { return };
+        self.host_mut(&queue.row.virtual_host).queues.remove(&queue.row.name);
+        context.remove(format!("{}{id}", rows::QUEUES));
+        context.remove(gateway::queue_key(id));
+        if let Some(owner) = queue.owner.and_then(|owner| self.connections.get_mut(&owner)) {
+            owner.queues.remove(&id);
+        }
+        queue.consumers.into_iter().for_each(|consumer| self.cancel_by_server(context, consumer));
+        self.remove_bindings(context, queue.bindings.into_iter().collect());
+    }
+}

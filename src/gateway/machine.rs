@@ -1,0 +1,226 @@
+//! Runs a protocol: decides whose bytes are read, when messages are delivered, and where a step ends.
+//!
+//! Invariant: at most one step is in flight. Connections are read in turn, and deliveries have a share of each step,
+//! so that no client starves another.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raftmq_protocol::gateway::report::Report;
+
+use super::connections::ConnectionId;
+use super::context::{Context, LAST_ID_KEY, Limits, Step};
+use super::host::Host;
+
+/// How often [`Machine::tick`] is to be called.
+pub const TICK_MS: i64 = 100;
+
+/// A gateway's rows, in the order of their keys.
+pub struct Rows(pub Vec<(Arc<str>, Bytes)>);
+
+impl Rows {
+    /// The rows whose keys begin with a text, each with the rest of its key.
+    pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Bytes)> {
+        let first = self.0.partition_point(|(key, _)| **key < *prefix);
+        self.0[first..].iter().map_while(move |(key, row)| Some((key.strip_prefix(prefix)?, row)))
+    }
+
+    /// The rows whose keys are a text and a number.
+    ///
+    /// # Errors
+    /// The first row that `decode` refuses.
+    pub fn numbered<T, E>(
+        &self,
+        prefix: &str,
+        decode: impl Fn(&[u8]) -> Result<T, E>,
+    ) -> Result<Vec<(u64, T)>, BadRow> {
+        let decoded = |(rest, row): (&str, &Bytes)| {
+            rest.parse().ok().zip(decode(row).ok()).ok_or_else(|| BadRow(format!("{prefix}{rest}")))
+        };
+        self.below(prefix).map(decoded).collect()
+    }
+}
+
+/// A row that no version writes, by its key.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the row {0:?} does not decode, or names a row that is missing")]
+pub struct BadRow(pub String);
+
+/// What became of an attempt to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reading {
+    /// A packet was handled.
+    Handled,
+    /// The next packet is not complete. The protocol holds so many bytes for the connection beside its input.
+    Incomplete(usize),
+    /// The next packet is handled after a step was applied, or at a tick.
+    Waits,
+}
+
+/// MQTT or AMQP.
+pub trait Protocol: Send {
+    /// A client has connected.
+    fn open(&mut self, context: &mut Context, id: ConnectionId);
+
+    /// Handles the next packet of a connection.
+    fn read(&mut self, context: &mut Context, id: ConnectionId) -> Reading;
+
+    /// Ends a connection whose client has gone.
+    fn lose(&mut self, context: &mut Context, id: ConnectionId);
+
+    /// A connection that had no room for messages may have some.
+    fn relieve(&mut self, id: ConnectionId);
+
+    /// A queue has got messages.
+    fn arrive(&mut self, queue: u64);
+
+    /// Time has passed.
+    fn tick(&mut self, context: &mut Context);
+
+    /// Whether [`Protocol::deliver`] has something to do.
+    fn has_work(&self) -> bool;
+
+    /// Hands messages out, until the step is full.
+    fn deliver(&mut self, context: &mut Context);
+
+    /// Sets the rows of all that has changed and is not in the step yet.
+    fn save(&mut self, context: &mut Context);
+
+    /// Its clients and queues.
+    fn report(&self, context: &Context) -> Report;
+}
+
+/// See the module.
+pub struct Machine {
+    protocol: Box<dyn Protocol>,
+    context: Context,
+    unread: VecDeque<ConnectionId>,
+    waiting: BTreeSet<ConnectionId>,
+}
+
+impl Machine {
+    /// A machine for a protocol that was loaded from these rows.
+    ///
+    /// # Errors
+    /// When they have no valid counter.
+    pub fn new(
+        protocol: Box<dyn Protocol>,
+        rows: &Rows,
+        host: Arc<dyn Host>,
+        limits: Limits,
+    ) -> Result<Machine, BadRow> {
+        let last_id = match rows.below(LAST_ID_KEY).next() {
+            Some((_, row)) => row[..].try_into().map_err(|_| BadRow(LAST_ID_KEY.to_owned()))?,
+            None => [0; 8],
+        };
+        let context = Context::new(host, limits, u64::from_be_bytes(last_id));
+        Ok(Machine { protocol, context, unread: VecDeque::new(), waiting: BTreeSet::new() })
+    }
+
+    /// A client has connected.
+    pub fn open(&mut self, id: ConnectionId, peer: SocketAddr) {
+        self.context.connections.add(id, peer);
+        self.protocol.open(&mut self.context, id);
+    }
+
+    /// Takes a client's bytes, or their end. More bytes may follow once [`Machine::read`] has named the connection.
+    pub fn receive(&mut self, id: ConnectionId, bytes: Option<Bytes>) {
+        self.context.connections.receive(id, bytes);
+        self.unread.push_back(id);
+    }
+
+    /// So many bytes of a connection's outputs have left.
+    pub fn sent(&mut self, id: ConnectionId, bytes: usize) {
+        if self.context.connections.sent(id, bytes) {
+            self.protocol.relieve(id);
+        }
+    }
+
+    /// A queue has got messages.
+    pub fn arrive(&mut self, queue: u64) {
+        self.protocol.arrive(queue);
+    }
+
+    /// [`TICK_MS`] have passed.
+    pub fn tick(&mut self) {
+        // While clients' bytes wait to be read, their silence is the gateway's own.
+        if self.unread.is_empty() || !self.context.is_full() {
+            self.context.connections.elapsed_ms += TICK_MS;
+        }
+        for id in self.context.connections.relieved() {
+            self.protocol.relieve(id);
+        }
+        self.protocol.tick(&mut self.context);
+        self.unread.extend(std::mem::take(&mut self.waiting));
+    }
+
+    /// Handles packets until the step is full. Calls `is_hungry` for each connection that needs more bytes.
+    pub fn read(&mut self, mut is_hungry: impl FnMut(ConnectionId)) {
+        let Machine { protocol, context, unread, waiting } = self;
+        while !context.is_full()
+            && let Some(id) = unread.pop_front()
+        {
+            let mut reading = Reading::Handled;
+            while reading == Reading::Handled
+                && !context.is_full()
+                && context.connections.peer(id).is_some()
+            {
+                context.weigh(0);
+                reading = protocol.read(context, id);
+            }
+            match reading {
+                _ if context.connections.peer(id).is_none() => {}
+                Reading::Handled => unread.push_back(id),
+                Reading::Waits => drop(waiting.insert(id)),
+                Reading::Incomplete(held) if context.connections.may_go_on(id, held) => {
+                    is_hungry(id)
+                }
+                Reading::Incomplete(_) => {
+                    protocol.lose(context, id);
+                    context.connections.close(id);
+                }
+            }
+        }
+    }
+
+    /// Whether there is more to do without further input.
+    pub fn has_work(&self) -> bool {
+        !self.unread.is_empty()
+            || self.protocol.has_work()
+            || self.context.connections.has_outputs()
+    }
+
+    /// How many messages the step under construction has, and whether it is full.
+    pub fn gathered(&self) -> (usize, bool) {
+        (self.context.step.messages.len(), self.context.is_full())
+    }
+
+    /// Delivers messages, and ends the step under construction. If it has changes, [`Machine::applied`] comes next.
+    pub fn take_step(&mut self) -> Step {
+        let context = &mut self.context;
+        assert_eq!(context.applied + 1, context.number, "one step is in flight at a time");
+        context.phase = (0, 0);
+        self.protocol.deliver(context);
+        self.protocol.save(context);
+        context.phase = (0, 0);
+        let outputs = context.connections.take_outputs();
+        let step = Step { outputs, ..std::mem::take(&mut context.step) };
+        context.number += 1;
+        context.applied += u64::from(!step.has_changes());
+        step
+    }
+
+    /// The step in flight is applied.
+    pub fn applied(&mut self) {
+        self.context.applied += 1;
+        self.unread.extend(std::mem::take(&mut self.waiting));
+    }
+
+    /// Its clients and queues.
+    pub fn report(&self) -> Report {
+        let (connections, removed) = (self.context.connections.count(), self.context.removed);
+        Report { connections, removed, ..self.protocol.report(&self.context) }
+    }
+}

@@ -1,0 +1,261 @@
+//! A broker in memory around a [`Machine`], for tests and fuzz targets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use parking_lot::Mutex;
+use raftmq_protocol::gateway::report::Report;
+use raftmq_protocol::gateway::{self, Gateway, Routes};
+use raftmq_protocol::properties;
+
+use super::{
+    BadRow, Batch, ConnectionId, Host, Limits, Machine, Protocol, Refusal, Right, Rows, Stored,
+    TICK_MS, User,
+};
+
+/// Small, so that tests meet full steps.
+pub const LIMITS: Limits =
+    Limits { message_bytes_max: 1 << 20, step_bytes_target: 4 << 10, work_bytes_max: 2 << 20 };
+
+/// What the broker has applied, and how it answers.
+#[derive(Default)]
+pub struct World {
+    /// The group's time.
+    pub now_ms: i64,
+    /// The gateway's rows.
+    pub rows: BTreeMap<String, Bytes>,
+    /// The gateway's queues.
+    pub queues: BTreeMap<u64, Vec<Stored>>,
+    /// How many records were stored.
+    pub records: usize,
+    /// Retention has removed the messages below this offset of every queue.
+    pub first_offset: i64,
+    /// No message can be read.
+    pub is_damaged: bool,
+    /// No message is taken.
+    pub is_full: bool,
+    /// The users' topics.
+    pub topics: BTreeSet<String>,
+    /// Each user's name, with a topic or group to which it has no right.
+    pub denied: BTreeSet<(String, String)>,
+}
+
+impl Host for Mutex<World> {
+    fn now_ms(&self) -> i64 {
+        self.lock().now_ms
+    }
+
+    fn has_accounts(&self) -> bool {
+        !self.lock().denied.is_empty()
+    }
+
+    fn accounts_version(&self) -> u64 {
+        self.lock().denied.len() as u64
+    }
+
+    fn check(&self, user: &User, right: Right<'_>) -> Result<(), String> {
+        let name = match right {
+            Right::SignIn => "",
+            Right::Send(name) | Right::Consume(name) | Right::Join(name) => name,
+            Right::Read(message) => &message.topic,
+        };
+        let lacks = |name: &str| self.lock().denied.contains(&(user.name.clone(), name.to_owned()));
+        if lacks("") || lacks(name) { Err(format!("no right to {name}")) } else { Ok(()) }
+    }
+
+    fn note_denied(&self, _: &User, _: &str) {}
+
+    fn is_topic(&self, name: &str) -> bool {
+        self.lock().topics.contains(name)
+    }
+
+    fn admit(&self, user: &User, topic: &str, body_bytes: usize) -> Result<(), Refusal> {
+        self.check(user, Right::Send(topic)).map_err(Refusal::Denied)?;
+        if body_bytes > LIMITS.message_bytes_max {
+            return Err(Refusal::Invalid("too large".to_owned()));
+        }
+        self.may_grow().map_err(Refusal::Busy)
+    }
+
+    fn takes_copies(&self) -> bool {
+        !self.lock().is_full
+    }
+
+    fn may_grow(&self) -> Result<(), String> {
+        if self.takes_copies() { Ok(()) } else { Err("full".to_owned()) }
+    }
+
+    fn end(&self, queue: u64) -> i64 {
+        self.lock().queues.get(&queue).map_or(0, |messages| messages.len() as i64)
+    }
+
+    fn read(&self, queue: u64, from: i64, count: usize) -> Option<Batch> {
+        let (end, world) = (self.end(queue), self.lock());
+        let from = from.max(world.first_offset.min(end));
+        let all = world.queues.get(&queue).into_iter().flatten();
+        let messages = Vec::from_iter(all.skip(from as usize).take(count).cloned());
+        (!world.is_damaged).then(|| Batch { next: from + messages.len() as i64, messages })
+    }
+}
+
+/// Loads a protocol.
+pub type Load = fn(&Rows, &dyn Host) -> Result<Box<dyn Protocol>, BadRow>;
+
+/// A machine whose steps are applied at once.
+pub struct Rig {
+    /// Its broker.
+    pub world: Arc<Mutex<World>>,
+    load: Load,
+    machine: Machine,
+    /// What each client has got and not taken.
+    received: BTreeMap<ConnectionId, BytesMut>,
+    open: BTreeSet<ConnectionId>,
+}
+
+fn loaded(world: &Arc<Mutex<World>>, load: Load) -> Machine {
+    let row = |(key, value): (&String, &Bytes)| (Arc::from(&**key), value.clone());
+    let rows = Rows(world.lock().rows.iter().map(row).collect());
+    let protocol = load(&rows, &**world).expect("a protocol reads its own rows");
+    Machine::new(protocol, &rows, Arc::clone(world) as _, LIMITS).expect("the counter is valid")
+}
+
+impl Rig {
+    /// An empty broker.
+    pub fn new(load: Load) -> Rig {
+        let world = Arc::default();
+        let (received, open) = Default::default();
+        Rig { machine: loaded(&world, load), world, load, received, open }
+    }
+
+    /// Another member leads: all connections end, and only the rows and the messages are left.
+    pub fn fail_over(&mut self) {
+        self.machine = loaded(&self.world, self.load);
+        self.open.clear();
+    }
+
+    /// A new connection.
+    pub fn connect(&mut self) -> ConnectionId {
+        let id = self.received.len() as u64;
+        self.received.insert(id, BytesMut::new());
+        self.open.insert(id);
+        self.machine.open(id, SocketAddr::from(([127, 0, 0, 1], 1)));
+        id
+    }
+
+    /// A client sends bytes, or ends its connection.
+    pub fn send(&mut self, id: ConnectionId, bytes: Option<&[u8]>) {
+        self.machine.receive(id, bytes.map(Bytes::copy_from_slice));
+        self.settle();
+    }
+
+    /// What a client has got and not taken.
+    pub fn received(&mut self, id: ConnectionId) -> &mut BytesMut {
+        self.received.entry(id).or_default()
+    }
+
+    /// Whether a connection is open.
+    pub fn is_open(&self, id: ConnectionId) -> bool {
+        self.open.contains(&id)
+    }
+
+    /// Lets time pass.
+    pub fn pass(&mut self, time_ms: i64) {
+        for _ in 0..time_ms / TICK_MS {
+            self.world.lock().now_ms += TICK_MS;
+            self.machine.tick();
+            self.settle();
+        }
+    }
+
+    /// The clients and queues.
+    pub fn report(&self) -> Report {
+        self.machine.report()
+    }
+
+    fn settle(&mut self) {
+        loop {
+            self.machine.read(drop);
+            let step = self.machine.take_step();
+            if step.has_changes() {
+                self.apply(&step);
+                self.machine.applied();
+            }
+            for output in step.outputs {
+                self.received(output.connection).extend_from_slice(&output.bytes);
+                self.machine.sent(output.connection, output.bytes.len());
+                if output.is_last {
+                    self.open.remove(&output.connection);
+                }
+            }
+            if !self.machine.has_work() {
+                return;
+            }
+        }
+    }
+
+    fn apply(&mut self, step: &super::Step) {
+        let mut world = self.world.lock();
+        for (key, value) in &step.rows {
+            match value {
+                Some(value) => world.rows.insert(key.clone(), value.clone()),
+                None => world.rows.remove(key),
+            };
+        }
+        let mut routes = Routes::new(Gateway::Mqtt);
+        for (id, filter) in world
+            .rows
+            .range(gateway::ROUTE_ROWS.to_owned()..)
+            .map_while(|it| gateway::route_of(it.0))
+        {
+            routes.insert(filter, id);
+        }
+        for message in &step.messages {
+            assert!(message.queues.len() <= gateway::QUEUES_MAX && !message.body.is_empty());
+            let mut ids = BTreeSet::from_iter(message.queues.iter().copied());
+            let property = |name| properties::get(&message.properties, name);
+            if let (Some(topic), None) =
+                (property(gateway::ORIGIN_TOPIC), property(gateway::AMQP_HEADER))
+            {
+                routes.find(topic, &mut ids);
+            }
+            world.records += 1;
+            for id in ids {
+                let (stored_ms, queue) = (world.now_ms, world.queues.entry(id).or_default());
+                queue.push(Stored {
+                    offset: queue.len() as i64,
+                    topic: message.topic.to_string(),
+                    stored_ms,
+                    properties: message.properties.clone(),
+                    body: message.body.clone(),
+                });
+                self.machine.arrive(id);
+            }
+        }
+    }
+}
+
+/// Plays arbitrary bytes. They are cut at each `0xfe 0xfd`, and the first byte of a piece says what happens with the
+/// rest: one of three clients sends it, also after `opening` on a new connection; or time passes; or a leader changes.
+pub fn play(load: Load, opening: fn(u8) -> Vec<u8>, mut input: &[u8]) {
+    let mut rig = Rig::new(load);
+    let mut clients = [(); 3].map(|()| rig.connect());
+    while let Some((&choice, rest)) = input.split_first() {
+        let end = rest.windows(2).position(|pair| pair == [0xfe, 0xfd]).unwrap_or(rest.len());
+        let (piece, client) = (&rest[..end], &mut clients[usize::from(choice) % 3]);
+        input = rest.get(end + 2..).unwrap_or_default();
+        match choice / 3 % 8 {
+            0 => rig.pass(1_000),
+            1 => rig.fail_over(),
+            2 => rig.send(*client, None),
+            3 | 4 => {
+                *client = rig.connect();
+                rig.send(*client, Some(&opening(choice / 24)));
+            }
+            _ => {}
+        }
+        rig.send(*client, Some(piece));
+    }
+    rig.fail_over();
+}

@@ -1,0 +1,206 @@
+//! Reads and writes packets. The other modules know only those of version 5; this one translates for 3.1 and 3.1.1.
+//!
+//! Invariant: a packet's length is checked before its bytes are awaited, and the library sees only whole packets.
+
+use bytes::BytesMut;
+use raftmq_base::contained::contained;
+use rmqtt_codec::error::DecodeError;
+use rmqtt_codec::v3;
+use rmqtt_codec::v5::{self, DisconnectReasonCode as Reason, Packet, QoS};
+use tokio_util::codec::{Decoder as _, Encoder as _};
+
+/// The largest packet but for PUBLISH, and the room of a PUBLISH beside its payload.
+pub const CONTROL_BYTES_MAX: usize = 128 << 10;
+const CONNECT: u8 = 0x10;
+const PUBLISH: u8 = 0x30;
+
+/// The version that a connection speaks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Version {
+    /// 3.1 or 3.1.1.
+    Three,
+    Five,
+}
+
+/// Why a connection is ended.
+#[derive(Debug)]
+pub struct Fault {
+    pub reason: Reason,
+    pub text: String,
+    /// The reason for the CONNACK, if the fault lies in a CONNECT and the client is to be told.
+    pub refusal: Option<v5::ConnectAckReason>,
+}
+
+impl Fault {
+    pub fn new(reason: Reason, text: impl Into<String>) -> Fault {
+        Fault { reason, text: text.into(), refusal: None }
+    }
+}
+
+/// The length of the first packet and of its fixed header; none if too few bytes have come to tell.
+fn lengths(input: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
+    let mut remaining = 0;
+    for (at, byte) in input.iter().skip(1).take(4).enumerate() {
+        remaining |= usize::from(byte & 0x7f) << (7 * at);
+        if byte & 0x80 == 0 {
+            return Ok(Some((remaining + at + 2, at + 2)));
+        }
+    }
+    match input.len() {
+        0..5 => Ok(None),
+        _ => Err(Fault::new(Reason::MalformedPacket, "a packet's length has more than four bytes")),
+    }
+}
+
+/// Takes the next packet from a connection's input, if it is complete. The first one sets the version.
+pub fn decode(
+    input: &mut BytesMut,
+    version: &mut Option<Version>,
+    payload_bytes_max: usize,
+) -> Result<Option<Packet>, Fault> {
+    let Some(&first) = input.first() else { return Ok(None) };
+    if version.is_none() && first != CONNECT {
+        return Err(Fault::new(Reason::ProtocolError, "the first packet is not CONNECT"));
+    }
+    let Some((bytes, header_bytes)) = lengths(input)? else { return Ok(None) };
+    let bytes_max = CONTROL_BYTES_MAX + if first & 0xf0 == PUBLISH { payload_bytes_max } else { 0 };
+    if bytes > bytes_max {
+        let text = format!("a packet has {bytes} bytes, but at most {bytes_max} are allowed");
+        return Err(Fault::new(Reason::PacketTooLarge, text));
+    }
+    if input.len() < bytes {
+        return Ok(None);
+    }
+    let mut packet = input.split_to(bytes);
+    let is_five = || packet[header_bytes..].starts_with(b"\0\x04MQTT\x05");
+    let version =
+        *version.get_or_insert_with(|| if is_five() { Version::Five } else { Version::Three });
+    let decoded = contained(|| match version {
+        Version::Five => Ok(v5::Codec::new(0, 0).decode(&mut packet)?.map(|(it, _)| it)),
+        Version::Three => Ok(v3::Codec::new(0).decode(&mut packet)?.and_then(|(it, _)| raised(it))),
+    });
+    let error = match decoded.unwrap_or(Err(DecodeError::MalformedPacket)) {
+        Ok(Some(packet)) => return Ok(Some(packet)),
+        Ok(None) => DecodeError::UnsupportedPacketType,
+        Err(error) => error,
+    };
+    let refusal = match error {
+        DecodeError::UnsupportedProtocolLevel => {
+            Some(v5::ConnectAckReason::UnsupportedProtocolVersion)
+        }
+        DecodeError::InvalidClientId => Some(v5::ConnectAckReason::ClientIdentifierNotValid),
+        _ => (version == Version::Five).then_some(v5::ConnectAckReason::MalformedPacket),
+    };
+    Err(Fault { reason: Reason::MalformedPacket, text: error.to_string(), refusal })
+}
+
+/// Appends a packet, unless the version lacks it. False, and nothing is appended, if it has more than `bytes_max`.
+pub fn encode(packet: Packet, version: Version, bytes_max: usize, output: &mut BytesMut) -> bool {
+    let before = output.len();
+    let encoded = match version {
+        Version::Five => v5::Codec::new(0, 0).encode(packet, output),
+        Version::Three => lowered(packet).map_or(Ok(()), |it| v3::Codec::new(0).encode(it, output)),
+    };
+    let fits = encoded.is_ok() && output.len() - before <= bytes_max;
+    if !fits {
+        output.truncate(before);
+    }
+    fits
+}
+
+/// The quality of service with this number.
+pub fn qos(level: u32) -> QoS {
+    match level {
+        0 => QoS::AtMostOnce,
+        1 => QoS::AtLeastOnce,
+        _ => QoS::ExactlyOnce,
+    }
+}
+
+/// A client's packet in the form of version 5.
+fn raised(packet: v3::Packet) -> Option<Packet> {
+    let ack = |packet_id| v5::PublishAck { packet_id, ..v5::PublishAck::default() };
+    let ack2 = |packet_id| v5::PublishAck2 { packet_id, ..v5::PublishAck2::default() };
+    Some(match packet {
+        v3::Packet::Connect(connect) => Packet::Connect(Box::new(raised_connect(*connect))),
+        v3::Packet::Publish(publish) => Packet::Publish(publish),
+        v3::Packet::PublishAck { packet_id } => Packet::PublishAck(ack(packet_id)),
+        v3::Packet::PublishReceived { packet_id } => Packet::PublishReceived(ack(packet_id)),
+        v3::Packet::PublishRelease { packet_id } => Packet::PublishRelease(ack2(packet_id)),
+        v3::Packet::PublishComplete { packet_id } => Packet::PublishComplete(ack2(packet_id)),
+        v3::Packet::Subscribe { packet_id, topic_filters } => {
+            let options = |qos| v5::SubscriptionOptions { qos, ..Default::default() };
+            let filters = topic_filters.into_iter().map(|(filter, qos)| (filter, options(qos)));
+            let (topic_filters, user_properties) = (filters.collect(), Vec::new());
+            Packet::Subscribe(v5::Subscribe { packet_id, id: None, user_properties, topic_filters })
+        }
+        v3::Packet::Unsubscribe { packet_id, topic_filters } => {
+            let user_properties = Vec::new();
+            Packet::Unsubscribe(v5::Unsubscribe { packet_id, user_properties, topic_filters })
+        }
+        v3::Packet::PingRequest => Packet::PingRequest,
+        v3::Packet::Disconnect => Packet::Disconnect(v5::Disconnect::default()),
+        _ => return None,
+    })
+}
+
+fn raised_connect(connect: v3::Connect) -> v5::Connect {
+    let will = |v3::LastWill { qos, retain, topic, message }| v5::LastWill {
+        qos,
+        retain,
+        topic,
+        message,
+        will_delay_interval_sec: None,
+        correlation_data: None,
+        message_expiry_interval: None,
+        content_type: None,
+        user_properties: Vec::new(),
+        is_utf8_payload: None,
+        response_topic: None,
+    };
+    v5::Connect {
+        clean_start: connect.clean_session,
+        session_expiry_interval_secs: if connect.clean_session { 0 } else { u32::MAX },
+        keep_alive: connect.keep_alive,
+        last_will: connect.last_will.map(will),
+        client_id: connect.client_id,
+        username: connect.username,
+        password: connect.password,
+        ..v5::Connect::default()
+    }
+}
+
+/// A server's packet in the form of 3.1.1, which has no DISCONNECT from a server.
+fn lowered(packet: Packet) -> Option<v3::Packet> {
+    Some(match packet {
+        Packet::ConnectAck(ack) => {
+            use {v3::ConnectAckReason as Three, v5::ConnectAckReason as Five};
+            let return_code = match ack.reason_code {
+                Five::Success => Three::ConnectionAccepted,
+                Five::UnsupportedProtocolVersion => Three::UnacceptableProtocolVersion,
+                Five::ClientIdentifierNotValid => Three::IdentifierRejected,
+                Five::BadUserNameOrPassword => Three::BadUserNameOrPassword,
+                Five::NotAuthorized => Three::NotAuthorized,
+                _ => Three::ServiceUnavailable,
+            };
+            let session_present = ack.session_present;
+            v3::Packet::ConnectAck(v3::ConnectAck { return_code, session_present })
+        }
+        Packet::Publish(publish) => v3::Packet::Publish(publish),
+        Packet::PublishAck(ack) => v3::Packet::PublishAck { packet_id: ack.packet_id },
+        Packet::PublishReceived(ack) => v3::Packet::PublishReceived { packet_id: ack.packet_id },
+        Packet::PublishRelease(ack) => v3::Packet::PublishRelease { packet_id: ack.packet_id },
+        Packet::PublishComplete(ack) => v3::Packet::PublishComplete { packet_id: ack.packet_id },
+        Packet::SubscribeAck(ack) => {
+            let code = |reason| match u8::from(reason) {
+                level @ 0..=2 => v3::SubscribeReturnCode::Success(qos(level.into())),
+                _ => v3::SubscribeReturnCode::Failure,
+            };
+            let status = ack.status.into_iter().map(code).collect();
+            v3::Packet::SubscribeAck { packet_id: ack.packet_id, status }
+        }
+        Packet::UnsubscribeAck(ack) => v3::Packet::UnsubscribeAck { packet_id: ack.packet_id },
+        Packet::PingResponse => v3::Packet::PingResponse,
+        _ => return None,
+    })
+}

@@ -1,0 +1,340 @@
+//! Begins and ends connections.
+//!
+//! Invariant: a session has one connection at most, and only its user takes it over. A
+//! refused CONNECT changes nothing.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU16;
+
+use bytes::Bytes;
+use raftmq_gateway::{ConnectionId, Context, Right, User};
+use raftmq_protocol::gateway;
+use rmqtt_codec::types::Publish;
+use rmqtt_codec::v5::{
+    Connect, ConnectAck, ConnectAckReason as Refused, Disconnect, DisconnectReasonCode as Reason,
+    Packet,
+};
+
+use crate::Mqtt;
+use crate::codec::{self, CONTROL_BYTES_MAX, Fault, Version};
+use crate::publish::{RECEIVE_MAX, topic_for};
+use crate::rows::{Message, SessionRow};
+use crate::session::Session;
+
+/// The most messages in flight to one client.
+const WINDOW_MAX: usize = 256;
+/// The most topic aliases of one connection, in each direction.
+pub const ALIASES_MAX: u16 = 64;
+/// The longest client id.
+const CLIENT_ID_BYTES_MAX: usize = 1_024;
+
+/// What lasts as long as a connection.
+pub struct Connection {
+    /// Known from its first packet on.
+    pub version: Option<Version>,
+    /// Set when its CONNECT is accepted.
+    pub session: Option<u64>,
+    pub opened_ms: i64,
+    pub keep_alive_s: u16,
+    /// The most messages in flight to it.
+    pub window: usize,
+    packet_bytes_max: usize,
+    /// Whether acknowledgements may have reason strings.
+    pub takes_reasons: bool,
+    /// The topics that the client has given aliases.
+    pub aliases: BTreeMap<u16, String>,
+    /// The topics that the server has given aliases, from 1 on.
+    own_aliases: Vec<String>,
+    own_aliases_max: usize,
+}
+
+impl Connection {
+    pub fn new(opened_ms: i64) -> Connection {
+        Connection {
+            version: None,
+            session: None,
+            opened_ms,
+            keep_alive_s: 0,
+            window: WINDOW_MAX,
+            packet_bytes_max: usize::MAX,
+            takes_reasons: true,
+            aliases: BTreeMap::new(),
+            own_aliases: Vec::new(),
+            own_aliases_max: 0,
+        }
+    }
+
+    /// Sends a packet. False if it is larger than the client takes.
+    pub fn send(&self, context: &mut Context, id: ConnectionId, packet: Packet) -> bool {
+        let (Some(version), mut is_sent) = (self.version, false) else { return false };
+        context.connections.write(id, |output| {
+            is_sent = codec::encode(packet, version, self.packet_bytes_max, output);
+        });
+        is_sent
+    }
+
+    /// As [`Connection::send`]. The first topics get aliases, as far as the client takes them.
+    pub fn deliver(
+        &mut self,
+        context: &mut Context,
+        id: ConnectionId,
+        mut publish: Publish,
+    ) -> bool {
+        let known = self.own_aliases.iter().position(|topic| **topic == *publish.topic);
+        // An alias takes three bytes, so it could make a message larger than the client takes.
+        let has_room =
+            self.own_aliases.len() < self.own_aliases_max && self.packet_bytes_max == usize::MAX;
+        let at = known.or(has_room.then_some(self.own_aliases.len()));
+        if let Some((at, properties)) = at.zip(publish.properties.as_mut()) {
+            properties.topic_alias = NonZeroU16::new(at as u16 + 1);
+            match known {
+                Some(_) => publish.topic = "".into(),
+                None => self.own_aliases.push(publish.topic.to_string()),
+            }
+        }
+        self.send(context, id, Packet::Publish(Box::new(publish)))
+    }
+
+    /// A reason string, unless it could make a packet larger than the client takes.
+    pub fn reason<'a>(&self, text: &'a str) -> Option<&'a str> {
+        (text.len() + 16 <= self.packet_bytes_max).then_some(text)
+    }
+}
+
+type Refusal = (Refused, String);
+
+impl Mqtt {
+    pub(crate) fn connect(&mut self, context: &mut Context, id: ConnectionId, connect: Connect) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        connection.packet_bytes_max =
+            connect.max_packet_size.map_or(usize::MAX, |it| it.get() as usize);
+        let (user, row) = match self.admit(context, id, &connect) {
+            Ok(admitted) => admitted,
+            Err((refusal, text)) => {
+                let (reason, refusal) = (Reason::UnspecifiedError, Some(refusal));
+                return self.fail(context, id, &Fault { reason, text, refusal });
+            }
+        };
+        let resumed = self.take_over(context, &row.client_id, connect.clean_start);
+        let session_id = resumed.unwrap_or_else(|| context.new_id());
+        let assigned_client_id =
+            connect.client_id.is_empty().then(|| row.client_id.as_str().into());
+        self.by_client_id.insert(row.client_id.clone(), session_id);
+        let session = self.sessions.entry(session_id).or_insert_with(|| Session::new(row.clone()));
+        (session.row, session.user, session.connection) = (row, user, Some(id));
+        (session.unsent, session.spared_until_ms) = (session.flights.len(), None);
+        session.behind = session.subscriptions.keys().copied().collect();
+        session.save(context, session_id);
+        self.schedule(session_id, 0);
+        self.wake(session_id);
+
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let (asked_s, max_s) = (connect.keep_alive, self.settings.keep_alive_max_s);
+        let is_cut = connection.version == Some(Version::Five)
+            && max_s > 0
+            && !(1..=max_s).contains(&asked_s);
+        connection.session = Some(session_id);
+        connection.keep_alive_s = if is_cut { max_s } else { asked_s };
+        connection.window =
+            connect.receive_max.map_or(WINDOW_MAX, |it| WINDOW_MAX.min(it.get().into()));
+        connection.own_aliases_max = connect.topic_alias_max.min(ALIASES_MAX).into();
+        connection.takes_reasons = connect.request_problem_info;
+        let ack = ConnectAck {
+            session_present: resumed.is_some(),
+            receive_max: const { NonZeroU16::new(RECEIVE_MAX).expect("it is not zero") },
+            max_packet_size: u32::try_from(context.limits.message_bytes_max + CONTROL_BYTES_MAX)
+                .ok(),
+            assigned_client_id,
+            topic_alias_max: ALIASES_MAX,
+            server_keepalive_sec: is_cut.then_some(max_s),
+            ..ConnectAck::default()
+        };
+        self.send(context, id, Packet::ConnectAck(Box::new(ack)));
+    }
+
+    /// The user and the session that a CONNECT asks for.
+    fn admit(
+        &self,
+        context: &mut Context,
+        id: ConnectionId,
+        connect: &Connect,
+    ) -> Result<(User, SessionRow), Refusal> {
+        let refused = |refusal, text: &str| Err((refusal, text.to_owned()));
+        if connect.auth_method.is_some() {
+            return refused(
+                Refused::BadAuthenticationMethod,
+                "sign in with a user name and a password",
+            );
+        }
+        if connect.client_id.len() > CLIENT_ID_BYTES_MAX
+            || connect.client_id.contains(char::is_control)
+        {
+            let text = "a client id has at most 1,024 bytes, and no control character";
+            return refused(Refused::ClientIdentifierNotValid, text);
+        }
+        let user = self.sign_in(context, id, connect)?;
+        let mut client_id = connect.client_id.to_string();
+        let known = self.by_client_id.get(&client_id).map(|id| &self.sessions[id].row.user);
+        // The sessions of a deleted user, and those from a time without accounts, are anybody's.
+        let exists =
+            |name: &str| context.host.check(&User::vouched(name, ""), Right::SignIn).is_ok();
+        if known.is_some_and(|owner| {
+            *owner != user.name && context.host.has_accounts() && exists(owner)
+        }) {
+            let text = "the session of this client id belongs to another user";
+            context.host.note_denied(&user, text);
+            return refused(Refused::NotAuthorized, text);
+        }
+        let will = connect.last_will.clone().map(|will| Message::of_will(will, &client_id));
+        if let Some(will) = &will {
+            check_will(context, &user, will)?;
+        }
+        if known.is_none() {
+            context.host.may_grow().map_err(|text| (Refused::QuotaExceeded, text))?;
+        }
+        while client_id.is_empty()
+            || (known.is_none() && self.by_client_id.contains_key(&client_id))
+        {
+            client_id = format!("raftmq-{}", context.new_id());
+        }
+        let row = SessionRow {
+            client_id,
+            user: user.name.clone(),
+            address: user.address.to_string(),
+            expiry_s: connect.session_expiry_interval_secs,
+            will: will.map(Box::new),
+            will_delay_s: connect
+                .last_will
+                .as_ref()
+                .and_then(|it| it.will_delay_interval_sec)
+                .unwrap_or(0),
+            left_ms: None,
+        };
+        Ok((user, row))
+    }
+
+    fn sign_in(
+        &self,
+        context: &Context,
+        id: ConnectionId,
+        connect: &Connect,
+    ) -> Result<User, Refusal> {
+        let address = context.connections.peer(id).map(|it| it.to_string()).unwrap_or_default();
+        let user = match &connect.username {
+            _ if !context.host.has_accounts() => User::vouched("", &address),
+            Some(name) => {
+                let password =
+                    Bytes::copy_from_slice(connect.password.as_deref().unwrap_or_default());
+                User { password: Some(password), ..User::vouched(name, &address) }
+            }
+            None => User::vouched(&self.settings.anonymous_user, &address),
+        };
+        let Err(reason) = context.host.check(&user, Right::SignIn) else { return Ok(user) };
+        context.host.note_denied(&user, &reason);
+        // The text does not tell which users exist.
+        Err((Refused::BadUserNameOrPassword, "the user name or the password is wrong".to_owned()))
+    }
+
+    /// Ends the connection that a client id has. Returns its session, if that goes on.
+    fn take_over(&mut self, context: &mut Context, client_id: &str, is_clean: bool) -> Option<u64> {
+        let id = *self.by_client_id.get(client_id)?;
+        if let Some(connection) = self.sessions[&id].connection {
+            let text = "another connection has this client id";
+            self.fail(context, connection, &Fault::new(Reason::SessionTakenOver, text));
+        }
+        let (session, now_ms) = (&self.sessions[&id], context.host.now_ms());
+        let (row, away_ms) = (&session.row, now_ms - session.row.left_ms.unwrap_or(now_ms));
+        let is_over = |seconds: u32| seconds != u32::MAX && away_ms >= i64::from(seconds) * 1_000;
+        // A client that has only lost its leader has not died.
+        let is_spared = session.spared_until_ms.is_some();
+        let ends = is_clean || !session.is_lasting() || (is_over(row.expiry_s) && !is_spared);
+        if !is_spared && (ends || is_over(row.will_delay_s)) && !self.publish_will(context, id) {
+            context.warn("a will of MQTT is not published: its client is back before the broker takes messages");
+        }
+        if ends {
+            self.end_session(context, id);
+        }
+        (!ends).then_some(id)
+    }
+
+    pub(crate) fn disconnect(
+        &mut self,
+        context: &mut Context,
+        (id, session): (ConnectionId, u64),
+        disconnect: &Disconnect,
+    ) -> Result<(), Fault> {
+        let row = &mut self.changing(context, session).row;
+        match disconnect.session_expiry_interval_secs {
+            Some(1..) if row.expiry_s == 0 => {
+                let text = "a session that was to end with its connection cannot be kept";
+                return Err(Fault::new(Reason::ProtocolError, text));
+            }
+            asked_s => row.expiry_s = asked_s.unwrap_or(row.expiry_s),
+        }
+        if disconnect.reason_code == Reason::NormalDisconnection {
+            row.will = None;
+        }
+        self.close(context, id);
+        Ok(())
+    }
+
+    /// Ends a connection, and tells its client why as far as its version can.
+    pub(crate) fn fail(&mut self, context: &mut Context, id: ConnectionId, fault: &Fault) {
+        let Some(connection) = self.connections.get(&id) else { return };
+        tracing::debug!(peer = ?context.connections.peer(id), ?fault, "an MQTT connection is ended");
+        let reason_string = connection.reason(&fault.text).map(Into::into);
+        match (connection.session, fault.refusal) {
+            (Some(_), _) => {
+                let packet =
+                    Disconnect { reason_code: fault.reason, reason_string, ..Default::default() };
+                self.send(context, id, Packet::Disconnect(packet));
+            }
+            (None, Some(reason_code)) => {
+                let ack = ConnectAck { reason_code, reason_string, ..ConnectAck::default() };
+                self.send(context, id, Packet::ConnectAck(Box::new(ack)));
+            }
+            (None, None) => {}
+        }
+        self.close(context, id);
+    }
+
+    /// Ends a connection. The will and the end of its session follow when they are due.
+    pub(crate) fn close(&mut self, context: &mut Context, id: ConnectionId) {
+        context.connections.close(id);
+        let Some(id) = self.connections.remove(&id).and_then(|it| it.session) else { return };
+        let now_ms = context.host.now_ms();
+        let session = self.changing(context, id);
+        (session.connection, session.row.left_ms, session.unsent) = (None, Some(now_ms), 0);
+        session.user.password = None;
+        session.save(context, id);
+        // The other members of a shared subscription need not wait for this one.
+        let flights = std::mem::take(&mut session.flights).into_iter();
+        let returned: std::collections::VecDeque<_>;
+        (returned, session.flights) =
+            flights.partition(|flight| flight.share > 0 && flight.qos == 1);
+        for flight in returned {
+            if let Some(share) = self.changing_share(context, flight.share) {
+                share.deliveries.give_back(flight.offset);
+            }
+        }
+        self.schedule(id, 0);
+    }
+}
+
+fn check_will(context: &Context, user: &User, will: &Message) -> Result<(), Refusal> {
+    if !gateway::is_topic_name(&will.topic) {
+        return Err((Refused::TopicNameInvalid, "the will's topic is no topic name".to_owned()));
+    }
+    if will.record(user.address).is_none() || will.payload.len() > context.limits.message_bytes_max
+    {
+        return Err((
+            Refused::PacketTooLarge,
+            "the will or its properties are too long".to_owned(),
+        ));
+    }
+    let right = Right::Send(topic_for(&*context.host, &will.topic));
+    context.host.check(user, right).map_err(|reason| {
+        context.host.note_denied(user, &reason);
+        (Refused::NotAuthorized, reason)
+    })
+}

@@ -1,0 +1,360 @@
+//! Delivers messages, and takes their acknowledgements.
+//!
+//! Invariant: a subscription gets its retained messages first, and then those of its feed in their order. A message is
+//! passed over only if it has expired, if retention has removed it, or if the client may not or cannot take it.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU16;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use prost::Message as _;
+use raftmq_gateway::{ConnectionId, Context, Right, Stored};
+use raftmq_protocol::gateway::{Gateway, Routes};
+use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason};
+
+use crate::rows::{Flight, Message, SubscriptionRow};
+use crate::session::PIECE_BYTES;
+use crate::{Mqtt, Work};
+
+/// The most messages that a subscription gets in one turn.
+const TURN_MAX: usize = 64;
+/// The most retained messages that are looked at in one turn.
+const SEARCHED_MAX: usize = 1_024;
+/// The lowest reason code that says that a packet has failed.
+const FAILURE: u8 = 0x80;
+
+/// What a turn has left.
+enum Left {
+    Nothing,
+    More,
+    /// Messages that cannot be read or checked at the moment.
+    Later,
+}
+
+impl Mqtt {
+    /// How many more messages a session may get now.
+    fn room(&self, context: &mut Context, id: u64) -> usize {
+        let session = &self.sessions[&id];
+        let open = session.connection.filter(|it| context.connections.has_room(*it));
+        let window = open.map_or(0, |connection| self.connections[&connection].window);
+        window.saturating_sub(session.flights.len() - session.unsent)
+    }
+
+    /// Whether a session may get a message. None if its account is gone: then its connection is about to end, and the
+    /// message waits.
+    fn may_get(&self, context: &Context, id: u64, right: Right<'_>) -> Option<bool> {
+        let user = &self.sessions[&id].user;
+        match context.host.check(user, right) {
+            Ok(()) => Some(true),
+            Err(_) => context.host.check(user, Right::SignIn).ok().map(|()| false),
+        }
+    }
+
+    /// Gives a session one turn: what was sent before comes again, or one subscription gets messages.
+    pub(crate) fn serve_session(&mut self, context: &mut Context, id: u64) {
+        if !self.sessions.contains_key(&id) || self.room(context, id) == 0 {
+            return;
+        }
+        let session = self.sessions.get_mut(&id).expect("it was found");
+        let left = if session.unsent > 0 {
+            self.send_again(context, id)
+        } else if let Some(subscription) = session.behind.pop_front() {
+            let left = match session.subscriptions.get(&subscription) {
+                Some(row) if row.retained_after.is_some() => {
+                    self.send_retained(context, id, subscription)
+                }
+                Some(row) if row.share == 0 => self.send_new(context, id, subscription),
+                _ => Left::Nothing,
+            };
+            if let (Left::More | Left::Later, Some(session)) = (&left, self.sessions.get_mut(&id)) {
+                session.fall_behind(subscription);
+            }
+            left
+        } else {
+            return;
+        };
+        match left {
+            Left::Later => _ = self.agenda.later.insert(Work::Session(id)),
+            Left::Nothing | Left::More => self.agenda.add(Work::Session(id)),
+        }
+    }
+
+    /// Repeats the oldest packet that an earlier connection has not acknowledged.
+    fn send_again(&mut self, context: &mut Context, id: u64) -> Left {
+        let session = &self.sessions[&id];
+        let flight = session.flights[session.flights.len() - session.unsent].clone();
+        let (Some(connection), Some(packet_id)) = (session.connection, flight.id()) else {
+            return Left::Later;
+        };
+        let packet = if flight.is_released {
+            Some(Packet::PublishRelease(PublishAck2 { packet_id, ..PublishAck2::default() }))
+        } else {
+            let Some(message) = self.message_of(context, id, &flight) else { return Left::Later };
+            let now_ms = context.host.now_ms();
+            message.map(|message| Packet::Publish(Box::new(message.packet(&flight, true, now_ms))))
+        };
+        let is_sent =
+            packet.is_some_and(|it| self.connections[&connection].send(context, connection, it));
+        self.changing(context, id).unsent -= 1;
+        if !is_sent && flight.qos == 2 {
+            // The client may have the message, and would take the next one with this packet id for a repetition.
+            self.take_receipt(
+                context,
+                (connection, id),
+                &PublishAck { packet_id, ..Default::default() },
+            );
+        } else if !is_sent {
+            self.complete(context, id, packet_id);
+        }
+        if self.sessions[&id].unsent == 0 {
+            self.wake(id);
+        }
+        Left::More
+    }
+
+    /// The message of a flight, if the session can still get it. The outer none says that it cannot be read now.
+    fn message_of(
+        &self,
+        context: &mut Context,
+        id: u64,
+        flight: &Flight,
+    ) -> Option<Option<Message>> {
+        if flight.feed == 0 {
+            let row = self.retained.get(&flight.retained_topic).cloned();
+            let Some(message) = row.and_then(|row| Message::decode(row).ok()) else {
+                return Some(None);
+            };
+            return Some(
+                self.may_get(context, id, Right::Consume(&message.stored_in))?.then_some(message),
+            );
+        }
+        let (_, found) = context.read(flight.feed, flight.offset, 1)?;
+        let Some(stored) = found.first().filter(|stored| stored.offset == flight.offset) else {
+            context.note_removed(1, &self.sessions[&id].row.client_id);
+            return Some(None);
+        };
+        Some(self.may_get(context, id, Right::Read(stored))?.then(|| Message::of_record(stored)))
+    }
+
+    fn send_retained(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {
+        let row = &self.sessions[&id].subscriptions[&subscription];
+        let (found, reached) =
+            self.find_retained(&self.feeds[&row.feed].filter, row.retained_after.as_deref());
+        context.weigh(PIECE_BYTES);
+        for retained in found {
+            let Ok(message) = Message::decode(retained) else { continue };
+            if self.room(context, id) == 0 || context.is_full() {
+                return Left::More;
+            }
+            let Some(may) = self.may_get(context, id, Right::Consume(&message.stored_in)) else {
+                return Left::Later;
+            };
+            if may {
+                let flight = Flight { retained_topic: message.topic.clone(), ..Flight::default() };
+                self.send_message(context, (id, subscription), &message, flight);
+            }
+            self.move_on(context, id, subscription).retained_after = Some(message.topic);
+        }
+        self.move_on(context, id, subscription).retained_after = reached;
+        Left::More
+    }
+
+    /// The next retained messages that match a filter, and the last topic that was looked at unless it was the last.
+    fn find_retained(&self, filter: &str, after: Option<&str>) -> (Vec<Bytes>, Option<String>) {
+        let prefix = filter.split(['+', '#']).next().unwrap_or_default();
+        // `a/#` matches `a` too.
+        let prefix = prefix.strip_suffix('/').filter(|_| filter.ends_with('#')).unwrap_or(prefix);
+        let from =
+            after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
+        let until = if prefix == filter { Bound::Included(prefix) } else { Bound::Unbounded };
+        let (mut routes, mut found) = (Routes::new(Gateway::Mqtt), Vec::new());
+        routes.insert(filter, 0);
+        let candidates = self.retained.range::<str, _>((from, until));
+        for (number, (topic, row)) in
+            candidates.take_while(|it| it.0.starts_with(prefix)).enumerate()
+        {
+            let mut matched = BTreeSet::new();
+            routes.find(topic, &mut matched);
+            found.extend(matched.iter().map(|_| row.clone()));
+            if found.len() == TURN_MAX || number == SEARCHED_MAX {
+                return (found, Some(topic.clone()));
+            }
+        }
+        (found, None)
+    }
+
+    fn send_new(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {
+        let row = &self.sessions[&id].subscriptions[&subscription];
+        let (feed, next, no_local) = (row.feed, row.next, row.no_local);
+        let count = self.room(context, id).min(TURN_MAX);
+        let Some((first, messages)) = context.read(feed, next, count) else { return Left::Later };
+        if first > next {
+            context.note_removed(first.abs_diff(next), &self.sessions[&id].row.client_id);
+            self.move_on(context, id, subscription).next = first;
+        }
+        let end = first + messages.len() as i64;
+        for stored in messages {
+            if self.room(context, id) == 0 {
+                return Left::More;
+            }
+            let Some(may) = self.may_get(context, id, Right::Read(&stored)) else {
+                return Left::Later;
+            };
+            let message = Message::of_record(&stored);
+            if may && !(no_local && message.client_id == self.sessions[&id].row.client_id) {
+                let flight = Flight { feed, offset: stored.offset, ..Flight::default() };
+                self.send_message(context, (id, subscription), &message, flight);
+            }
+            self.move_on(context, id, subscription).next = stored.offset + 1;
+        }
+        if end > next && end < context.host.end(feed) { Left::More } else { Left::Nothing }
+    }
+
+    /// A subscription that has to be saved with this step.
+    fn move_on(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+        subscription: u64,
+    ) -> &mut SubscriptionRow {
+        let session = self.changing(context, id);
+        session.moved.insert(subscription);
+        session.subscriptions.get_mut(&subscription).expect("it is being served")
+    }
+
+    /// Sends a message for the first time. Returns whether it is in flight now.
+    fn send_message(
+        &mut self,
+        context: &mut Context,
+        (id, subscription): (u64, u64),
+        message: &Message,
+        mut flight: Flight,
+    ) -> bool {
+        let (session, now_ms) = (&self.sessions[&id], context.host.now_ms());
+        let Some(connection) = session.connection.filter(|_| !message.has_expired(now_ms)) else {
+            return false;
+        };
+        let row = &session.subscriptions[&subscription];
+        (flight.qos, flight.identifier) = (row.qos.min(message.qos), row.identifier);
+        flight.keeps_retain = row.keeps_retain || flight.feed == 0;
+        if flight.qos > 0 {
+            let mut ids =
+                (0..).map(|step| (session.last_packet_id + step) % u32::from(u16::MAX) + 1);
+            let is_free = |id: &u32| session.flights.iter().all(|flight| flight.packet_id != *id);
+            flight.packet_id = ids.find(is_free).expect("the window is smaller than the ids");
+        }
+        let packet = message.packet(&flight, false, now_ms);
+        let client = self.connections.get_mut(&connection).expect("a session names an open one");
+        // The standard has a message discarded that is larger than its client takes.
+        let is_in_flight = client.deliver(context, connection, packet) && flight.qos > 0;
+        if is_in_flight {
+            context.weigh(PIECE_BYTES + flight.retained_topic.len());
+            let session = self.changing(context, id);
+            session.last_packet_id = flight.packet_id;
+            session.flights.push_back(flight);
+        }
+        is_in_flight
+    }
+
+    /// Hands the next messages of a shared subscription to its members in turn.
+    pub(crate) fn serve_share(&mut self, context: &mut Context, id: u64) {
+        let Some(share) = self.shares.get(&id) else { return };
+        let rooms = share.members.iter().map(|(session, _)| self.free_room(context, *session));
+        let count: usize = rooms.filter(|room| *room > 0).take(TURN_MAX).sum();
+        let Some(share) = self.shares.get_mut(&id).filter(|_| count > 0) else { return };
+        let head = share.deliveries.head();
+        let looked = share.deliveries.look(context, (share.feed, &share.group), count);
+        if share.deliveries.head() != head {
+            self.changing_share(context, id);
+        }
+        let Some(messages) = looked else {
+            self.agenda.later.insert(Work::Share(id));
+            return;
+        };
+        for stored in messages {
+            if !self.hand_out(context, id, &stored) {
+                return;
+            }
+        }
+    }
+
+    /// The room of a session for a message that it has not had.
+    fn free_room(&self, context: &mut Context, id: u64) -> usize {
+        if self.sessions[&id].unsent == 0 { self.room(context, id) } else { 0 }
+    }
+
+    /// Gives a message to the next member that has room and the right. It is passed over if no member has the right.
+    /// False if it has to wait.
+    fn hand_out(&mut self, context: &mut Context, id: u64, stored: &Stored) -> bool {
+        let share = &self.shares[&id];
+        let may = |context: &Context, session: u64| {
+            let is_member = self.may_get(context, session, Right::Join(&share.group))?;
+            is_member.then(|| self.may_get(context, session, Right::Read(stored)))?
+        };
+        let turn = share.members.iter().position(|(session, _)| {
+            self.free_room(context, *session) > 0 && may(context, *session) == Some(true)
+        });
+        if turn.is_none() && share.members.iter().any(|it| may(context, it.0) != Some(false)) {
+            self.agenda.later.insert(Work::Share(id));
+            return false;
+        }
+        let flight =
+            Flight { feed: share.feed, offset: stored.offset, share: id, ..Flight::default() };
+        let member = turn.map(|turn| share.members[turn]);
+        let is_in_flight = member
+            .is_some_and(|it| self.send_message(context, it, &Message::of_record(stored), flight));
+        let share = self.changing_share(context, id).expect("it is being served");
+        share.members.rotate_left(turn.map_or(0, |turn| turn + 1));
+        share.deliveries.take(stored.offset);
+        if !is_in_flight {
+            share.deliveries.settle(stored.offset);
+        }
+        true
+    }
+
+    /// The place of a flight that was sent on this or an earlier connection.
+    fn find_flight(&self, id: u64, packet_id: NonZeroU16) -> Option<usize> {
+        self.sessions[&id].flights.iter().position(|flight| flight.id() == Some(packet_id))
+    }
+
+    /// Takes a PUBACK or a PUBCOMP.
+    pub(crate) fn complete(&mut self, context: &mut Context, id: u64, packet_id: NonZeroU16) {
+        let Some(at) = self.find_flight(id, packet_id) else { return };
+        let session = self.changing(context, id);
+        session.unsent -= usize::from(at >= session.flights.len() - session.unsent);
+        if let Some(flight) = session.flights.remove(at).filter(|flight| !flight.is_released)
+            && let Some(share) = self.changing_share(context, flight.share)
+        {
+            share.deliveries.settle(flight.offset);
+        }
+        self.wake(id);
+    }
+
+    /// Takes a PUBREC.
+    pub(crate) fn take_receipt(
+        &mut self,
+        context: &mut Context,
+        (connection, id): (ConnectionId, u64),
+        receipt: &PublishAck,
+    ) {
+        let packet_id = receipt.packet_id;
+        if u8::from(receipt.reason_code) >= FAILURE {
+            return self.complete(context, id, packet_id);
+        }
+        let at =
+            self.find_flight(id, packet_id).filter(|at| self.sessions[&id].flights[*at].qos == 2);
+        let mut release = PublishAck2 { packet_id, ..PublishAck2::default() };
+        if let Some(at) = at {
+            let flight = &mut self.changing(context, id).flights[at];
+            let (share, offset) = (flight.share, flight.offset);
+            flight.is_released = true;
+            if let Some(share) = self.changing_share(context, share) {
+                share.deliveries.settle(offset);
+            }
+        } else {
+            release.reason_code = PublishAck2Reason::PacketIdNotFound;
+        }
+        self.send(context, connection, Packet::PublishRelease(release));
+    }
+}

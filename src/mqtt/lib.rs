@@ -1,0 +1,267 @@
+//! MQTT 3.1.1 and 5, as a [`Protocol`] of the gateway.
+//!
+//! Each distinct filter has a light queue, its *feed*. A route leads matching messages there, so a message is stored
+//! once however many clients subscribe. A subscription is an offset in its feed.
+//!
+//! Invariant: a packet id is stored in the same step as the message, or the move of an offset, that it belongs to. So
+//! a client that resumes its session under any leader gets and stores a message with QoS 2 once.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+#[macro_use]
+extern crate raftmq_base;
+
+mod codec;
+mod connect;
+mod deliver;
+mod load;
+mod message;
+mod publish;
+mod report;
+mod rows;
+mod session;
+mod subscribe;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use raftmq_gateway::{ConnectionId, Context, Protocol, Reading, Right};
+use raftmq_protocol::gateway::Routes;
+use raftmq_protocol::gateway::report::Report;
+use rmqtt_codec::v5::{DisconnectReasonCode as Reason, Packet};
+
+use self::codec::Fault;
+use self::connect::Connection;
+use self::session::{Feed, Session, Share};
+
+pub use self::load::load;
+
+/// How long a new connection may take for its CONNECT.
+const CONNECT_LIMIT_MS: i64 = 10_000;
+/// How often connections are checked for silence.
+const SWEEP_PERIOD_MS: i64 = 500;
+
+/// What the configuration says of MQTT.
+#[derive(Debug, Clone, Default)]
+pub struct Settings {
+    /// The account of clients that name none; empty if they are refused where accounts are needed.
+    pub anonymous_user: String,
+    /// The longest keep-alive that a client of version 5 gets; zero for no limit.
+    pub keep_alive_max_s: u16,
+}
+
+/// Something that may have messages to deliver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Work {
+    Session(u64),
+    Share(u64),
+}
+
+/// Work in the order of its arrival, each piece once.
+#[derive(Default)]
+struct Agenda {
+    order: VecDeque<Work>,
+    listed: BTreeSet<Work>,
+    /// Work that goes on at the next tick, because its messages cannot be read now.
+    later: BTreeSet<Work>,
+}
+
+impl Agenda {
+    fn add(&mut self, work: Work) {
+        if self.listed.insert(work) {
+            self.order.push_back(work);
+        }
+    }
+
+    fn take(&mut self) -> Option<Work> {
+        self.order.pop_front().inspect(|work| _ = self.listed.remove(work))
+    }
+}
+
+/// All sessions of a group.
+struct Mqtt {
+    settings: Settings,
+    connections: BTreeMap<ConnectionId, Connection>,
+    sessions: BTreeMap<u64, Session>,
+    by_client_id: BTreeMap<String, u64>,
+    /// By the number of the light queue.
+    feeds: BTreeMap<u64, Feed>,
+    by_filter: BTreeMap<String, u64>,
+    /// The filters of the feeds, to bound how many of them one message matches.
+    routes: Routes,
+    shares: BTreeMap<u64, Share>,
+    /// The rows of the retained messages, by topic.
+    retained: BTreeMap<String, Bytes>,
+    /// When the will of a session is due, or its end.
+    timers: BTreeSet<(i64, u64)>,
+    /// Feeds from an earlier term, each of which goes at that time unless it has got a subscriber.
+    unconfirmed: (i64, Vec<u64>),
+    agenda: Agenda,
+    /// What has moved in this step.
+    changed: BTreeSet<Work>,
+    swept_ms: i64,
+    accounts_version: u64,
+}
+
+impl Mqtt {
+    fn handle(
+        &mut self,
+        context: &mut Context,
+        id: ConnectionId,
+        packet: Packet,
+    ) -> Result<(), Fault> {
+        let Some(session) = self.connections[&id].session else {
+            let Packet::Connect(connect) = packet else {
+                return Err(Fault::new(Reason::ProtocolError, "the first packet is not CONNECT"));
+            };
+            self.connect(context, id, *connect);
+            return Ok(());
+        };
+        match packet {
+            Packet::Publish(publish) => self.take_publish(context, (id, session), *publish)?,
+            Packet::PublishRelease(release) => {
+                self.release(context, (id, session), release.packet_id)
+            }
+            Packet::PublishAck(ack) => self.complete(context, session, ack.packet_id),
+            Packet::PublishComplete(ack) => self.complete(context, session, ack.packet_id),
+            Packet::PublishReceived(ack) => self.take_receipt(context, (id, session), &ack),
+            Packet::Subscribe(subscribe) => self.subscribe(context, (id, session), subscribe)?,
+            Packet::Unsubscribe(packet) => self.unsubscribe(context, (id, session), &packet),
+            Packet::PingRequest => self.send(context, id, Packet::PingResponse),
+            Packet::Disconnect(disconnect) => {
+                self.disconnect(context, (id, session), &disconnect)?
+            }
+            _ => {
+                return Err(Fault::new(
+                    Reason::ProtocolError,
+                    "a client does not send this packet",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn send(&self, context: &mut Context, id: ConnectionId, packet: Packet) {
+        if let Some(connection) = self.connections.get(&id) {
+            connection.send(context, id, packet);
+        }
+    }
+
+    /// Ends the connections that are silent for too long, or whose accounts are gone.
+    fn sweep(&mut self, context: &mut Context) {
+        let version = context.host.accounts_version();
+        let have_changed = std::mem::replace(&mut self.accounts_version, version) != version;
+        let fault = |(id, connection): (&ConnectionId, &Connection)| {
+            let Some(session) = connection.session else {
+                let is_late =
+                    context.connections.elapsed_ms() - connection.opened_ms > CONNECT_LIMIT_MS;
+                return is_late
+                    .then(|| (*id, Fault::new(Reason::KeepAliveTimeout, "no CONNECT came")));
+            };
+            let limit_ms = i64::from(connection.keep_alive_s) * 1_500;
+            if limit_ms > 0 && context.connections.silence_ms(*id).0 > limit_ms {
+                return Some((*id, Fault::new(Reason::KeepAliveTimeout, "the client is silent")));
+            }
+            let user = have_changed.then(|| &self.sessions[&session].user)?;
+            let reason = context.host.check(user, Right::SignIn).err()?;
+            Some((*id, Fault::new(Reason::NotAuthorized, reason)))
+        };
+        for (id, fault) in Vec::from_iter(self.connections.iter().filter_map(fault)) {
+            self.fail(context, id, &fault);
+        }
+    }
+}
+
+impl Protocol for Mqtt {
+    fn open(&mut self, context: &mut Context, id: ConnectionId) {
+        self.connections.insert(id, Connection::new(context.connections.elapsed_ms()));
+    }
+
+    fn read(&mut self, context: &mut Context, id: ConnectionId) -> Reading {
+        let body_bytes_max = context.limits.message_bytes_max;
+        let Some((connection, input)) =
+            self.connections.get_mut(&id).zip(context.connections.input(id))
+        else {
+            return Reading::Incomplete(0);
+        };
+        let handled = match codec::decode(input, &mut connection.version, body_bytes_max) {
+            Ok(None) => return Reading::Incomplete(0),
+            Ok(Some(packet)) => self.handle(context, id, packet),
+            Err(fault) => Err(fault),
+        };
+        if let Err(fault) = handled {
+            self.fail(context, id, &fault);
+        }
+        Reading::Handled
+    }
+
+    fn lose(&mut self, context: &mut Context, id: ConnectionId) {
+        self.close(context, id);
+    }
+
+    fn relieve(&mut self, id: ConnectionId) {
+        if let Some(session) = self.connections.get(&id).and_then(|it| it.session) {
+            self.wake(session);
+        }
+    }
+
+    fn arrive(&mut self, queue: u64) {
+        let Some(feed) = self.feeds.get(&queue) else { return };
+        for (id, subscription) in &feed.subscribers {
+            if let Some(session) = self.sessions.get_mut(id).filter(|it| it.connection.is_some()) {
+                session.fall_behind(*subscription);
+                self.agenda.add(Work::Session(*id));
+            }
+        }
+        feed.shares.values().for_each(|share| self.agenda.add(Work::Share(*share)));
+    }
+
+    fn tick(&mut self, context: &mut Context) {
+        for work in std::mem::take(&mut self.agenda.later) {
+            self.agenda.add(work);
+        }
+        if context.connections.elapsed_ms() - self.swept_ms >= SWEEP_PERIOD_MS {
+            self.swept_ms = context.connections.elapsed_ms();
+            self.sweep(context);
+        }
+    }
+
+    fn has_work(&self) -> bool {
+        !self.agenda.order.is_empty()
+    }
+
+    fn deliver(&mut self, context: &mut Context) {
+        self.expire(context);
+        while !context.is_full()
+            && let Some(work) = self.agenda.take()
+        {
+            match work {
+                Work::Session(id) => self.serve_session(context, id),
+                Work::Share(id) => self.serve_share(context, id),
+            }
+        }
+    }
+
+    fn save(&mut self, context: &mut Context) {
+        for work in std::mem::take(&mut self.changed) {
+            match work {
+                Work::Session(id) => {
+                    self.sessions.get_mut(&id).map(|it| it.save_progress(context, id))
+                }
+                Work::Share(id) => self.shares.get(&id).map(|share| share.save(context, id)),
+            };
+        }
+    }
+
+    fn report(&self, context: &Context) -> Report {
+        report::of(self, &*context.host)
+    }
+}

@@ -1,0 +1,114 @@
+//! Makes the sessions again from the rows, when a member begins to lead.
+//!
+//! Invariant: loading writes no row, so it cannot make a step too large.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use prost::Message as _;
+use raftmq_gateway::{BadRow, Deliveries, Host, Protocol, Rows};
+use raftmq_protocol::gateway::{self, Gateway, Routes};
+
+use crate::rows::{self, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
+use crate::session::{Feed, GRACE_MS, Session, Share};
+use crate::{Agenda, Mqtt, Settings};
+
+/// The gateway for MQTT as its rows describe it.
+///
+/// # Errors
+/// When a row cannot be used.
+pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn Protocol>, BadRow> {
+    let now_ms = host.now_ms();
+    let retained = rows.below(rows::RETAINED).map(|(topic, row)| (topic.to_owned(), row.clone()));
+    let mut mqtt = Mqtt {
+        settings,
+        connections: BTreeMap::new(),
+        sessions: BTreeMap::new(),
+        by_client_id: BTreeMap::new(),
+        feeds: BTreeMap::new(),
+        by_filter: BTreeMap::new(),
+        routes: Routes::new(Gateway::Mqtt),
+        shares: BTreeMap::new(),
+        retained: retained.collect(),
+        timers: BTreeSet::new(),
+        unconfirmed: (now_ms + GRACE_MS, Vec::new()),
+        agenda: Agenda::default(),
+        changed: BTreeSet::new(),
+        swept_ms: 0,
+        accounts_version: host.accounts_version(),
+    };
+    for (id, filter) in rows.0.iter().filter_map(|(key, _)| gateway::route_of(key)) {
+        mqtt.add_feed(id, filter);
+        mqtt.unconfirmed.1.push(id);
+    }
+    mqtt.load_shares(rows)?;
+    for (id, row) in rows.numbered(rows::SESSIONS, |row| SessionRow::decode(row))? {
+        let mut session = Session { is_stored: true, ..Session::new(row) };
+        if session.row.left_ms.is_none() {
+            (session.row.left_ms, session.spared_until_ms) =
+                (Some(now_ms), Some(now_ms + GRACE_MS));
+        }
+        mqtt.by_client_id.insert(session.row.client_id.clone(), id);
+        mqtt.sessions.insert(id, session);
+        mqtt.schedule(id, 0);
+    }
+    mqtt.load_subscriptions(rows)?;
+    mqtt.load_progress(rows)?;
+    Ok(Box::new(mqtt))
+}
+
+fn bad(prefix: &str, id: u64) -> BadRow {
+    BadRow(format!("{prefix}{id}"))
+}
+
+impl Mqtt {
+    pub(crate) fn add_feed(&mut self, id: u64, filter: &str) {
+        let (subscribers, shares) = (BTreeSet::new(), BTreeMap::new());
+        self.feeds.insert(id, Feed { filter: filter.to_owned(), subscribers, shares });
+        self.by_filter.insert(filter.to_owned(), id);
+        self.routes.insert(filter, id);
+    }
+
+    fn load_shares(&mut self, rows: &Rows) -> Result<(), BadRow> {
+        for (id, row) in rows.numbered(rows::SHARES, |row| ShareRow::decode(row))? {
+            let bad = || bad(rows::SHARES, id);
+            let deliveries = Deliveries::decode(&row.deliveries).map_err(|_| bad())?;
+            self.feeds.get_mut(&row.feed).ok_or_else(bad)?.shares.insert(row.group.clone(), id);
+            let (group, feed, members) = (row.group, row.feed, VecDeque::new());
+            self.shares.insert(id, Share { group, feed, deliveries, members });
+        }
+        Ok(())
+    }
+
+    fn load_subscriptions(&mut self, rows: &Rows) -> Result<(), BadRow> {
+        for (id, row) in rows.numbered(rows::SUBSCRIPTIONS, |row| SubscriptionRow::decode(row))? {
+            let (bad, member) = (|| bad(rows::SUBSCRIPTIONS, id), (row.session, id));
+            match row.share {
+                0 => _ = self.feeds.get_mut(&row.feed).ok_or_else(bad)?.subscribers.insert(member),
+                share => self.shares.get_mut(&share).ok_or_else(bad)?.members.push_back(member),
+            }
+            self.sessions.get_mut(&row.session).ok_or_else(bad)?.subscriptions.insert(id, row);
+        }
+        Ok(())
+    }
+
+    fn load_progress(&mut self, rows: &Rows) -> Result<(), BadRow> {
+        for (id, mut row) in rows.numbered(rows::PROGRESS, |row| ProgressRow::decode(row))? {
+            let session = self.sessions.get_mut(&id).ok_or_else(|| bad(rows::PROGRESS, id))?;
+            // A session that no longer outlasts its connection has not stored its progress since.
+            if !session.is_lasting() {
+                continue;
+            }
+            // The other members of a shared subscription get what an absent one had with QoS 1.
+            row.flights.retain(|flight| flight.share == 0 || flight.qos == 2);
+            for flight in row.flights.iter().filter(|flight| !flight.is_released) {
+                if let Some(share) = self.shares.get_mut(&flight.share) {
+                    share.deliveries.keep(flight.offset);
+                }
+            }
+            session.flights = row.flights.into();
+            session.last_packet_id = row.last_packet_id;
+            session.received = row.received.into_iter().collect();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,147 @@
+//! An application message as a packet and as a record. The record has the tag and the properties of Apache's bridge.
+//!
+//! Invariant: a subscriber gets the properties of version 5 as they were published, in their order.
+
+use std::net::SocketAddr;
+use std::num::{NonZeroU16, NonZeroU32};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::{Bytes, BytesMut};
+use prost::Message as _;
+use raftmq_gateway::properties::{CLIENT_ID, MQTT_PROPERTIES, QOS, RETAIN, complete, spread};
+use raftmq_gateway::{Publication, Stored};
+use raftmq_protocol::gateway::ORIGIN_TOPIC;
+use raftmq_protocol::properties::{TAGS, append};
+use rmqtt_codec::types::Publish;
+use rmqtt_codec::v5::{LastWill, PublishProperties};
+
+use crate::codec;
+use crate::rows::{Flight, Message, Properties};
+
+/// The tag of every message that a client of MQTT has published.
+const TAG: &str = "MQTT_COMMON";
+
+impl From<PublishProperties> for Properties {
+    fn from(given: PublishProperties) -> Properties {
+        let users = given.user_properties.iter().flat_map(|(name, value)| [name, value]);
+        Properties {
+            users: users.map(ToString::to_string).collect(),
+            content_type: given.content_type.map(|text| text.to_string()),
+            response_topic: given.response_topic.map(|text| text.to_string()),
+            correlation_data: given.correlation_data.map(|data| data.to_vec()),
+            expiry_s: given.message_expiry_interval.map_or(0, NonZeroU32::get),
+            is_utf8: given.is_utf8_payload,
+        }
+    }
+}
+
+impl Properties {
+    fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.users.as_chunks().0.iter().map(|[name, value]| (&**name, &**value))
+    }
+}
+
+impl Message {
+    /// The will of a client.
+    pub fn of_will(will: LastWill, client_id: &str) -> Message {
+        let properties = PublishProperties {
+            correlation_data: will.correlation_data,
+            message_expiry_interval: will.message_expiry_interval,
+            content_type: will.content_type,
+            user_properties: will.user_properties,
+            is_utf8_payload: will.is_utf8_payload.unwrap_or(false),
+            response_topic: will.response_topic,
+            ..PublishProperties::default()
+        };
+        Message {
+            topic: will.topic.to_string(),
+            // A copy, because a will stays for long, and must not keep the connection's buffer.
+            payload: Bytes::copy_from_slice(&will.message),
+            qos: u8::from(will.qos).into(),
+            is_retained: will.retain,
+            client_id: client_id.to_owned(),
+            properties: properties.into(),
+            ..Message::default()
+        }
+    }
+
+    /// The message in a record, whichever protocol has stored it.
+    pub fn of_record(stored: &Stored) -> Message {
+        let own = stored.property(MQTT_PROPERTIES).and_then(|text| STANDARD.decode(text).ok());
+        let properties = own.and_then(|bytes| Properties::decode(&bytes[..]).ok());
+        let users = || stored.users_properties().flat_map(|(name, value)| [name, value]);
+        Message {
+            topic: stored.property(ORIGIN_TOPIC).unwrap_or_default().to_owned(),
+            payload: stored.payload(),
+            // Without a quality of its own, a message gets that of the subscription.
+            qos: stored.property(QOS).and_then(|text| text.parse().ok()).unwrap_or(2),
+            is_retained: stored.property(RETAIN).is_some(),
+            client_id: stored.property(CLIENT_ID).unwrap_or_default().to_owned(),
+            properties: properties.unwrap_or_else(|| Properties {
+                users: users().map(str::to_owned).collect(),
+                ..Properties::default()
+            }),
+            stored_ms: stored.stored_ms,
+            stored_in: stored.topic.clone(),
+        }
+    }
+
+    /// The record for the topic [`Message::stored_in`]; none if the properties are too long.
+    pub fn record(&self, born_host: SocketAddr) -> Option<Publication> {
+        let mut own = BytesMut::with_capacity(256);
+        append(&mut own, TAGS, TAG);
+        append(&mut own, ORIGIN_TOPIC, &self.topic);
+        append(&mut own, QOS, ["0", "1", "2"][self.qos.min(2) as usize]);
+        append(&mut own, CLIENT_ID, &self.client_id);
+        if self.is_retained {
+            append(&mut own, RETAIN, "true");
+        }
+        append(&mut own, MQTT_PROPERTIES, &STANDARD.encode(self.properties.encode_to_vec()));
+        let (properties, body) = complete(own, self.properties.pairs(), self.payload.clone())?;
+        let (topic, spread) = (self.stored_in.as_str().into(), spread(&self.topic));
+        Some(Publication { topic, spread, queues: Vec::new(), born_host, properties, body })
+    }
+
+    /// Whether its expiry interval is over.
+    pub fn has_expired(&self, now_ms: i64) -> bool {
+        self.properties.expiry_s > 0 && now_ms - self.stored_ms >= self.life_ms()
+    }
+
+    fn life_ms(&self) -> i64 {
+        i64::from(self.properties.expiry_s) * 1_000
+    }
+
+    /// The packet with which it is delivered. One that expires has the time that is left, at least a second.
+    pub fn packet(&self, flight: &Flight, dup: bool, now_ms: i64) -> Publish {
+        let own = &self.properties;
+        let waited_s = u32::try_from((now_ms - self.stored_ms).max(0) / 1_000).unwrap_or(u32::MAX);
+        let left_s = own.expiry_s.saturating_sub(waited_s).max(own.expiry_s.min(1));
+        let properties = PublishProperties {
+            topic_alias: None,
+            correlation_data: own.correlation_data.clone().map(Bytes::from),
+            message_expiry_interval: NonZeroU32::new(left_s),
+            content_type: own.content_type.as_deref().map(Into::into),
+            user_properties: own.pairs().map(|(name, value)| (name.into(), value.into())).collect(),
+            is_utf8_payload: own.is_utf8,
+            response_topic: own.response_topic.as_deref().map(Into::into),
+            subscription_ids: Vec::from_iter(NonZeroU32::new(flight.identifier)),
+        };
+        Publish {
+            dup,
+            retain: flight.keeps_retain && self.is_retained,
+            qos: codec::qos(flight.qos),
+            topic: self.topic.as_str().into(),
+            packet_id: flight.id(),
+            payload: self.payload.clone(),
+            properties: Some(properties),
+        }
+    }
+}
+
+impl Flight {
+    /// Its packet id; none with QoS 0.
+    pub fn id(&self) -> Option<NonZeroU16> {
+        NonZeroU16::new(u16::try_from(self.packet_id).ok()?)
+    }
+}

@@ -1,0 +1,186 @@
+//! Takes the messages that clients publish.
+//!
+//! Invariant: a message is acknowledged only by the step that stores it. A client of 3.1.1 cannot be told of a refusal,
+//! so its connection ends.
+
+use std::num::NonZeroU16;
+
+use bytes::Bytes;
+use prost::Message as _;
+use raftmq_gateway::{ConnectionId, Context, Host, Refusal, User};
+use raftmq_protocol::gateway::{self, MQTT_TOPIC};
+use rmqtt_codec::types::Publish;
+use rmqtt_codec::v5::{
+    DisconnectReasonCode as Reason, Packet, PublishAck, PublishAck2, PublishAck2Reason,
+    PublishAckReason, QoS,
+};
+
+use crate::Mqtt;
+use crate::codec::{Fault, Version};
+use crate::connect::ALIASES_MAX;
+use crate::rows::{self, Message};
+
+/// The most messages with QoS 2 that a client of version 5 may leave unreleased.
+pub const RECEIVE_MAX: u16 = 1_024;
+
+/// The RocketMQ topic that stores the messages of an MQTT topic.
+pub fn topic_for<'a>(host: &dyn Host, topic: &'a str) -> &'a str {
+    Some(gateway::first_level(topic)).filter(|first| host.is_topic(first)).unwrap_or(MQTT_TOPIC)
+}
+
+impl Mqtt {
+    pub(crate) fn take_publish(
+        &mut self,
+        context: &mut Context,
+        (id, session_id): (ConnectionId, u64),
+        publish: Publish,
+    ) -> Result<(), Fault> {
+        let topic = self.topic_of(id, &publish)?;
+        let (connection, session) = (&self.connections[&id], &self.sessions[&session_id]);
+        let is_five = connection.version == Some(Version::Five);
+        let once = publish.packet_id.filter(|_| publish.qos == QoS::ExactlyOnce);
+        let once = once.map(|packet_id| u32::from(packet_id.get()));
+        let is_repeated = once.is_some_and(|packet_id| session.received.contains(&packet_id));
+        if is_five && once.is_some() && !is_repeated && session.received.len() >= RECEIVE_MAX.into()
+        {
+            return Err(Fault::new(
+                Reason::ReceiveMaximumExceeded,
+                "release earlier messages first",
+            ));
+        }
+        let message = Message {
+            topic,
+            payload: publish.payload,
+            qos: u8::from(publish.qos).into(),
+            is_retained: publish.retain,
+            client_id: session.row.client_id.clone(),
+            properties: publish.properties.map(Into::into).unwrap_or_default(),
+            ..Message::default()
+        };
+        let user = session.user.clone();
+        let stored = if is_repeated { Ok(()) } else { self.publish(context, &user, message) };
+        let mut ack = PublishAck::default();
+        match (&stored, once) {
+            (Ok(()), Some(packet_id)) => {
+                _ = self.changing(context, session_id).received.insert(packet_id)
+            }
+            (Ok(()), None) => {}
+            (Err(refusal), _) => {
+                let (reason, reason_code) = match refusal {
+                    Refusal::Denied(_) => (Reason::NotAuthorized, PublishAckReason::NotAuthorized),
+                    Refusal::Busy(_) => (Reason::QuotaExceeded, PublishAckReason::QuotaExceeded),
+                    Refusal::Invalid(_) => (
+                        Reason::ImplementationSpecificError,
+                        PublishAckReason::ImplementationSpecificError,
+                    ),
+                };
+                let (connection, text) = (&self.connections[&id], refusal.to_string());
+                if !is_five || publish.packet_id.is_none() {
+                    context.warn(&format!("an MQTT client is disconnected for a publish: {text}"));
+                    return Err(Fault::new(reason, text));
+                }
+                let reason_string = connection.reason(&text).filter(|_| connection.takes_reasons);
+                (ack.reason_code, ack.reason_string) = (reason_code, reason_string.map(Into::into));
+            }
+        }
+        if let Some(packet_id) = publish.packet_id {
+            let kind = if once.is_some() { Packet::PublishReceived } else { Packet::PublishAck };
+            self.send(context, id, kind(PublishAck { packet_id, ..ack }));
+        }
+        Ok(())
+    }
+
+    /// The topic that a packet names, itself or by an alias.
+    fn topic_of(&mut self, id: ConnectionId, publish: &Publish) -> Result<String, Fault> {
+        let properties = publish.properties.as_ref();
+        if properties.is_some_and(|it| !it.subscription_ids.is_empty()) {
+            return Err(Fault::new(
+                Reason::ProtocolError,
+                "only a server sets subscription identifiers",
+            ));
+        }
+        let alias = properties.and_then(|it| it.topic_alias).map(NonZeroU16::get);
+        let aliases = &mut self.connections.get_mut(&id).expect("it is being read").aliases;
+        match alias {
+            Some(alias) if alias > ALIASES_MAX => Err(Fault::new(
+                Reason::TopicAliasInvalid,
+                format!("the highest alias is {ALIASES_MAX}"),
+            )),
+            Some(alias) if publish.topic.is_empty() => {
+                let unknown = || Fault::new(Reason::ProtocolError, "the alias has no topic yet");
+                aliases.get(&alias).cloned().ok_or_else(unknown)
+            }
+            _ if !gateway::is_topic_name(&publish.topic) => {
+                let text = "a topic has 1 to 2,048 bytes, without +, # or a control character";
+                Err(Fault::new(Reason::TopicNameInvalid, text))
+            }
+            _ => {
+                aliases.extend(alias.map(|alias| (alias, publish.topic.to_string())));
+                Ok(publish.topic.to_string())
+            }
+        }
+    }
+
+    /// Stores a message, and retains it if it asks for that.
+    pub(crate) fn publish(
+        &mut self,
+        context: &mut Context,
+        user: &User,
+        mut message: Message,
+    ) -> Result<(), Refusal> {
+        message.stored_in = topic_for(&*context.host, &message.topic).to_owned();
+        context.host.admit(user, &message.stored_in, message.payload.len())?;
+        let too_long = || Refusal::Invalid("the properties of a message are too long".to_owned());
+        let record = message.record(user.address).ok_or_else(too_long)?;
+        if message.is_retained {
+            message.stored_ms = context.host.now_ms();
+            self.retain(context, message, record.weight())?;
+        }
+        context.publish(record);
+        Ok(())
+    }
+
+    fn retain(
+        &mut self,
+        context: &mut Context,
+        message: Message,
+        weight: usize,
+    ) -> Result<(), Refusal> {
+        let key = format!("{}{}", rows::RETAINED, message.topic);
+        if message.payload.is_empty() {
+            self.retained.remove(&message.topic);
+            context.remove(key);
+            return Ok(());
+        }
+        // The step has it twice.
+        let bytes_max = context.limits.work_bytes_max / 2;
+        if weight > bytes_max {
+            return Err(Refusal::Invalid(format!(
+                "a retained message has at most {bytes_max} bytes"
+            )));
+        }
+        let row = Bytes::from(message.encode_to_vec());
+        if self.retained.get(&message.topic).is_none_or(|before| before.len() < row.len()) {
+            context.host.may_grow().map_err(Refusal::Busy)?;
+        }
+        context.put(key, row.clone());
+        self.retained.insert(message.topic, row);
+        Ok(())
+    }
+
+    /// Takes a PUBREL: the packet id is free for another message.
+    pub(crate) fn release(
+        &mut self,
+        context: &mut Context,
+        (id, session): (ConnectionId, u64),
+        packet_id: NonZeroU16,
+    ) {
+        let reason_code =
+            match self.changing(context, session).received.remove(&packet_id.get().into()) {
+                true => PublishAck2Reason::Success,
+                false => PublishAck2Reason::PacketIdNotFound,
+            };
+        let ack = PublishAck2 { packet_id, reason_code, ..PublishAck2::default() };
+        self.send(context, id, Packet::PublishComplete(ack));
+    }
+}

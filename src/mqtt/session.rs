@@ -1,0 +1,280 @@
+//! Sessions, feeds and shared subscriptions, and how they end.
+//!
+//! A session that ends with its connection is not stored, but for its will. So it costs no row when it gets messages.
+//!
+//! Invariant: a feed has a subscriber or a shared subscription, and a shared subscription has a member. Only those of
+//! an earlier term may have none for a while.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use prost::Message as _;
+use raftmq_gateway::{ConnectionId, Context, Deliveries, Refusal, User};
+use raftmq_protocol::gateway;
+
+use crate::rows::{self, Flight, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
+use crate::{Mqtt, Work};
+
+/// How long the clients of a former leader have to come back before their wills are published.
+pub const GRACE_MS: i64 = 30_000;
+/// The pause before a will is tried again that the broker could not take.
+const WILL_RETRY_MS: i64 = 1_000;
+/// About how many bytes a flight, or the row of a subscription, takes.
+pub const PIECE_BYTES: usize = 32;
+
+/// The light queue of a filter.
+pub struct Feed {
+    pub filter: String,
+    /// Each session with its subscription. Members of shared subscriptions are not among them.
+    pub subscribers: BTreeSet<(u64, u64)>,
+    /// The shared subscriptions, by group.
+    pub shares: BTreeMap<String, u64>,
+}
+
+/// A shared subscription.
+pub struct Share {
+    pub group: String,
+    pub feed: u64,
+    pub deliveries: Deliveries,
+    /// Each session with its subscription. The first one has the next turn.
+    pub members: VecDeque<(u64, u64)>,
+}
+
+impl Share {
+    pub fn save(&self, context: &mut Context, id: u64) {
+        let (group, feed, deliveries) = (self.group.clone(), self.feed, self.deliveries.encode());
+        let row = ShareRow { group, feed, deliveries };
+        context.put(format!("{}{id}", rows::SHARES), row.encode_to_vec());
+    }
+}
+
+pub struct Session {
+    pub row: SessionRow,
+    pub user: User,
+    pub connection: Option<ConnectionId>,
+    pub subscriptions: BTreeMap<u64, SubscriptionRow>,
+    pub flights: VecDeque<Flight>,
+    /// So many of the last flights were sent only on an earlier connection.
+    pub unsent: usize,
+    pub last_packet_id: u32,
+    pub received: BTreeSet<u32>,
+    /// The subscriptions that may have messages. The first one has the next turn.
+    pub behind: VecDeque<u64>,
+    /// The subscriptions that have moved in this step.
+    pub moved: BTreeSet<u64>,
+    /// Set if its connection was one to a former leader: nothing is due before this time.
+    pub spared_until_ms: Option<i64>,
+    /// Its time among the timers.
+    pub timer_ms: Option<i64>,
+    /// Whether the log may have rows of it.
+    pub is_stored: bool,
+}
+
+impl Session {
+    pub fn new(row: SessionRow) -> Session {
+        Session {
+            user: User::vouched(&row.user, &row.address),
+            row,
+            connection: None,
+            subscriptions: BTreeMap::new(),
+            flights: VecDeque::new(),
+            unsent: 0,
+            last_packet_id: 0,
+            received: BTreeSet::new(),
+            behind: VecDeque::new(),
+            moved: BTreeSet::new(),
+            spared_until_ms: None,
+            timer_ms: None,
+            is_stored: false,
+        }
+    }
+
+    /// Whether it outlasts its connection.
+    pub fn is_lasting(&self) -> bool {
+        self.row.expiry_s > 0
+    }
+
+    /// Notes that a subscription may have messages.
+    pub fn fall_behind(&mut self, subscription: u64) {
+        if !self.behind.contains(&subscription) {
+            self.behind.push_back(subscription);
+        }
+    }
+
+    pub fn save(&mut self, context: &mut Context, id: u64) {
+        self.is_stored |= self.is_lasting() || self.row.will.is_some();
+        if self.is_stored {
+            context.put(format!("{}{id}", rows::SESSIONS), self.row.encode_to_vec());
+        }
+    }
+
+    pub fn save_progress(&mut self, context: &mut Context, id: u64) {
+        let moved = std::mem::take(&mut self.moved);
+        if !self.is_lasting() {
+            return;
+        }
+        for (id, row) in moved.iter().filter_map(|id| self.subscriptions.get_key_value(id)) {
+            context.put(format!("{}{id}", rows::SUBSCRIPTIONS), row.encode_to_vec());
+        }
+        let received = Vec::from_iter(self.received.iter().copied());
+        mistake!(ForgetsPacketIds => let received = Vec::new());
+        let flights = self.flights.iter().cloned().collect();
+        let row = ProgressRow { flights, last_packet_id: self.last_packet_id, received };
+        context.put(format!("{}{id}", rows::PROGRESS), row.encode_to_vec());
+    }
+
+    /// When its will is due and when it ends; none while it has a connection.
+    fn deadlines_ms(&self) -> Option<(i64, i64)> {
+        let left_ms = self.row.left_ms?;
+        let after = |seconds: u32| match seconds {
+            u32::MAX => i64::MAX,
+            _ => (left_ms + i64::from(seconds) * 1_000).max(self.spared_until_ms.unwrap_or(0)),
+        };
+        Some((after(self.row.will_delay_s.min(self.row.expiry_s)), after(self.row.expiry_s)))
+    }
+}
+
+impl Mqtt {
+    /// A session that has to be saved with this step.
+    pub(crate) fn changing(&mut self, context: &mut Context, id: u64) -> &mut Session {
+        let session = self.sessions.get_mut(&id).expect("only known sessions are named");
+        if self.changed.insert(Work::Session(id)) && session.is_lasting() {
+            let topics: usize = session.flights.iter().map(|it| it.retained_topic.len()).sum();
+            let pieces = session.flights.len() + 2;
+            context.weigh(pieces * PIECE_BYTES + topics + 3 * session.received.len());
+        }
+        session
+    }
+
+    /// A shared subscription that has to be saved with this step, and may have work.
+    pub(crate) fn changing_share(&mut self, context: &mut Context, id: u64) -> Option<&mut Share> {
+        let share = self.shares.get_mut(&id)?;
+        if self.changed.insert(Work::Share(id)) {
+            context.weigh(share.deliveries.weight() + share.group.len());
+        }
+        self.agenda.add(Work::Share(id));
+        Some(share)
+    }
+
+    /// Has a session served, and the shared subscriptions of which it is a member.
+    pub(crate) fn wake(&mut self, id: u64) {
+        let Some(session) = self.sessions.get(&id) else { return };
+        self.agenda.add(Work::Session(id));
+        let shares = session.subscriptions.values().map(|it| it.share).filter(|share| *share > 0);
+        shares.for_each(|share| self.agenda.add(Work::Share(share)));
+    }
+
+    /// Sets a session's timer to its next deadline, but not before a time.
+    pub(crate) fn schedule(&mut self, id: u64, earliest_ms: i64) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        let next = |(will_ms, end_ms): (i64, i64)| match session.row.will {
+            Some(_) => will_ms.max(earliest_ms),
+            None => end_ms,
+        };
+        let next_ms = session.deadlines_ms().map(next);
+        if let Some(before_ms) = std::mem::replace(&mut session.timer_ms, next_ms) {
+            self.timers.remove(&(before_ms, id));
+        }
+        self.timers.extend(next_ms.map(|next_ms| (next_ms, id)));
+    }
+
+    /// Publishes the wills that are due, and removes the sessions and feeds that have ended.
+    pub(crate) fn expire(&mut self, context: &mut Context) {
+        let now_ms = context.host.now_ms();
+        while !context.is_full()
+            && let Some(&(_, id)) = self.timers.first().filter(|(due_ms, _)| *due_ms <= now_ms)
+        {
+            let is_over = self.sessions[&id].deadlines_ms().is_some_and(|it| it.1 <= now_ms);
+            match self.publish_will(context, id) {
+                true if is_over => self.end_session(context, id),
+                true => self.schedule(id, now_ms),
+                false => self.schedule(id, now_ms + WILL_RETRY_MS),
+            }
+        }
+        while self.unconfirmed.0 <= now_ms
+            && !context.is_full()
+            && let Some(feed) = self.unconfirmed.1.pop()
+        {
+            let shares =
+                self.feeds.get(&feed).map(|it| Vec::from_iter(it.shares.values().copied()));
+            for share in shares.into_iter().flatten() {
+                self.drop_share_if_unused(context, share);
+            }
+            self.drop_feed_if_unused(context, feed);
+        }
+    }
+
+    /// Publishes the will of a session, if it has one. False if the broker takes no message at the moment.
+    pub(crate) fn publish_will(&mut self, context: &mut Context, id: u64) -> bool {
+        let session = &self.sessions[&id];
+        let Some(will) = session.row.will.clone() else { return true };
+        match self.publish(context, &session.user.clone(), *will) {
+            Ok(()) => {}
+            Err(Refusal::Busy(_)) => return false,
+            Err(refusal) => context.warn(&format!("a will of MQTT is not published: {refusal}")),
+        }
+        let session = self.changing(context, id);
+        session.row.will = None;
+        session.save(context, id);
+        true
+    }
+
+    /// Removes a session that has no connection.
+    pub(crate) fn end_session(&mut self, context: &mut Context, id: u64) {
+        for subscription in Vec::from_iter(self.sessions[&id].subscriptions.keys().copied()) {
+            self.remove_subscription(context, id, subscription);
+        }
+        let Some(session) = self.sessions.remove(&id) else { return };
+        assert!(session.connection.is_none(), "a connection ends before its session");
+        // The standard forbids to give a message with QoS 2 to a second member.
+        for flight in session.flights.iter().filter(|flight| !flight.is_released) {
+            if let Some(share) = self.changing_share(context, flight.share) {
+                share.deliveries.settle(flight.offset);
+            }
+        }
+        if let Some(timer_ms) = session.timer_ms {
+            self.timers.remove(&(timer_ms, id));
+        }
+        self.by_client_id.remove(&session.row.client_id);
+        context.weigh(PIECE_BYTES);
+        if session.is_stored {
+            context.remove(format!("{}{id}", rows::SESSIONS));
+            context.remove(format!("{}{id}", rows::PROGRESS));
+        }
+    }
+
+    pub(crate) fn remove_subscription(&mut self, context: &mut Context, session: u64, id: u64) {
+        let Some(owner) = self.sessions.get_mut(&session) else { return };
+        let Some(removed) = owner.subscriptions.remove(&id) else { return };
+        if owner.is_stored {
+            context.remove(format!("{}{id}", rows::SUBSCRIPTIONS));
+        }
+        if let Some(share) = self.shares.get_mut(&removed.share) {
+            share.members.retain(|member| *member != (session, id));
+            self.agenda.add(Work::Share(removed.share));
+        }
+        if let Some(feed) = self.feeds.get_mut(&removed.feed) {
+            feed.subscribers.remove(&(session, id));
+        }
+        self.drop_share_if_unused(context, removed.share);
+        self.drop_feed_if_unused(context, removed.feed);
+    }
+
+    fn drop_share_if_unused(&mut self, context: &mut Context, id: u64) {
+        let Some(share) = self.shares.get(&id).filter(|it| it.members.is_empty()) else { return };
+        if let Some(feed) = self.feeds.get_mut(&share.feed) {
+            feed.shares.remove(&share.group);
+        }
+        self.shares.remove(&id);
+        context.remove(format!("{}{id}", rows::SHARES));
+    }
+
+    fn drop_feed_if_unused(&mut self, context: &mut Context, id: u64) {
+        let is_unused = |feed: &&Feed| feed.subscribers.is_empty() && feed.shares.is_empty();
+        let Some(Feed { filter, .. }) = self.feeds.get(&id).filter(is_unused) else { return };
+        context.remove(gateway::queue_key(id));
+        context.remove(gateway::route_key(id, filter));
+        self.routes.remove(filter, id);
+        self.by_filter.remove(filter);
+        self.feeds.remove(&id);
+    }
+}

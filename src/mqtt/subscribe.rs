@@ -1,0 +1,202 @@
+//! Adds and removes subscriptions.
+//!
+//! Invariant: the step that answers a SUBSCRIBE has the route of its filter, so the subscription gets every message
+//! that is stored after its SUBACK.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use raftmq_gateway::{ConnectionId, Context, Deliveries, Right};
+use raftmq_protocol::gateway::{self, TOPIC_BYTES_MAX};
+use rmqtt_codec::v5::{
+    DisconnectReasonCode, Packet, QoS, RetainHandling, Subscribe, SubscribeAck,
+    SubscribeAckReason as Reason, SubscriptionOptions, Unsubscribe, UnsubscribeAck,
+    UnsubscribeAckReason,
+};
+
+use crate::codec::Fault;
+use crate::publish::topic_for;
+use crate::rows::SubscriptionRow;
+use crate::session::{PIECE_BYTES, Share};
+use crate::{Mqtt, Work};
+
+/// The most subscriptions of one session.
+const SUBSCRIPTIONS_MAX: usize = 1_000;
+/// The most levels of a filter.
+const LEVELS_MAX: usize = 128;
+const SHARED_PREFIX: &str = "$share/";
+
+/// The group, if the subscription is shared, and the filter. None if the text is neither.
+fn parts(text: &str) -> Option<(Option<&str>, &str)> {
+    let (group, filter) = match text.strip_prefix(SHARED_PREFIX) {
+        Some(rest) => rest.split_once('/').map(|(group, filter)| (Some(group), filter))?,
+        None => (None, text),
+    };
+    let levels = filter.split('/').count();
+    let is_level = |(number, level): (usize, &str)| match level {
+        "#" => number + 1 == levels,
+        _ => level.is_empty() || level == "+" || gateway::is_topic_name(level),
+    };
+    let is_valid = !filter.is_empty()
+        && text.len() <= TOPIC_BYTES_MAX
+        && levels <= LEVELS_MAX
+        && group.is_none_or(gateway::is_topic_name)
+        && filter.split('/').enumerate().all(is_level);
+    is_valid.then_some((group, filter))
+}
+
+impl Mqtt {
+    pub(crate) fn subscribe(
+        &mut self,
+        context: &mut Context,
+        (id, session): (ConnectionId, u64),
+        subscribe: Subscribe,
+    ) -> Result<(), Fault> {
+        let filters = &subscribe.topic_filters;
+        if filters.iter().any(|(text, options)| options.no_local && text.starts_with(SHARED_PREFIX))
+        {
+            let text = "a shared subscription cannot have the option No Local";
+            return Err(Fault::new(DisconnectReasonCode::ProtocolError, text));
+        }
+        let identifier = subscribe.id.map_or(0, |id| id.get());
+        let add = |(text, options): &(_, SubscriptionOptions)| {
+            let asked = parts(AsRef::<str>::as_ref(text)).ok_or(Reason::TopicFilterInvalid)?;
+            self.check_subscription(context, session, asked)?;
+            self.add_subscription(context, session, asked, (options, identifier));
+            Ok(match options.qos {
+                QoS::AtMostOnce => Reason::GrantedQos0,
+                QoS::AtLeastOnce => Reason::GrantedQos1,
+                QoS::ExactlyOnce => Reason::GrantedQos2,
+            })
+        };
+        let status =
+            filters.iter().map(add).map(|it: Result<_, _>| it.unwrap_or_else(|why| why)).collect();
+        let (packet_id, properties) = (subscribe.packet_id, Vec::new());
+        let ack = SubscribeAck { packet_id, properties, reason_string: None, status };
+        self.send(context, id, Packet::SubscribeAck(ack));
+        Ok(())
+    }
+
+    pub(crate) fn unsubscribe(
+        &mut self,
+        context: &mut Context,
+        (id, session): (ConnectionId, u64),
+        unsubscribe: &Unsubscribe,
+    ) {
+        let mut status = Vec::new();
+        for text in &unsubscribe.topic_filters {
+            let found = parts(text).and_then(|asked| self.find_subscription(session, asked));
+            status.push(match found {
+                Some(_) => UnsubscribeAckReason::Success,
+                None => UnsubscribeAckReason::NoSubscriptionExisted,
+            });
+            found.into_iter().for_each(|found| self.remove_subscription(context, session, found));
+        }
+        let (packet_id, properties) = (unsubscribe.packet_id, Vec::new());
+        let ack = UnsubscribeAck { packet_id, properties, reason_string: None, status };
+        self.send(context, id, Packet::UnsubscribeAck(ack));
+    }
+
+    fn find_subscription(
+        &self,
+        session: u64,
+        (group, filter): (Option<&str>, &str),
+    ) -> Option<u64> {
+        let feed = *self.by_filter.get(filter)?;
+        let share = group.map_or(Some(0), |group| self.feeds[&feed].shares.get(group).copied())?;
+        let mut own = self.sessions[&session].subscriptions.iter();
+        own.find(|(_, it)| (it.feed, it.share) == (feed, share)).map(|(id, _)| *id)
+    }
+
+    /// A filter that begins with a wildcard needs no right. Each message is checked when it is delivered.
+    fn check_subscription(
+        &self,
+        context: &mut Context,
+        id: u64,
+        (group, filter): (Option<&str>, &str),
+    ) -> Result<(), Reason> {
+        let (host, session) = (&*context.host, &self.sessions[&id]);
+        let topic = (!filter.starts_with(['+', '#'])).then(|| topic_for(host, filter));
+        for right in topic.map(Right::Consume).into_iter().chain(group.map(Right::Join)) {
+            host.check(&session.user, right).map_err(|reason| {
+                host.note_denied(&session.user, &reason);
+                Reason::NotAuthorized
+            })?;
+        }
+        let reason = if self.find_subscription(id, (group, filter)).is_some() {
+            return Ok(());
+        } else if session.subscriptions.len() >= SUBSCRIPTIONS_MAX {
+            format!("a session has at most {SUBSCRIPTIONS_MAX} subscriptions")
+        } else if !self.by_filter.contains_key(filter) && !self.routes.has_room_for(filter) {
+            "too many filters have their wildcards in different places".to_owned()
+        } else if let Err(reason) = host.may_grow() {
+            reason
+        } else {
+            return Ok(());
+        };
+        context.warn(&format!("a subscription of MQTT is refused: {reason}"));
+        Err(Reason::QuotaExceeded)
+    }
+
+    fn add_subscription(
+        &mut self,
+        context: &mut Context,
+        session: u64,
+        (group, filter): (Option<&str>, &str),
+        (options, identifier): (&SubscriptionOptions, u32),
+    ) {
+        let known = self.find_subscription(session, (group, filter));
+        let id = known.unwrap_or_else(|| self.join(context, session, (group, filter)));
+        context.weigh(PIECE_BYTES);
+        let owner = self.changing(context, session);
+        let row = owner.subscriptions.get_mut(&id).expect("it was found or added");
+        (row.qos, row.identifier) = (u8::from(options.qos).into(), identifier);
+        (row.no_local, row.keeps_retain) = (options.no_local, options.retain_as_published);
+        let gets_retained = match options.retain_handling {
+            RetainHandling::AtSubscribe => true,
+            RetainHandling::AtSubscribeNew => known.is_none(),
+            RetainHandling::NoAtSubscribe => false,
+        };
+        if gets_retained && group.is_none() {
+            row.retained_after = Some(String::new());
+        }
+        let share = row.share;
+        owner.moved.insert(id);
+        owner.fall_behind(id);
+        self.agenda.add(if share > 0 { Work::Share(share) } else { Work::Session(session) });
+    }
+
+    /// Gives a session a subscription that begins at the end of its feed.
+    fn join(
+        &mut self,
+        context: &mut Context,
+        session: u64,
+        (group, filter): (Option<&str>, &str),
+    ) -> u64 {
+        let feed = self.by_filter.get(filter).copied().unwrap_or_else(|| {
+            let feed = context.new_id();
+            self.add_feed(feed, filter);
+            context.put(gateway::queue_key(feed), Bytes::new());
+            context.put(gateway::route_key(feed, filter), Bytes::new());
+            feed
+        });
+        let (id, next) = (context.new_id(), context.host.end(feed));
+        let joined = self.feeds.get_mut(&feed).expect("it was found or added");
+        let share = group.map_or(0, |group| {
+            *joined.shares.entry(group.to_owned()).or_insert_with(|| context.new_id())
+        });
+        if let Some(group) = group {
+            let (group, deliveries, members) =
+                (group.to_owned(), Deliveries::new(next), VecDeque::new());
+            let shared =
+                self.shares.entry(share).or_insert(Share { group, feed, deliveries, members });
+            shared.members.push_back((session, id));
+            self.changing_share(context, share);
+        } else {
+            joined.subscribers.insert((session, id));
+        }
+        let row = SubscriptionRow { session, feed, share, next, ..SubscriptionRow::default() };
+        self.changing(context, session).subscriptions.insert(id, row);
+        id
+    }
+}

@@ -1,0 +1,302 @@
+//! Runs one gateway for one term: feeds its machine, proposes its steps, and writes to its clients.
+//!
+//! Invariant: bytes reach clients only after their step is applied. A machine whose step has failed is never used
+//! again, and the next one is loaded only after every earlier step is settled.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
+use raft_log::Term;
+use raftmq_engine::state::{Row, level};
+use raftmq_engine::{CommandOutcome, GatewayMessage, GatewayProposal, NewMessage, Proposal};
+use raftmq_gateway::{
+    BadRow, ConnectionId, Limits, Machine, Output, Publication, Rows, Step, TICK_MS,
+};
+use raftmq_protocol::gateway::Gateway;
+use raftmq_protocol::names::REGION;
+use raftmq_protocol::properties::{self, MSG_REGION, UNIQ_KEY};
+use raftmq_replication::linger::{Choice, Linger};
+use raftmq_replication::machine::Refusal;
+use tokio::time::{Duration, Instant, MissedTickBehavior, interval, sleep, sleep_until};
+
+use super::Shared;
+use super::host::BrokerHost;
+use super::link::{Event, Pipe};
+use crate::broker::core::Core;
+use crate::broker::lead::feature_level;
+
+const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());
+/// The pause before a step is proposed again that found the queue of proposals full.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How long that goes on, before clients are sent away.
+const RETRY_LIMIT: Duration = Duration::from_secs(5);
+/// How long a new group may take to reach its feature level without a word in the log.
+const LEVEL_PATIENCE: Duration = Duration::from_secs(5);
+/// The size at which a step takes no more work. A step has an entry's beginning to itself.
+const STEP_BYTES_TARGET: usize = 256 << 10;
+/// Room for the properties of a largest message.
+const PROPERTIES_ROOM_BYTES: usize = 32 << 10;
+
+/// Runs until this member no longer leads in the term.
+pub async fn run(core: Arc<Core>, gateway: Gateway, term: Term) {
+    let shared = core.gateways.of(gateway);
+    let _turn = shared.turn.lock().await;
+    let mut warns_at = Some(Instant::now() + LEVEL_PATIENCE);
+    while core.leads_in(term) {
+        if let Err(failure) =
+            feature_level::require(core.view.level(), level::GATEWAYS, gateway.name())
+        {
+            if warns_at.take_if(|at| *at <= Instant::now()).is_some() {
+                tracing::warn!("{}", failure.remark);
+            }
+        } else if store(&core, gateway, term, Step::default()).await.is_ok() {
+            let mut driver = match Driver::load(&core, gateway, term) {
+                Ok(driver) => driver,
+                Err(error) => {
+                    return tracing::error!(gateway = gateway.name(), %error, "a gateway cannot start");
+                }
+            };
+            if let Err(refusal) = driver.serve().await
+                && core.leads_in(term)
+            {
+                tracing::warn!(gateway = gateway.name(), %refusal, "a step has failed; clients have to connect again");
+            }
+        }
+        sleep(TICK).await;
+    }
+}
+
+/// Proposes a step, and returns its outputs when it is applied.
+async fn store(
+    core: &Core,
+    gateway: Gateway,
+    term: Term,
+    step: Step,
+) -> Result<Vec<Output>, Refusal> {
+    let began = Instant::now();
+    loop {
+        let proposal = |reply| {
+            let row = |(key, value): (&String, &Option<Bytes>)| Row {
+                key: key.clone(),
+                value: value.clone(),
+            };
+            let (rows, now_ms) =
+                (step.rows.iter().map(row).collect(), raftmq_base::clock::now_ms());
+            let messages = step.messages.iter().map(|it| completed(core, it, now_ms)).collect();
+            Proposal::Gateway(Box::new(GatewayProposal { gateway, term, rows, messages, reply }))
+        };
+        match core.ask(proposal, CommandOutcome::Refused).await {
+            CommandOutcome::Applied { .. } => return Ok(step.outputs),
+            CommandOutcome::Refused(Refusal::Overloaded) if began.elapsed() < RETRY_LIMIT => {
+                sleep(RETRY_PAUSE).await
+            }
+            CommandOutcome::Refused(refusal) => return Err(refusal),
+        }
+    }
+}
+
+/// A message with what every record has.
+fn completed(core: &Core, given: &Publication, now_ms: i64) -> GatewayMessage {
+    let mut all = BytesMut::with_capacity(given.properties.len() + 96);
+    all.extend_from_slice(&given.properties);
+    properties::append(&mut all, UNIQ_KEY, &core.producing.unique_ids.next(now_ms));
+    properties::append(&mut all, MSG_REGION, REGION);
+    let message = NewMessage {
+        flag: 0,
+        sys_flag: 0,
+        born_timestamp_ms: now_ms,
+        born_host: given.born_host,
+        store_host: core.identity.address,
+        reconsume_times: 0,
+        prepared_transaction_offset: 0,
+        body: given.body.clone(),
+        properties: all.freeze(),
+    };
+    GatewayMessage {
+        topic: Arc::clone(&given.topic),
+        spread: given.spread,
+        queues: given.queues.clone(),
+        message,
+    }
+}
+
+fn limits(core: &Core) -> Limits {
+    let segment_bytes =
+        usize::try_from(core.config.mapped_file_size_commit_log).unwrap_or(usize::MAX);
+    let entry_bytes = core.config.memory_shares().entry_bytes_max.min(segment_bytes / 2);
+    let message_bytes_max = core.config.max_message_size;
+    Limits {
+        message_bytes_max,
+        step_bytes_target: STEP_BYTES_TARGET.min(entry_bytes / 16),
+        // Reading and delivering may each end with the largest piece of work.
+        work_bytes_max: (entry_bytes / 3).max(message_bytes_max + PROPERTIES_ROOM_BYTES),
+    }
+}
+
+/// One machine with its connections. They end when it is dropped.
+struct Driver<'a> {
+    core: &'a Core,
+    gateway: Gateway,
+    term: Term,
+    shared: &'a Shared,
+    pipes: BTreeMap<ConnectionId, Arc<Pipe>>,
+    linger: Linger,
+}
+
+impl<'a> Driver<'a> {
+    fn load(core: &'a Arc<Core>, gateway: Gateway, term: Term) -> Result<Driver<'a>, BadRow> {
+        let copy = |(key, value): (&Arc<str>, &Bytes)| (Arc::clone(key), value.clone());
+        let rows =
+            Rows(core.view.with_state(|state| state.rows(gateway).below("").map(copy).collect()));
+        let (shared, added) = (core.gateways.of(gateway), &core.extras.added);
+        let driver = Driver {
+            core,
+            gateway,
+            term,
+            shared,
+            pipes: BTreeMap::new(),
+            linger: Linger::default(),
+        };
+        // Before the machine looks at any queue, so that it misses no arrival.
+        shared.inbox.open();
+        let host = Arc::new(BrokerHost { core: Arc::clone(core), gateway });
+        let protocol = match gateway {
+            Gateway::Mqtt => {
+                let (anonymous_user, keep_alive_max_s) =
+                    (added.mqtt_anonymous_user.clone(), added.mqtt_keep_alive_max_s);
+                raftmq_mqtt::load(
+                    &rows,
+                    &*host,
+                    raftmq_mqtt::Settings { anonymous_user, keep_alive_max_s },
+                )?
+            }
+            Gateway::Amqp => {
+                let names = added
+                    .amqp_virtual_hosts
+                    .split(';')
+                    .map(str::trim)
+                    .filter(|name| !name.is_empty());
+                let virtual_hosts = names.map(str::to_owned).collect();
+                raftmq_amqp::load(&rows, &*host, raftmq_amqp::Settings { virtual_hosts })?
+            }
+        };
+        *shared.machine.lock() = Some(Machine::new(protocol, &rows, host, limits(core))?);
+        Ok(driver)
+    }
+
+    fn with_machine<T>(
+        &mut self,
+        work: impl FnOnce(&mut Machine, &mut BTreeMap<ConnectionId, Arc<Pipe>>) -> T,
+    ) -> T {
+        work(
+            self.shared.machine.lock().as_mut().expect("a driver has its machine"),
+            &mut self.pipes,
+        )
+    }
+
+    async fn serve(&mut self) -> Result<(), Refusal> {
+        let (core, shared) = (self.core, self.shared);
+        let (mut role, mut ticks) = (core.gateways.role.subscribe(), interval(TICK));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut in_flight = pin!(Fuse::terminated());
+        // The messages of the step in flight, and when it was proposed.
+        let mut proposed = (0, Instant::now());
+        while core.leads_in(self.term) {
+            self.take_events();
+            let mut has_work = false;
+            let lingers_until = in_flight.is_terminated().then(|| self.lingers_until()).flatten();
+            if in_flight.is_terminated() && lingers_until.is_none() {
+                let (step, has_more) =
+                    self.with_machine(|machine, _| (machine.take_step(), machine.has_work()));
+                let is_stored = step.has_changes();
+                mistake!(AnswersBeforeStep => let step = self.answered_early(step));
+                if is_stored {
+                    self.linger.proposed();
+                    proposed = (step.messages.len(), Instant::now());
+                    in_flight.set(store(core, self.gateway, self.term, step).fuse());
+                    // The next step begins with what had to wait for this one.
+                    self.take_events();
+                } else {
+                    self.release(step.outputs);
+                    has_work = has_more;
+                }
+            }
+            tokio::select! {
+                biased;
+                outputs = &mut in_flight, if !in_flight.is_terminated() => {
+                    let publishers = proposed.0 + self.with_machine(|machine, _| machine.gathered().0);
+                    self.linger.committed(publishers, proposed.1.elapsed(), Instant::now());
+                    self.release(outputs?);
+                    self.with_machine(|machine, _| machine.applied());
+                }
+                _ = ticks.tick() => {
+                    // What has come meanwhile counts as a sign of life.
+                    self.take_events();
+                    self.with_machine(|machine, _| machine.tick());
+                }
+                () = shared.inbox.filled.notified() => {}
+                _ = role.changed() => {}
+                () = sleep_until(lingers_until.unwrap_or(proposed.1)), if lingers_until.is_some() => {}
+                () = tokio::task::yield_now(), if has_work => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Until when the next step waits for the publishers that the last one has answered. Otherwise they would stay
+    /// split between two steps, and each would wait for both.
+    fn lingers_until(&mut self) -> Option<Instant> {
+        let (messages, is_full) = self.with_machine(|machine, _| machine.gathered());
+        match self.linger.choose(messages, false, Instant::now()) {
+            Choice::AwaitCallers(_, until) if !is_full => Some(until),
+            _ => None,
+        }
+    }
+
+    fn take_events(&mut self) {
+        let events = self.shared.inbox.take();
+        self.with_machine(|machine, pipes| {
+            for event in events {
+                match event {
+                    Event::Opened(id, peer, pipe) => {
+                        pipes.insert(id, pipe);
+                        machine.open(id, peer);
+                    }
+                    Event::Received(id, bytes) => machine.receive(id, bytes),
+                    Event::Sent(id, bytes) => machine.sent(id, bytes),
+                    Event::Arrived(queue) => machine.arrive(queue),
+                }
+            }
+            machine.read(|id| pipes.get(&id).into_iter().for_each(|pipe| pipe.ask_for_more()));
+        });
+    }
+
+    fn release(&mut self, outputs: Vec<Output>) {
+        for Output { connection, bytes, is_last } in outputs {
+            if let Some(pipe) = self.pipes.get(&connection) {
+                pipe.put(bytes, is_last);
+            }
+            if is_last {
+                self.pipes.remove(&connection);
+            }
+        }
+    }
+
+    #[cfg(madsim)]
+    fn answered_early(&mut self, mut step: Step) -> Step {
+        self.release(std::mem::take(&mut step.outputs));
+        step
+    }
+}
+
+impl Drop for Driver<'_> {
+    fn drop(&mut self) {
+        self.shared.inbox.close();
+        // The machine's host holds the core.
+        *self.shared.machine.lock() = None;
+        self.pipes.values().for_each(|pipe| pipe.put(Bytes::new(), true));
+    }
+}

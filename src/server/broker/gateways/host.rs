@@ -1,0 +1,194 @@
+//! Answers a gateway's questions from the group's applied state, by the rules of all other clients.
+//!
+//! Invariant: every right is checked against the present accounts. A gateway runs only on the leader, which has them.
+
+use std::sync::Arc;
+
+use raftmq_engine::access::{Asker, Denied, Reading};
+use raftmq_engine::{FetchLimits, FetchStatus};
+use raftmq_gateway::{Batch, Host, Refusal, Right, Stored, User};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::gateway::Gateway;
+use raftmq_protocol::record::records;
+use raftmq_protocol::topic::permission;
+use raftmq_protocol::{light_queue, sysflag};
+use tokio::time::Instant;
+
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+use crate::broker::produce::send::check_body;
+use crate::front::grpc::message::plain_body;
+
+/// One read returns about so many bytes, but at least one message.
+const READ_BYTES: usize = 256 << 10;
+
+pub struct BrokerHost {
+    pub core: Arc<Core>,
+    pub gateway: Gateway,
+}
+
+/// Compares in a time that does not tell where two secrets differ.
+fn are_equal(one: &[u8], other: &[u8]) -> bool {
+    one.len() == other.len() && one.iter().zip(other).fold(0, |all, (a, b)| all | (a ^ b)) == 0
+}
+
+impl BrokerHost {
+    fn asker(&self, user: &User) -> Result<Asker, Denied> {
+        let (guard, accounts) = (&self.core.guard, self.core.accounts());
+        let name = Some(&*user.name).filter(|name| !name.is_empty());
+        let caller = guard.identify(&accounts, name, |account| {
+            user.password
+                .as_ref()
+                .is_none_or(|it| are_equal(it, account.secret.expose().as_bytes()))
+        })?;
+        // A request that is open to all users of the remoting protocol opens nothing here.
+        Ok(guard.asker(&caller, request::RELAY_CONNECTION, user.address.ip()))
+    }
+
+    fn check_topic(&self, topic: &str) -> Result<(), Refusal> {
+        let view = &self.core.view;
+        if view.topic(topic).is_some_and(|it| !permission::is_writable(it.config.perm)) {
+            return Err(Refusal::Denied(format!(
+                "the topic[{topic}] sending message is forbidden"
+            )));
+        }
+        if view.rules(topic).is_some_and(|rules| rules.is_compacted || rules.mapping.is_some()) {
+            return Err(Refusal::Invalid(format!(
+                "{topic} is compacted or static: publish under another name"
+            )));
+        }
+        Ok(())
+    }
+}
+
+impl Host for BrokerHost {
+    fn now_ms(&self) -> i64 {
+        self.core.replica.now_ms()
+    }
+
+    fn has_accounts(&self) -> bool {
+        self.core.guard.authenticates()
+    }
+
+    fn accounts_version(&self) -> u64 {
+        self.core.accounts().changes()
+    }
+
+    fn check(&self, user: &User, right: Right<'_>) -> Result<(), String> {
+        if !self.has_accounts() {
+            return Ok(());
+        }
+        let checked = self.asker(user).and_then(|asker| match right {
+            Right::SignIn => Ok(()),
+            Right::Send(topic) => asker.may_send(topic),
+            Right::Consume(topic) => asker.may_consume(topic),
+            Right::Join(group) => asker.may_consume_as(group),
+            Right::Read(message) => {
+                asker.may_read((&message.topic, &message.properties), Reading::Consumes, Into::into)
+            }
+        });
+        checked.map_err(|denied| denied.remark)
+    }
+
+    fn note_denied(&self, user: &User, reason: &str) {
+        let remark = format!("{}: {}", self.gateway.name(), reason.escape_debug());
+        let denied = Denied { code: response::NO_PERMISSION, remark, is_unknown: false };
+        self.core.note_refusal(user.address.ip(), request::RELAY_CONNECTION, denied);
+    }
+
+    fn is_topic(&self, name: &str) -> bool {
+        let view = &self.core.view;
+        light_queue::has_light_queues(name)
+            && view.topic(name).is_some()
+            && !view.is_light_queue(name)
+    }
+
+    fn admit(&self, user: &User, topic: &str, body_bytes: usize) -> Result<(), Refusal> {
+        let core = &self.core;
+        self.check(user, Right::Send(topic)).map_err(|reason| {
+            self.note_denied(user, &reason);
+            Refusal::Denied(reason)
+        })?;
+        let checked = check_body(core, body_bytes)
+            .and_then(|()| core.check_accepts_messages())
+            .and_then(|()| core.check_not_retired(topic));
+        checked.map_err(|Failure { code, remark, .. }| match code {
+            response::MESSAGE_ILLEGAL => Refusal::Invalid(remark),
+            _ => Refusal::Busy(remark),
+        })?;
+        self.check_topic(topic)?;
+        if core.quotas.are_limited() {
+            let client = if user.name.is_empty() {
+                user.address.ip().to_string()
+            } else {
+                user.name.clone()
+            };
+            if !core.quotas.take(&client, body_bytes, Instant::now()) {
+                let keys = "clientRequestsPerSecond, clientBytesPerSecond";
+                return Err(Refusal::Busy(format!(
+                    "{client} asks for more than it may in a second ({keys})"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn takes_copies(&self) -> bool {
+        // A message that waits to become a dead letter may be what keeps retention from making room.
+        let core = &self.core;
+        let has_room = core.check_disk_space().is_ok()
+            || (core.disk.is_full() && !core.disk.holds_up_deliveries());
+        has_room && core.check_not_quiet().is_ok()
+    }
+
+    fn may_grow(&self) -> Result<(), String> {
+        let bytes_max = self.core.extras.added.gateway_state_bytes_max;
+        if self.core.view.with_state(|state| state.rows(self.gateway).bytes()) < bytes_max {
+            return Ok(());
+        }
+        Err(format!(
+            "the state of {} has reached gatewayStateBytesMax, {bytes_max} bytes",
+            self.gateway.name()
+        ))
+    }
+
+    fn end(&self, queue: u64) -> i64 {
+        self.core
+            .view
+            .with_state(|state| state.light_queues().next_offset(&self.gateway.queue(queue)))
+    }
+
+    fn read(&self, queue: u64, from: i64, count: usize) -> Option<Batch> {
+        let (name, limits) = (self.gateway.queue(queue), FetchLimits::of_pull(count, READ_BYTES));
+        // The log reports its damage itself, and repairs it.
+        let found = self.core.view.fetch_for_gateway(&name, from, limits).ok()?;
+        if found.status == FetchStatus::NotYet {
+            return None;
+        }
+        let (mut batch, mut bytes) =
+            (Batch { messages: Vec::new(), next: found.next_begin_offset }, 0);
+        for record in records(&found.records) {
+            let record = record.ok()?;
+            let offset = light_queue::offset_in(record.properties, &name)?;
+            if bytes > READ_BYTES {
+                // Bodies have grown by decompression.
+                batch.next = offset;
+                break;
+            }
+            let is_plain = record.sys_flag & sysflag::COMPRESSED == 0;
+            let body =
+                if is_plain { found.records.slice_ref(record.body) } else { plain_body(&record) };
+            bytes += body.len();
+            let (topic, properties) =
+                (record.topic.to_owned(), found.records.slice_ref(record.properties));
+            batch.messages.push(Stored {
+                offset,
+                topic,
+                stored_ms: record.store_timestamp_ms,
+                properties,
+                body,
+            });
+        }
+        Some(batch)
+    }
+}

@@ -1,0 +1,101 @@
+//! Serves the clients of MQTT and AMQP.
+//!
+//! Each gateway is a [`Machine`] on the leader ([`driver`]). Any member takes connections ([`port`]); a follower
+//! [relays](relay) their bytes to the leader. When the leader changes, all connections end, and clients connect again
+//! to any member.
+//!
+//! Invariant: while no port is configured and no gateway has stored anything, no task runs here.
+
+mod driver;
+mod host;
+mod link;
+mod port;
+pub mod relay;
+// A simulated client speaks plain TCP.
+#[cfg(not(madsim))]
+mod web_socket;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use raft_log::Term;
+use raftmq_base::log_throttle::LogThrottle;
+use raftmq_gateway::Machine;
+use raftmq_protocol::gateway::report::Report;
+use raftmq_protocol::gateway::{self, Gateway};
+use tokio::sync::watch;
+
+use self::link::Inbox;
+pub use self::port::listen;
+use super::core::Core;
+
+/// The parts of both gateways that a broker shares.
+#[derive(Default)]
+pub struct Gateways {
+    each: [Shared; 2],
+    relayed: relay::Relayed,
+    unserved: Mutex<LogThrottle>,
+    /// Changes whenever this member's role does. The status itself changes with each entry.
+    role: watch::Sender<()>,
+}
+
+#[derive(Default)]
+struct Shared {
+    inbox: Arc<Inbox>,
+    /// Set while this member leads and has loaded the gateway.
+    machine: Mutex<Option<Machine>>,
+    /// Held by the driver of one term at a time.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Gateways {
+    fn of(&self, gateway: Gateway) -> &Shared {
+        &self.each[gateway as usize]
+    }
+
+    /// Takes note that a light queue has got messages.
+    pub fn arrived(&self, queue: &str) {
+        if let Some((gateway, id)) = gateway::queue_of(queue) {
+            self.of(gateway).inbox.arrived(id);
+        }
+    }
+
+    /// Takes note that another member leads, that this one does, or that it stops.
+    pub fn role_changed(&self) {
+        self.role.send_replace(());
+    }
+
+    /// Logs why a client's connection is closed before any gateway has heard of it.
+    fn note_unserved(&self, gateway: Gateway, reason: String) -> String {
+        if self.unserved.lock().is_due(gateway.name().to_owned()) {
+            let gateway = gateway.name();
+            tracing::warn!(
+                gateway,
+                reason,
+                "a client is sent away: see the leader's log, and its ports"
+            );
+        }
+        reason
+    }
+
+    /// Ends the connections that a follower has relayed over a connection that has ended.
+    pub fn connection_closed(&self, connection: u64) {
+        self.relayed.connection_closed(connection);
+    }
+
+    /// The clients and queues of the gateways that run here.
+    pub fn reports(&self) -> Vec<Report> {
+        self.each.iter().filter_map(|it| it.machine.lock().as_ref().map(Machine::report)).collect()
+    }
+}
+
+/// Starts the gateways for a term. One that has rows runs without a port too: its followers may have one, and wills,
+/// dead letters and expiry go on.
+pub fn lead(core: &Arc<Core>, term: Term) {
+    for gateway in Gateway::ALL {
+        let has_rows = core.view.with_state(|state| state.rows(gateway).bytes() > 0);
+        if has_rows || port::number(&core.extras, gateway) > 0 {
+            tokio::spawn(driver::run(Arc::clone(core), gateway, term));
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! The ports for MQTT and AMQP. One port takes plain text and TLS, and for MQTT also WebSocket; a connection's first
+//! bytes tell them apart.
+//!
+//! Invariant: connections are bounded as those of the remoting protocol are, and an idle one has no buffer here.
+
+use std::future::poll_fn;
+use std::io;
+use std::mem::MaybeUninit;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Poll, ready};
+
+use bytes::Bytes;
+use raftmq_net::remoting::{AddressLimit, listen_if_free};
+use raftmq_net::spare_port;
+use raftmq_net::tls::{Port, Stream};
+use raftmq_protocol::gateway::Gateway;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
+use tokio::time::{Duration, Instant, sleep, timeout};
+
+use super::link::{Link, PIECE_BYTES};
+use super::relay::Relay;
+use crate::broker::core::Core;
+use crate::broker::error::BrokerError;
+use crate::config::{BrokerSettings, Extras};
+
+/// The longest time from the beginning of a connection to its first bytes behind the handshakes.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+/// How long a new connection waits for a leader.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// How long a client may take to read one output.
+const WRITE_MAX: Duration = Duration::from_secs(60);
+/// How long a client's further bytes are read and dropped at the end. Otherwise the system would reset the connection,
+/// and the client might never see why it was closed.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// The configured port of a gateway; zero for none.
+pub(super) fn number(extras: &Extras, gateway: Gateway) -> u16 {
+    match gateway {
+        Gateway::Mqtt => extras.added.mqtt_port,
+        Gateway::Amqp => extras.added.amqp_port,
+    }
+}
+
+/// Ports that are bound, and not served yet.
+pub struct Ports(Vec<(Gateway, TcpListener)>, Option<Port>);
+
+/// Binds the configured ports.
+///
+/// # Errors
+/// When one cannot be used.
+pub async fn listen(settings: &BrokerSettings, tls: Option<Port>) -> Result<Ports, BrokerError> {
+    let mut listeners = Vec::new();
+    for gateway in Gateway::ALL {
+        let address =
+            SocketAddr::new(settings.config.bind_address, number(&settings.extras, gateway));
+        if address.port() > 0 {
+            let listener = spare_port::listen(address.port(), || listen_if_free(address)).await;
+            let action =
+                format!("listen on {address} ({}Port; is another broker running?)", gateway.name());
+            listeners.push((
+                gateway,
+                listener.map_err(|source| BrokerError::System { action, source })?,
+            ));
+        }
+    }
+    Ok(Ports(listeners, tls))
+}
+
+impl Ports {
+    /// Serves them until their tasks are ended.
+    pub fn serve(self, core: &Arc<Core>) -> Vec<JoinHandle<()>> {
+        let Ports(listeners, tls) = self;
+        let serve = |(gateway, listener)| {
+            tokio::spawn(accept(Arc::clone(core), gateway, listener, tls.clone()))
+        };
+        listeners.into_iter().map(serve).collect()
+    }
+}
+
+async fn accept(core: Arc<Core>, gateway: Gateway, listener: TcpListener, tls: Option<Port>) {
+    let (limit, open) = (AddressLimit::new(core.config.client_connections_max), Arc::new(()));
+    tracing::info!(
+        gateway = gateway.name(),
+        port = number(&core.extras, gateway),
+        "clients are served"
+    );
+    loop {
+        let (stream, peer) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                core.admission.cannot_accept(&error);
+                sleep(RETRY_PAUSE).await;
+                continue;
+            }
+        };
+        let admitted = core.admission.admit(
+            stream,
+            Arc::strong_count(&open) - 1,
+            core.config.server_connections_max,
+        );
+        let Some((stream, place)) = admitted.zip(limit.take(peer.ip())) else { continue };
+        let (core, tls, counted) = (Arc::clone(&core), tls.clone(), Arc::clone(&open));
+        tokio::spawn(async move {
+            if let Err(error) = converse(&core, gateway, (stream, peer), tls).await {
+                tracing::debug!(gateway = gateway.name(), %peer, %error, "a connection has ended");
+            }
+            drop((place, counted));
+        });
+    }
+}
+
+/// What has arrived; none at the end. The buffer is on the stack, so a connection that waits has none.
+async fn read_some(stream: &mut (impl AsyncRead + Unpin)) -> Option<Bytes> {
+    poll_fn(|context| {
+        let mut space = [MaybeUninit::uninit(); PIECE_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut space);
+        let read = ready!(Pin::new(&mut *stream).poll_read(context, &mut buffer));
+        Poll::Ready(
+            read.ok().map(|()| Bytes::copy_from_slice(buffer.filled())).filter(|it| !it.is_empty()),
+        )
+    })
+    .await
+}
+
+/// A client's bytes.
+pub(super) trait Inlet: Send {
+    /// The next ones; none at the end.
+    fn next(&mut self) -> impl Future<Output = Option<Bytes>> + Send;
+}
+
+/// The way of bytes to a client.
+pub(super) trait Outlet: Send {
+    fn put(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>> + Send;
+    fn close(&mut self) -> impl Future<Output = ()> + Send;
+}
+
+/// A half of a connection without WebSocket.
+struct Bare<T>(T);
+
+impl<T: AsyncRead + Unpin + Send> Inlet for Bare<T> {
+    async fn next(&mut self) -> Option<Bytes> {
+        read_some(&mut self.0).await
+    }
+}
+
+impl<T: AsyncWrite + Unpin + Send> Outlet for Bare<T> {
+    async fn put(&mut self, bytes: Bytes) -> io::Result<()> {
+        self.0.write_all(&bytes).await?;
+        self.0.flush().await
+    }
+
+    async fn close(&mut self) {
+        // The connection is dropped next, whatever this gives.
+        let _ = self.0.shutdown().await;
+    }
+}
+
+async fn converse(
+    core: &Arc<Core>,
+    gateway: Gateway,
+    (stream, peer): (TcpStream, SocketAddr),
+    tls: Option<Port>,
+) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    // On the heap, because a connection should not keep room for its handshakes.
+    let opening = Box::pin(timeout(HANDSHAKE_MAX, async {
+        let mut stream = match &tls {
+            Some(tls) => tls.open(stream).await?,
+            None => Stream::from(stream),
+        };
+        let first = read_some(&mut stream).await.ok_or(io::ErrorKind::UnexpectedEof)?;
+        Ok::<_, io::Error>((stream, first))
+    }));
+    let (stream, first) = opening.await.map_err(|_| io::ErrorKind::TimedOut)??;
+    let way = Box::pin(Way::open(core, gateway, peer)).await.map_err(io::Error::other)?;
+    #[cfg(not(madsim))]
+    if gateway == Gateway::Mqtt && first.starts_with(b"G") {
+        let bytes_max = core.config.max_message_size;
+        return Box::pin(async move {
+            let accepted =
+                timeout(HANDSHAKE_MAX, super::web_socket::accept(first, stream, bytes_max)).await;
+            let (inlet, outlet) = accepted.map_err(|_| io::ErrorKind::TimedOut)??;
+            way.pump(core, Bytes::new(), inlet, outlet).await
+        })
+        .await;
+    }
+    let (inlet, outlet) = tokio::io::split(stream);
+    way.pump(core, first, Bare(inlet), Bare(outlet)).await
+}
+
+/// The way from a connection to its gateway.
+enum Way {
+    Own(Link),
+    Relayed(Relay),
+}
+
+impl Way {
+    async fn open(core: &Arc<Core>, gateway: Gateway, peer: SocketAddr) -> Result<Way, String> {
+        let deadline = Instant::now() + ELECTION_WAIT;
+        loop {
+            let opened =
+                match (core.gateways.of(gateway).inbox.connect(peer), core.leader_elsewhere()) {
+                    (Some(link), _) => Ok(Way::Own(link)),
+                    (None, Some(leader)) => {
+                        Relay::open(core, leader, gateway, peer).await.map(Way::Relayed)
+                    }
+                    (None, None) => Err("no leader serves it at the moment".to_owned()),
+                };
+            match opened {
+                Err(_) if Instant::now() < deadline && !core.is_stopping() => {
+                    sleep(RETRY_PAUSE).await
+                }
+                Err(reason) => return Err(core.gateways.note_unserved(gateway, reason)),
+                opened => return opened,
+            }
+        }
+    }
+
+    /// Moves bytes in both directions until one side ends.
+    async fn pump(
+        self,
+        core: &Core,
+        first: Bytes,
+        mut inlet: impl Inlet,
+        mut outlet: impl Outlet,
+    ) -> io::Result<()> {
+        {
+            let mut inward = pin!(self.carry_in(first, &mut inlet));
+            tokio::select! {
+                biased;
+                () = &mut inward => {}
+                written = self.carry_out(&mut outlet) => if written.is_err() {
+                    // A client may send its last packets and close at once. They are still to be read.
+                    let _ = timeout(LINGER, inward).await;
+                    return written;
+                },
+                () = self.deposed(core) => {}
+            }
+        }
+        drop(self);
+        let lingering = async {
+            outlet.close().await;
+            while inlet.next().await.is_some() {}
+        };
+        timeout(LINGER, lingering).await.map_err(|_| io::ErrorKind::TimedOut.into())
+    }
+
+    async fn carry_in(&self, first: Bytes, inlet: &mut impl Inlet) {
+        let mut next = Some(first);
+        while let Some(bytes) = next {
+            match self {
+                Way::Own(link) => link.send(bytes).await,
+                Way::Relayed(relay) => {
+                    if !Box::pin(relay.send(bytes)).await {
+                        // The leader may still have a last word for the client.
+                        return sleep(LINGER).await;
+                    }
+                }
+            }
+            next = inlet.next().await;
+        }
+    }
+
+    async fn carry_out(&self, outlet: &mut impl Outlet) -> io::Result<()> {
+        loop {
+            let next = match self {
+                Way::Own(link) => link.next().await,
+                Way::Relayed(relay) => Box::pin(relay.next()).await,
+            };
+            let Some(bytes) = next else { return Ok(()) };
+            timeout(WRITE_MAX, outlet.put(bytes)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+        }
+    }
+
+    /// Waits until the member at the other end of a relay no longer leads. It may be unable to say so itself.
+    async fn deposed(&self, core: &Core) {
+        let Way::Relayed(relay) = self else { return std::future::pending().await };
+        let mut role = core.gateways.role.subscribe();
+        while !core.is_stopping()
+            && core.leader_elsewhere().is_some_and(|leader| leader == relay.leader)
+            && role.changed().await.is_ok()
+        {}
+    }
+}

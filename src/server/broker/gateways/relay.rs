@@ -1,0 +1,182 @@
+//! Carries the bytes of a follower's MQTT and AMQP clients to the leader and back, in remoting requests.
+//!
+//! So they take the way of all forwarded requests: signed by the cluster, with TLS if that is configured, and without a
+//! further port. A read waits at the leader until there are bytes.
+//!
+//! Invariant: a connection has one write and one read under way at most, and ends with the first request that fails. So
+//! no byte is lost, repeated or reordered within a connection.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use raftmq_net::remoting::{Connection, RemotingCommand, Request, Responder};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::gateway::Gateway;
+use tokio::time::{Duration, sleep, timeout};
+
+use super::link::{Link, PIECE_BYTES};
+use crate::broker::answer::{Failure, Outcome, respond, success, success_with};
+use crate::broker::core::Core;
+
+/// How long the leader holds a read.
+const HOLD: Duration = Duration::from_secs(30);
+/// How long a follower waits for any answer.
+const PATIENCE: Duration = Duration::from_secs(40);
+const OPEN_PATIENCE: Duration = Duration::from_secs(1);
+const ROOM_PAUSE: Duration = Duration::from_millis(20);
+const LINK: &str = "link";
+const ACTION: &str = "action";
+
+/// The connections that followers relay to this member.
+#[derive(Default)]
+pub struct Relayed {
+    /// By the follower's connection, and its number for the link.
+    links: Mutex<BTreeMap<(u64, i64), Arc<Link>>>,
+    /// The last number that this member has used as a follower.
+    last_number: AtomicU64,
+}
+
+impl Relayed {
+    pub(super) fn connection_closed(&self, connection: u64) {
+        let own = (connection, i64::MIN)..=(connection, i64::MAX);
+        self.links.lock().extract_if(own, |_, _| true).for_each(|(_, link)| link.hang_up());
+    }
+
+    fn remove(&self, key: (u64, i64)) {
+        self.links.lock().remove(&key).into_iter().for_each(|link| link.hang_up());
+    }
+}
+
+/// Carries out a follower's request.
+pub fn handle(core: &Arc<Core>, Request { command, connection, responder }: Request) {
+    // A read is held for long, so it must not keep the connection's buffer.
+    let (core, command) = (Arc::clone(core), command.detached());
+    tokio::spawn(async move {
+        let outcome = carry_out(&core, command, &connection, &responder).await;
+        respond(responder, outcome);
+    });
+}
+
+async fn carry_out(
+    core: &Core,
+    command: RemotingCommand,
+    connection: &Connection,
+    responder: &Responder,
+) -> Outcome {
+    let (fields, relayed) = (&command.ext_fields, &core.gateways.relayed);
+    let key = (connection.id(), fields.get_i64(LINK)?.unwrap_or_default());
+    let ended = || Failure::unavailable("the relayed connection has ended");
+    let link = || relayed.links.lock().get(&key).cloned().ok_or_else(ended);
+    match fields.require(ACTION)? {
+        "open" => {
+            let named = Gateway::named(fields.require("gateway")?)
+                .zip(fields.require("client")?.parse().ok());
+            let (gateway, client) =
+                named.ok_or_else(|| Failure::invalid("no gateway or no client is named"))?;
+            let mut links = relayed.links.lock();
+            let members = core.members().voters.len().max(1);
+            if links.len() >= members * core.config.server_connections_max
+                || connection.is_closing()
+            {
+                return Err(Failure::unavailable(
+                    "the leader has no room for more clients (serverConnectionsMax)",
+                ));
+            }
+            let not_here =
+                || Failure::unavailable(format!("the leader serves no {} now", gateway.name()));
+            links.insert(
+                key,
+                Arc::new(core.gateways.of(gateway).inbox.connect(client).ok_or_else(not_here)?),
+            );
+        }
+        "write" if command.body.len() <= PIECE_BYTES => link()?.send(command.body).await,
+        "read" => {
+            let link = link()?;
+            let Some(bytes) = timeout(HOLD, link.next()).await.unwrap_or(Some(Bytes::new())) else {
+                relayed.remove(key);
+                return Err(ended());
+            };
+            // Many clients share this connection, and their answers must not overflow it.
+            while responder.is_congested() && !connection.is_closing() {
+                sleep(ROOM_PAUSE).await;
+            }
+            return Ok(success_with(bytes));
+        }
+        "close" => relayed.remove(key),
+        _ => {
+            return Err(Failure::invalid(
+                "the action is not open, write, read or close, or the body is too long",
+            ));
+        }
+    }
+    Ok(success())
+}
+
+/// A follower's end of a relayed connection. The leader is told when it is dropped.
+pub struct Relay {
+    core: Arc<Core>,
+    pub leader: String,
+    number: u64,
+}
+
+impl Relay {
+    /// Has the leader take a client's connection.
+    ///
+    /// # Errors
+    /// Why it does not.
+    pub async fn open(
+        core: &Arc<Core>,
+        leader: String,
+        gateway: Gateway,
+        client: SocketAddr,
+    ) -> Result<Relay, String> {
+        let number = core.gateways.relayed.last_number.fetch_add(1, Ordering::Relaxed);
+        let relay = Relay { core: Arc::clone(core), leader, number };
+        let request = relay
+            .request("open")
+            .with_ext("gateway", gateway.name())
+            .with_ext("client", client.to_string());
+        relay.ask(request, OPEN_PATIENCE).await.map(|_| relay)
+    }
+
+    fn request(&self, action: &str) -> RemotingCommand {
+        RemotingCommand::request(request::RELAY_CONNECTION)
+            .with_ext(LINK, self.number)
+            .with_ext(ACTION, action)
+    }
+
+    async fn ask(&self, request: RemotingCommand, patience: Duration) -> Result<Bytes, String> {
+        match self.core.client.invoke(&self.leader, request, patience).await {
+            Ok(answer) if answer.code == response::SUCCESS => Ok(answer.body),
+            Ok(answer) => Err(answer.remark.unwrap_or_default().to_string()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// As [`Link::send`]. False if the connection has to end.
+    pub async fn send(&self, mut bytes: Bytes) -> bool {
+        while !bytes.is_empty() {
+            let request =
+                self.request("write").with_body(bytes.split_to(bytes.len().min(PIECE_BYTES)));
+            if self.ask(request, PATIENCE).await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// As [`Link::next`], but there may be no bytes.
+    pub async fn next(&self) -> Option<Bytes> {
+        self.ask(self.request("read"), PATIENCE).await.ok()
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        self.core.client.invoke_oneway(&self.leader, self.request("close"));
+    }
+}
