@@ -11,6 +11,7 @@ mod arguments;
 mod cluster;
 mod common;
 mod doctor;
+mod gateways;
 mod group;
 mod message;
 mod raft;
@@ -63,6 +64,7 @@ async fn dispatch(AdminLine { command }: AdminLine) -> Result<(), AdminError> {
         AnyCommand::WaitUntilBack(a) => doctor::wait::until_back(admin, a).await,
         AnyCommand::AddBrokerGroup(a) => cluster::add_group::run(admin, a).await,
         AnyCommand::RetireBrokerGroup(a) => cluster::retire_group::run(admin, a).await,
+        AnyCommand::GatewayStatus(a) => gateways::status(admin, a).await,
         AnyCommand::SearchMsg(a) => message::search::run(admin, a).await,
     }
 }

@@ -55,6 +55,7 @@ const HEADINGS: [(&str, &[&str]); 8] = [
             "resetOffsetByTime",
             "skipAccumulatedMessage",
             "cloneGroupOffset",
+            "gatewayStatus",
             "producerConnection",
             "producer",
         ],

@@ -40,6 +40,8 @@ pub enum AnyCommand {
     ///
     /// Prints each message when it is found; with -o json as one line of JSON.
     SearchMsg(SearchMsgArgs),
+    /// The clients and queues of MQTT and AMQP.
+    GatewayStatus(GatewayStatusArgs),
 }
 
 impl AnyCommand {
@@ -52,6 +54,7 @@ impl AnyCommand {
             AnyCommand::AddBrokerGroup(a) => &a.common,
             AnyCommand::RetireBrokerGroup(a) => &a.common,
             AnyCommand::SearchMsg(a) => &a.common,
+            AnyCommand::GatewayStatus(a) => &a.common,
         };
         common.namesrv.clone()
     }
@@ -115,6 +118,13 @@ pub struct AddBrokerGroupArgs {
     /// Also the topics that are ordered, deduplicate or have lite topics. Their keys then move to other queues.
     #[arg(long = "allTopics")]
     pub all_topics: bool,
+}
+
+/// Arguments of `gatewayStatus`.
+#[derive(Debug, Clone, Args)]
+pub struct GatewayStatusArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
 }
 
 /// Arguments of `retireBrokerGroup`.

@@ -12,6 +12,7 @@ const SECTIONS = [
   ["topics", t("Topics"), "M10 3l7 3.5-7 3.5-7-3.5zM3 10l7 3.5 7-3.5M3 13.5l7 3.5 7-3.5"],
   ["groups", t("Consumer groups"), "M3 10h14M7 10V4h10M7 10v6h10"],
   ["clients", t("Clients"), "M3 4h14v9H3zM7 17h6M10 13v4"],
+  ["gateways", t("MQTT and AMQP"), "M3 7h13l-3-3M17 13H4l3 3"],
   ["messages", t("Messages"), "M3 4h14v12H3zM3 6l7 5 7-5"],
   ["accounts", t("Accounts"), "M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3"],
   ["audit", t("Audit log"), "M4 3h12v14H4zM7 7h6M7 10h6M7 13h3"],

@@ -10,6 +10,7 @@ import accounts from "./pages/accounts.js";
 import audit from "./pages/audit.js";
 import broker from "./pages/broker.js";
 import clients from "./pages/clients.js";
+import gateways from "./pages/gateways.js";
 import group from "./pages/group.js";
 import groups from "./pages/groups.js";
 import history from "./pages/history.js";
@@ -20,7 +21,21 @@ import topic from "./pages/topic.js";
 import topics from "./pages/topics.js";
 import { language } from "./words.js";
 
-const PAGES = { accounts, audit, broker, clients, group, groups, history, message, messages, overview, topic, topics };
+const PAGES = {
+  accounts,
+  audit,
+  broker,
+  clients,
+  gateways,
+  group,
+  groups,
+  history,
+  message,
+  messages,
+  overview,
+  topic,
+  topics,
+};
 const RETRY_MS = 3000;
 
 /** The page on the screen, with its `data` or its `error`. */
