@@ -42,7 +42,8 @@ async function tour(name, width) {
   await page.setViewportSize({ width, height: 900 });
   const message = { topic: "Orders", brokerName: "RaftNode00", queueId: 0, offset: 0 };
   const queries = { topic: { name: "Orders" }, group: { name: "billing" }, messages: { topic: "Orders" }, message };
-  for (const shown of ["overview", "history", "topics", "groups", "clients", "audit", ...Object.keys(queries)]) {
+  const plain = ["overview", "history", "topics", "groups", "clients", "gateways", "audit"];
+  for (const shown of [...plain, ...Object.keys(queries)]) {
     await open(shown, queries[shown]);
     await screenshot(`${name}-${shown}`);
     assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width, shown);
@@ -119,6 +120,13 @@ await run({
     await follow("billing");
     await see("<i>shop</i>", rows("Queues", "Orders"));
     await figure("Lag", 0);
+  },
+
+  async "clients of MQTT and queues of AMQP are shown, and their names stay text"() {
+    await ask("CONNECT", HOSTILE);
+    await open("gateways");
+    await see("MQTT", rows("Sessions and connections", HOSTILE));
+    await see("AMQP", rows("Queues and shared subscriptions", HOSTILE));
   },
 
   async "messages are found by key and by both ids"() {

@@ -25,6 +25,7 @@ mod failover;
 mod failover_table;
 mod first_commands;
 mod follower_reads;
+mod gateways;
 mod grpc_answers;
 mod held_ports;
 mod history;

@@ -39,10 +39,10 @@ fn get(address: SocketAddr, path: &str) -> (String, String) {
 }
 
 /// The samples of a scrape: name, labels, value.
-struct Samples(Vec<(String, String, f64)>);
+pub struct Samples(Vec<(String, String, f64)>);
 
 impl Samples {
-    fn of(address: SocketAddr) -> Samples {
+    pub fn of(address: SocketAddr) -> Samples {
         let (status, body) = get(address, "/metrics");
         assert_eq!(status, "HTTP/1.1 200 OK");
         let lines = body.lines().filter(|line| !line.starts_with('#'));
@@ -56,7 +56,7 @@ impl Samples {
     }
 
     /// The value of the only sample with this name and these labels.
-    fn one(&self, name: &str, labels: &[&str]) -> f64 {
+    pub fn one(&self, name: &str, labels: &[&str]) -> f64 {
         let found: Vec<_> = self
             .0
             .iter()
@@ -73,7 +73,7 @@ fn runtime_info(wire: &mut Wire) -> Value {
     body["table"].clone()
 }
 
-fn exporter(cluster: &Cluster, member: usize) -> SocketAddr {
+pub fn exporter(cluster: &Cluster, member: usize) -> SocketAddr {
     let table = runtime_info(&mut cluster.connect(member));
     table["metricsAddress"].as_str().unwrap().parse().unwrap()
 }

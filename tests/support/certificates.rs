@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
 /// An authority. Its certificate and those that it signs are files in a directory.
 pub struct Authority {
@@ -16,6 +16,8 @@ pub struct Authority {
 impl Authority {
     pub fn new(directory: &Path, name: &str) -> Authority {
         let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
+        // OpenSSL takes a certificate with the name of its issuer for a self-signed one.
+        parameters.distinguished_name.push(DnType::CommonName, name);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
         let file = directory.join(format!("{name}.crt"));

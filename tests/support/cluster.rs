@@ -24,6 +24,10 @@ const ELECTION_LIMIT: Duration = Duration::from_secs(60);
 const MEMBERS: usize = 3;
 /// Stands in the settings for a port of the member's own, for gRPC clients.
 pub const GRPC_PORT: &str = "GRPC-PORT";
+/// Settings that give each member ports of its own for MQTT and AMQP.
+pub const GATEWAYS: &str = "mqttPort=MQTT-PORT\namqpPort=AMQP-PORT\n";
+/// What stands for each kind of those ports.
+const PLACEHOLDERS: [&str; 3] = [GRPC_PORT, "MQTT-PORT", "AMQP-PORT"];
 
 /// What the keys begin with that the name server gets too.
 const SHARED_KEYS: [&str; 3] = ["authentication", "innerClient", "tls."];
@@ -32,7 +36,8 @@ pub struct Cluster {
     name_server_address: SocketAddr,
     addresses: Vec<SocketAddr>,
     raft_addresses: Vec<SocketAddr>,
-    grpc_addresses: Vec<SocketAddr>,
+    /// Those of all members for each of [`PLACEHOLDERS`].
+    more_addresses: Vec<SocketAddr>,
     name_server: Process,
     brokers: Vec<Process>,
     operator: Option<User>,
@@ -60,12 +65,12 @@ impl Cluster {
     /// Like `start_as_told`, with another program.
     pub fn start_of(program: &Path, settings: &str) -> Cluster {
         let directory = tempfile::tempdir().unwrap();
-        let held_ports = HeldPorts::new(1 + 3 * MEMBERS);
+        let held_ports = HeldPorts::new(1 + (2 + PLACEHOLDERS.len()) * MEMBERS);
         let ports = held_ports.numbers();
         let local = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let (clients, others) = ports[1..].split_at(MEMBERS);
-        let (peers, grpc) = others.split_at(MEMBERS);
-        write_files(directory.path(), ports[0], [clients, peers, grpc], settings);
+        let (peers, more) = others.split_at(MEMBERS);
+        write_files(directory.path(), ports[0], [clients, peers, more], settings);
         let name_server = name_server(program, directory.path());
         let brokers: Vec<Process> = (0..MEMBERS)
             .map(|member| run(program, directory.path(), "broker", &[file_name(member)]))
@@ -77,7 +82,7 @@ impl Cluster {
             name_server_address: local(ports[0]),
             addresses: clients.iter().map(|port| local(*port)).collect(),
             raft_addresses: peers.iter().map(|port| local(*port)).collect(),
-            grpc_addresses: grpc.iter().map(|port| local(*port)).collect(),
+            more_addresses: more.iter().map(|port| local(*port)).collect(),
             name_server,
             brokers,
             operator: accounts::operator(settings),
@@ -110,7 +115,17 @@ impl Cluster {
 
     /// The members' addresses for gRPC clients, if the settings have `grpcServerPort=GRPC-PORT`.
     pub fn grpc_addresses(&self) -> &[SocketAddr] {
-        &self.grpc_addresses
+        &self.more_addresses[..MEMBERS]
+    }
+
+    /// Their addresses for MQTT, if the settings have [`GATEWAYS`].
+    pub fn mqtt_addresses(&self) -> &[SocketAddr] {
+        &self.more_addresses[MEMBERS..2 * MEMBERS]
+    }
+
+    /// The same for AMQP.
+    pub fn amqp_addresses(&self) -> &[SocketAddr] {
+        &self.more_addresses[2 * MEMBERS..]
     }
 
     pub fn directory(&self) -> &Path {
@@ -288,7 +303,7 @@ pub fn shared_with_name_server(settings: &str) -> String {
 }
 
 /// The keys are those of RocketMQ's DLedger samples.
-fn write_files(root: &Path, name_server: u16, [clients, peers, grpc]: [&[u16]; 3], settings: &str) {
+fn write_files(root: &Path, name_server: u16, [clients, peers, more]: [&[u16]; 3], settings: &str) {
     let kept = root.join("kvConfig.json");
     let shared = shared_with_name_server(settings);
     let own = format!(
@@ -304,7 +319,10 @@ fn write_files(root: &Path, name_server: u16, [clients, peers, grpc]: [&[u16]; 3
     for (member, port) in clients.iter().enumerate() {
         let store = root.join(format!("store-n{member}"));
         let store = store.display();
-        let settings = settings.replace(GRPC_PORT, &grpc[member].to_string());
+        let own = PLACEHOLDERS.into_iter().zip(more.chunks(MEMBERS));
+        let settings = own.fold(settings.to_owned(), |text, (name, ports)| {
+            text.replace(name, &ports[member].to_string())
+        });
         let text = format!(
             "brokerClusterName = RaftCluster\n\
              brokerName={BROKER_NAME}\n\

@@ -9,6 +9,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod disk;
 pub mod fleet;
+pub mod gateways;
 pub mod grpc;
 pub mod line;
 pub mod load;

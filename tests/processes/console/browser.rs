@@ -5,13 +5,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use raftmq_model::amqp;
+use raftmq_model::mqtt::Connect;
 use serde_json::{Value, json};
 
 use super::shop::Shop;
 use super::{LIMIT, console};
 use crate::doctor::hold_queue;
 use crate::support::certificates::{self, Authority};
-use crate::support::cluster::{Cluster, GRPC_PORT};
+use crate::support::cluster::{Cluster, GATEWAYS, GRPC_PORT};
+use crate::support::gateways::{amqp_at, mqtt_at};
 use crate::support::ports::HeldPorts;
 use crate::support::{accounts, official, poll};
 
@@ -69,10 +72,11 @@ fn admin(cluster: &Cluster, words: &[String]) -> Value {
 #[test]
 fn an_operator_uses_every_page_and_sees_a_failover() {
     let Some(browser) = Browser::prepared() else { return };
-    let (mut cluster, held) = (Cluster::start_with("stuckQueueAfterMs=100"), HeldPorts::new(1));
+    let (mut cluster, held) =
+        (Cluster::start_with(&format!("{GATEWAYS}stuckQueueAfterMs=100")), HeldPorts::new(1));
     let (shop, port) = (Shop::open(&cluster, false), held.numbers()[0]);
     let mut server = console(&cluster, port, &[]);
-    browser.play("operate", 21, &format!("http://127.0.0.1:{port}/"), |what, words| {
+    browser.play("operate", 22, &format!("http://127.0.0.1:{port}/"), |what, words| {
         match what {
             "ADMIN" => return admin(&cluster, words),
             "REDELIVERED" => return shop.redelivered().into(),
@@ -87,6 +91,15 @@ fn an_operator_uses_every_page_and_sees_a_failover() {
                 "-r",
                 "true",
             ])),
+            "CONNECT" => {
+                let session = Connect { client_id: &words[0], expiry_s: 600, ..Connect::default() };
+                mqtt_at(cluster.mqtt_addresses()[0], session);
+                amqp_at(cluster.amqp_addresses()[0], ("", "")).ask(&amqp::declare_queue(
+                    &words[0],
+                    amqp::DURABLE,
+                    &[],
+                ));
+            }
             "STOP" => server.kill(),
             "START" => server = console(&cluster, port, &[]),
             other => panic!("the suite asks for {other}"),

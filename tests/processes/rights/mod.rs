@@ -2,6 +2,7 @@
 
 mod costs;
 mod draw;
+mod gateways;
 mod link;
 mod paths;
 mod round;
@@ -17,7 +18,7 @@ use self::site::Site;
 const SEEDS: &str = "0..32";
 const ROUNDS_AT_ONCE: usize = 6;
 /// With the right, these show messages. Otherwise the test would not notice if they did without it.
-const SHOWING: [&str; 8] = [
+const SHOWING: [&str; 10] = [
     "PULL_MESSAGE",
     "POP_MESSAGE",
     "PEEK_MESSAGE",
@@ -26,6 +27,8 @@ const SHOWING: [&str; 8] = [
     "a broker's request",
     "ReceiveMessage",
     "the console's messages",
+    "MQTT",
+    "AMQP",
 ];
 /// The same for changes.
 const CHANGING: [&str; 4] = ["settings", "end", "offset", "open transaction"];

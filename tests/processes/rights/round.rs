@@ -14,6 +14,7 @@ use raftmq_protocol::code::request;
 use serde_json::{Value, json};
 
 use super::draw::Draw;
+use super::gateways::{self, Visitor};
 use super::link::{Browser, CLIENT_ADDRESS, GRPC_OK, Grpc, OpenCall, Remoting, Signer};
 use super::site::{Addresses, FORMER, OPERATOR};
 use super::tenants::{Tenants, producer_settings};
@@ -114,7 +115,14 @@ pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
         fronts[front].1.call(Signer::of(OPERATOR), &tenants.client, "Telemetry", &settings.0);
     assert_eq!(producer.code(), GRPC_OK, "{}", String::from_utf8_lossy(&producer.heard));
     let mut browser = has_console.then(|| Browser::at(site.console(), signer));
+    gateways::set_up(site, &tenants);
+    let visitor =
+        Visitor::arrive(site, MACHINES[seed as usize % MACHINES.len()].0, signer, &tenants);
+    tenants.broadcast();
     let before = tenants.picture(&user);
+    for (protocol, heard) in visitor.leave(&tenants) {
+        judge.heard(protocol, &heard, String::new);
+    }
 
     let mut draw = Draw { dice, tenants: &tenants };
     let mut open: Vec<(usize, &str, OpenCall)> = Vec::new();
@@ -184,5 +192,6 @@ pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
                 .hole(kind, format!("{text} from {:?} to {:?}", before.get(&key), after.get(&key)));
         }
     }
+    gateways::remove(site, &tenants);
     tenants.remove(&user);
 }

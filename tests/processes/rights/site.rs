@@ -23,6 +23,7 @@ pub const OPERATOR: (&str, &str) = ("members", "m-secret");
 /// A user who could do everything with topics and groups, until a member was removed.
 pub const FORMER: (&str, &str) = ("former", "former-secret");
 const MACHINES: usize = 7;
+const PORTS_EACH: usize = 6;
 const FEATURES: &str = "enablePropertyFilter=true\nrecallMessageEnable=true\nenableLmq=true\n\
     enableMultiDispatch=true\nmessageDelayLevel=1s 2h\ntransactionTimeOut=100\ntransactionCheckInterval=200\n\
     transactionCheckMax=10000\n";
@@ -65,20 +66,28 @@ impl Addresses {
     }
 
     pub fn broker(&self, machine: usize) -> SocketAddr {
-        self.local(3 + 4 * machine)
+        self.local(3 + PORTS_EACH * machine)
     }
 
     pub fn grpc(&self, machine: usize) -> SocketAddr {
-        self.local(4 + 4 * machine)
+        self.local(4 + PORTS_EACH * machine)
     }
 
     pub fn raft(&self, machine: usize) -> SocketAddr {
-        self.local(5 + 4 * machine)
+        self.local(5 + PORTS_EACH * machine)
+    }
+
+    pub fn mqtt(&self, machine: usize) -> SocketAddr {
+        self.local(7 + PORTS_EACH * machine)
+    }
+
+    pub fn amqp(&self, machine: usize) -> SocketAddr {
+        self.local(8 + PORTS_EACH * machine)
     }
 
     /// Reserved for a machine's metrics.
     pub fn metrics(&self, machine: usize) -> SocketAddr {
-        self.local(6 + 4 * machine)
+        self.local(6 + PORTS_EACH * machine)
     }
 }
 
@@ -86,7 +95,8 @@ impl Site {
     /// Starts a name server. `RAFTMQ_PROGRAM` names another program than this tree's.
     pub fn with_name_server(settings: &str) -> Site {
         let program = std::env::var_os("RAFTMQ_PROGRAM").map_or(built().to_owned(), PathBuf::from);
-        let (ports, directory) = (HeldPorts::new(3 + 4 * MACHINES), tempfile::tempdir().unwrap());
+        let (ports, directory) =
+            (HeldPorts::new(3 + PORTS_EACH * MACHINES), tempfile::tempdir().unwrap());
         let addresses = Addresses(ports.numbers());
         let mut site = Site { program, processes: Vec::new(), addresses, _ports: ports, directory };
         let (port, shared) = (site.name_server().port(), shared_with_name_server(settings));
@@ -150,11 +160,12 @@ impl Site {
         settings: &str,
     ) {
         let (port, grpc) = (self.broker(machine).port(), self.grpc(machine).port());
+        let (mqtt, amqp) = (self.mqtt(machine).port(), self.amqp(machine).port());
         let text = format!(
             "brokerClusterName=RaftCluster\nbrokerName={GROUP}\ndLegerGroup={GROUP}\nbrokerIP1=127.0.0.1\n\
              listenPort={port}\ngrpcServerPort={grpc}\nvipChannelEnable=false\nnamesrvAddr={}\n\
              storePathRootDir={}\ndLegerPeers={}\ndLegerSelfId=n{machine}\npreferredLeaderId=n0\n\
-             mappedFileSizeCommitLog=67108864\n{STEADY}{ROOMY_DISK}{FEATURES}{settings}",
+             mqttPort={mqtt}\namqpPort={amqp}\nmappedFileSizeCommitLog=67108864\n{STEADY}{ROOMY_DISK}{FEATURES}{settings}",
             self.name_server(),
             self.directory.path().join(format!("n{machine}")).display(),
             self.peers(listed),

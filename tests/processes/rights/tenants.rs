@@ -203,6 +203,18 @@ impl Tenants {
         sent
     }
 
+    /// The two ordinary topics, each with the marker of its messages.
+    pub fn markers(&self) -> impl Iterator<Item = (&str, String)> {
+        self.topics[..2].iter().map(|topic| (&**topic, Marker::Message(topic.clone()).text()))
+    }
+
+    /// Sends a message of each to the clients of MQTT and AMQP.
+    pub fn broadcast(&mut self) {
+        for topic in &self.topics.clone()[..2] {
+            self.send(topic, &Marker::Message(topic.clone()), &[("originMqttTopic", topic)]);
+        }
+    }
+
     pub fn create_user(&mut self, user: &str, password: &str) {
         self.order(
             request::AUTH_CREATE_USER,
