@@ -14,7 +14,7 @@
 //! | [`call`], [`clients`], [`telemetry`], [`settings`] | who calls, and what is agreed with each client |
 //! | [`registration`] | tells brokers who the clients are |
 //! | [`route`], [`produce`], [`consume`] | routes, and the calls of producers and consumers |
-//! | [`message`], [`reserved`], [`status`] | what both protocols share, translated |
+//! | [`message`], [`status`] | what both protocols share, translated |
 //!
 //! Invariant: whatever a client sends, it gets a status that says what is wrong, and other clients notice nothing.
 
