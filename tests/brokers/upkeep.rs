@@ -67,6 +67,10 @@ async fn replication_is_told_in_rocketmqs_words() {
     let known = cluster.node(follower).address.clone();
     let seen = info.ha_connection_info.iter().find(|peer| peer.addr == known).unwrap();
     assert!(seen.slave_ack_offset > 0 && seen.slave_ack_offset + seen.diff > 0);
+    // A follower publishes its status a moment after it has acknowledged an entry.
+    let mut status = cluster.node(follower).status.clone();
+    let has_entries = status.wait_for(|status| status.last_position.0 > 0);
+    drop(tokio::time::timeout(LIMIT, has_entries).await.unwrap().unwrap());
     let answer = ask.fields(&known, request::GET_BROKER_HA_STATUS, &[]).await;
     let info = HaRuntimeInfo::decode(&answer.body).unwrap();
     assert!(!info.master && info.ha_connection_info.is_empty());

@@ -21,6 +21,7 @@ use super::tenants::{Tenants, producer_settings};
 use crate::support::accounts::ROOT;
 
 pub const REQUESTS: usize = 1_000;
+const REQUESTS_PER_RENEWAL: usize = 200;
 /// The machines that run, with their roles.
 const MACHINES: [(usize, &str); 5] =
     [(0, "leader"), (1, "follower"), (2, "removed"), (3, "learner"), (5, "joining")];
@@ -89,7 +90,7 @@ pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
     let has_console = seed % 8 == 1;
     let mut draw = Draw { dice: Dice(seed), tenants: &tenants };
     let rules = draw.rules(seed % 6 == 2, !has_console);
-    let dice = draw.dice;
+    let mut dice = draw.dice;
     tenants.create_user(&user, password);
     let acl = json!({"subject": format!("User:{user}"), "policies": [{"entries": rules}]});
     tenants.order(request::AUTH_CREATE_ACL, json!({}), acl);
@@ -124,9 +125,12 @@ pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
         judge.heard(protocol, &heard, String::new);
     }
 
-    let mut draw = Draw { dice, tenants: &tenants };
     let mut open: Vec<(usize, &str, OpenCall)> = Vec::new();
-    for _ in 0..REQUESTS {
+    for number in 0..REQUESTS {
+        if number % REQUESTS_PER_RENEWAL == 0 {
+            tenants.keep_lock();
+        }
+        let mut draw = Draw { dice, tenants: &tenants };
         let at = draw.dice.below(servers.len());
         if let Some(browser) = browser.as_mut().filter(|_| draw.dice.one_in(4)) {
             let (name, body) = draw.console_call();
@@ -163,6 +167,7 @@ pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
                 example,
             );
         }
+        dice = draw.dice;
     }
     judge.report.requests += REQUESTS;
 

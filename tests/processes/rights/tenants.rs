@@ -44,6 +44,8 @@ pub struct Tenants {
     pub client: String,
     /// The id of the client that has locked a queue of the second topic. It is not connected.
     pub holder: String,
+    /// Whether another client has got that lock.
+    was_unlocked: bool,
     /// A user with a marker as its password, and one that does not exist.
     pub users: [String; 2],
     /// The ids of all messages, and their offsets in the queues in which they were stored.
@@ -106,6 +108,7 @@ impl Tenants {
             light_queue: format!("%LMQ%{prefix}q"),
             client: name("client"),
             holder: name("holder"),
+            was_unlocked: false,
             users: ["other", "new"].map(name),
             stored: Vec::new(),
             inputs: Vec::new(),
@@ -231,6 +234,12 @@ impl Tenants {
             .contains(GROUP)
     }
 
+    /// Checks the holder's lock and renews it. It would run out after 33 s, and a round on a busy machine takes longer.
+    pub fn keep_lock(&mut self) {
+        self.was_unlocked |= self.lock("another");
+        self.lock(&self.holder.clone());
+    }
+
     fn ask(&mut self, code: i32, fields: Value, body: impl ToString) -> Frame {
         self.leader.heard.clear();
         // Rounds change accounts at the same time, and are then told to send the request again.
@@ -342,7 +351,7 @@ impl Tenants {
         if self.ask(request::CHANGE_MESSAGE_INVISIBLETIME, change, "").code != 0 {
             parts.push((Part::Progress(g, a), "message in flight"));
         }
-        if self.lock("another") {
+        if self.was_unlocked || self.lock("another") {
             parts.push((Part::Progress(h, b), "lock"));
         }
         parts
