@@ -105,6 +105,11 @@ impl Cluster {
         cluster
     }
 
+    /// The directory of a member's log.
+    pub fn log_directory(&self, n: usize) -> std::path::PathBuf {
+        BrokerSettings::from_text(&self.configs[n]).unwrap().directories().first
+    }
+
     async fn start_node(&self, n: usize) -> Node {
         assert!(self.directories[n].path().exists());
         let settings = BrokerSettings::from_text(&self.configs[n]).unwrap();

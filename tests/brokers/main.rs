@@ -11,6 +11,9 @@ mod delayed;
 mod failover;
 mod filters;
 mod full_disks;
+#[allow(dead_code, reason = "tests with processes use the rest")]
+#[path = "../support/gateways.rs"]
+mod gateways;
 mod group_of_three;
 mod kept_topics;
 mod long_names;
@@ -18,6 +21,9 @@ mod machine;
 mod made_again;
 mod new_group;
 mod one_broker;
+#[allow(dead_code, clippy::disallowed_methods, reason = "made for tests with processes")]
+#[path = "../support/poll.rs"]
+mod poll;
 #[path = "../support/ports.rs"]
 mod ports;
 mod progress;

@@ -1,5 +1,6 @@
 //! Retention on a disk that is too full. It removes messages whatever their age, but none that waits.
 
+use raftmq_model::amqp::{self, Event};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::message_id::OffsetMessageId;
@@ -7,7 +8,9 @@ use tokio::time::timeout;
 
 use crate::ask::{Ask, bodies_of, number, send_command};
 use crate::cluster::{Cluster, LIMIT};
+use crate::gateways::amqp_at;
 use crate::machine::Machine;
+use crate::ports::HeldPorts;
 
 const FILLERS: i64 = 12;
 const HOLD_MS: i64 = 1_000;
@@ -15,11 +18,15 @@ const HOLD_MS: i64 = 1_000;
 const WAITS_MS: &str = "6000";
 
 async fn start() -> Cluster {
+    start_with("").await
+}
+
+async fn start_with(more: &str) -> Cluster {
     // At this disk use full segments are removed at once.
     let machine = Machine { used_percent: 86, ..Machine::default() };
     let lines =
         "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100\nmessageDelayLevel=6s\n";
-    let cluster = Cluster::start_on(machine, 1, "", lines).await;
+    let cluster = Cluster::start_on(machine, 1, "", &format!("{lines}{more}")).await;
     cluster.leader().await;
     cluster
 }
@@ -146,4 +153,61 @@ async fn transactions_that_fill_most_of_a_segment_outlive_it() {
         let ended = ask.fields(at, request::END_TRANSACTION, &fields).await;
         assert_eq!(ended.code, response::SUCCESS, "{ended:?}");
     }
+}
+
+#[tokio::test]
+async fn a_queue_of_amqp_keeps_its_segment_until_it_is_acknowledged_purged_or_deleted() {
+    let held = HeldPorts::new(1);
+    let port = held.numbers()[0];
+    let cluster = start_with(&format!("amqpPort={port}")).await;
+    let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
+    let mut client = amqp_at(([127, 0, 0, 1], port).into(), ("", ""));
+    for (number, release) in (1..).zip([amqp::ack(1), amqp::purge("q"), amqp::delete_queue("q")]) {
+        let (_, before) = send(&ask, at, "before", "").await;
+        fill(&ask, at).await;
+        client.send(&amqp::declare_queue("q", amqp::DURABLE, &[]));
+        while !matches!(client.next().unwrap(), Event::Declared(_)) {}
+        client.send(&amqp::publish("", "q", "kept"));
+        assert_eq!(
+            client.ask(&amqp::declare_queue("q", amqp::DURABLE, &[])),
+            Some(Event::Declared(1))
+        );
+        let (_, beside) = send(&ask, at, "beside", "").await;
+        fill(&ask, at).await;
+        await_removal(&ask, at, &before).await;
+        pause(&ask, at).await;
+        let Some(Event::Delivery(message)) = client.ask(&amqp::get("q")) else {
+            panic!("{number} is lost")
+        };
+        assert_eq!(message.body, b"kept");
+        if number > 1 {
+            client.send(&amqp::reject(message.tag, true));
+        }
+        client.send(&release);
+        await_removal(&ask, at, &beside).await;
+    }
+}
+
+#[tokio::test]
+async fn a_member_keeps_the_files_of_removed_segments_unless_it_is_told_not_to() {
+    let clusters = [start().await, start_with("logSpareSegmentsMax=0").await];
+    let has_spare = |cluster: &Cluster| {
+        let mut files = std::fs::read_dir(cluster.log_directory(0)).unwrap();
+        files.any(|file| file.unwrap().path().to_string_lossy().ends_with(".spare.tmp"))
+    };
+    let (ask, mut seen) = (Ask::new(), 0);
+    let watching = async {
+        // The next segment takes a spare file soon, so not every look finds one.
+        while seen < 3 {
+            for cluster in &clusters {
+                let at = cluster.node(0).address.as_str();
+                let (_, position) = send(&ask, at, "removed", "").await;
+                fill(&ask, at).await;
+                await_removal(&ask, at, &position).await;
+            }
+            seen += usize::from(has_spare(&clusters[0]));
+            assert!(!has_spare(&clusters[1]));
+        }
+    };
+    timeout(LIMIT, watching).await.expect("files are kept");
 }
