@@ -1,8 +1,8 @@
-//! A group of the last release is upgraded member by member under load, goes back, and is upgraded again.
+//! A group of an earlier release is upgraded member by member under load, goes back, and is upgraded again.
 //! No acknowledged message is lost, and all members have equal data, whichever version wrote it.
 //!
-//! `tests/released/prepare` builds that program from the repository's history. `RAFTMQ_RELEASED=PATH`
-//! uses another one.
+//! `tests/released/prepare` builds those programs from the repository's history. `RAFTMQ_RELEASED=PATH` and
+//! `RAFTMQ_RELEASED_LEVEL_6=PATH` name ones that are built already.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,9 +24,12 @@ const QUEUES: i32 = 4;
 const MEMBERS: usize = 3;
 const PRODUCERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(60);
-/// The highest feature level of the last release.
+/// Releases, as `tests/released/prepare` names them.
+const LAST: &str = "last";
+const EARLIER: &str = "level-6";
+/// The highest feature level of the earlier release.
 const EARLIER_LEVEL: u64 = 6;
-/// The highest feature level of this version.
+/// The highest feature level of the last release and of this version.
 const LEVEL: u64 = 12;
 /// Acknowledged messages between two steps.
 const SENDS: u64 = 300;
@@ -34,13 +37,10 @@ const SENDS: u64 = 300;
 const SETTINGS: &str = "mappedFileSizeCommitLog=1048576\nregisterNameServerPeriod=1000\n\
                         raftSlowSyncMs=0\n";
 
-/// The path of the released program.
-fn released() -> PathBuf {
-    if let Some(program) = std::env::var_os("RAFTMQ_RELEASED") {
-        return program.into();
-    }
+/// The path of a release's program.
+fn released(release: &str) -> PathBuf {
     let prepare = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/prepare");
-    let output = Command::new(prepare).output().unwrap();
+    let output = Command::new(prepare).arg(release).output().unwrap();
     let problem = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "the released version was not built: {problem}");
     String::from_utf8(output.stdout).unwrap().trim().into()
@@ -50,9 +50,28 @@ fn released() -> PathBuf {
 struct Upgrade {
     cluster: Cluster,
     producers: Producers,
+    consumer: Consumer,
+    began: Instant,
 }
 
 impl Upgrade {
+    /// Starts a group of a release, which has this feature level, and its clients.
+    fn start(program: &Path, level: u64) -> Upgrade {
+        let began = Instant::now();
+        let cluster = Cluster::start_of(program, SETTINGS);
+        let (leader, _) = cluster.await_leader(None);
+        cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();
+        let members = (0..MEMBERS).map(|member| cluster.address(member)).collect();
+        let place = Place { members, topic: TOPIC.to_owned(), queues: QUEUES };
+        let consumer = Consumer::start(&place);
+        let producers = Producers::start(&place, PRODUCERS);
+        let upgrade = Upgrade { cluster, producers, consumer, began };
+        upgrade.sends_go_on();
+        let begun = || upgrade.levels().filter(|levels| *levels == [level; MEMBERS]);
+        poll::until("the new group has the level of its version", LIMIT, begun);
+        upgrade
+    }
+
     fn sends_go_on(&self) {
         let wanted = self.producers.acknowledged() + SENDS;
         let acknowledged = || (self.producers.acknowledged() >= wanted).then_some(());
@@ -105,26 +124,53 @@ impl Upgrade {
         let members = self.cluster.raft_status()?;
         members.iter().map(|member| member["featureLevel"].as_u64()).collect()
     }
+
+    /// Stops the clients, and compares what they were told with what each member has.
+    fn finish(self) {
+        let Upgrade { mut cluster, producers, consumer, began } = self;
+        let (leader, _) = cluster.await_leader(None);
+        let (all, longest) = producers.finish();
+        cluster.await_equal_logs(LIMIT);
+        let consumed = consumer.finish();
+        for (queue, reached) in (0..QUEUES).zip(&consumed.reached) {
+            assert_eq!(cluster.connect(leader).max_offset(TOPIC, queue).unwrap(), *reached);
+        }
+        for member in 0..MEMBERS {
+            all.assert_stored(&mut cluster.connect(member), TOPIC, QUEUES);
+        }
+        cluster.kill_all();
+        assert_equal_snapshots(cluster.directory());
+        say(&format!(
+            "rolling upgrade: {} acknowledged, 0 lost, {} consumed again, longest gap of a producer {} ms, {} s in all",
+            all.len(),
+            consumed.again,
+            longest.as_millis(),
+            began.elapsed().as_secs()
+        ));
+    }
+}
+
+#[test]
+fn members_of_the_last_release_and_of_this_version_work_in_one_group() {
+    let last = released(LAST);
+    let mut upgrade = Upgrade::start(&last, LEVEL);
+    // The name server comes last, so that each version's members register with the other's.
+    for program in [built(), &last] {
+        upgrade.replace_all(program);
+        upgrade.cluster.replace_name_server(program);
+    }
+    assert_eq!(upgrade.levels().unwrap(), [LEVEL; MEMBERS]);
+    upgrade.finish();
 }
 
 #[test]
 fn a_group_is_upgraded_under_load_and_goes_back_until_its_level_is_raised() {
-    let (earlier, began) = (released(), Instant::now());
-    let cluster = Cluster::start_of(&earlier, SETTINGS);
-    let (leader, _) = cluster.await_leader(None);
-    cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();
-    let members = (0..MEMBERS).map(|member| cluster.address(member)).collect();
-    let place = Place { members, topic: TOPIC.to_owned(), queues: QUEUES };
-    let consumer = Consumer::start(&place);
-    let producers = Producers::start(&place, PRODUCERS);
-    let mut upgrade = Upgrade { cluster, producers };
-    upgrade.sends_go_on();
-    let begun = || upgrade.levels().filter(|levels| *levels == [EARLIER_LEVEL; MEMBERS]);
-    poll::until("the new group has the level of its version", LIMIT, begun);
+    let earlier = released(EARLIER);
+    let mut upgrade = Upgrade::start(&earlier, EARLIER_LEVEL);
 
     upgrade.cluster.replace_name_server(built());
     upgrade.replace(0, built());
-    // The last release knows no higher level than the group's. Only a member of this version can refuse.
+    // That release knows no higher level than the group's. Only a member of this version can refuse.
     upgrade.lead(0);
     let refused = upgrade.cluster.ask_admin(&["raiseFeatureLevel", "-c", "RaftCluster"]);
     assert!(!refused.success(), "{refused:?}");
@@ -158,26 +204,7 @@ fn a_group_is_upgraded_under_load_and_goes_back_until_its_level_is_raised() {
     upgrade.sends_go_on();
     upgrade.cluster.kill(late);
     upgrade.cluster.restart(late);
-
-    let Upgrade { mut cluster, producers } = upgrade;
-    let (all, longest) = producers.finish();
-    cluster.await_equal_logs(LIMIT);
-    let consumed = consumer.finish();
-    for (queue, reached) in (0..QUEUES).zip(&consumed.reached) {
-        assert_eq!(cluster.connect(leader).max_offset(TOPIC, queue).unwrap(), *reached);
-    }
-    for member in 0..MEMBERS {
-        all.assert_stored(&mut cluster.connect(member), TOPIC, QUEUES);
-    }
-    cluster.kill_all();
-    assert_equal_snapshots(cluster.directory());
-    say(&format!(
-        "rolling upgrade: {} acknowledged, 0 lost, {} consumed again, longest gap of a producer {} ms, {} s in all",
-        all.len(),
-        consumed.again,
-        longest.as_millis(),
-        began.elapsed().as_secs()
-    ));
+    upgrade.finish();
 }
 
 /// Compares the snapshots that members keep at the ends of segments.
@@ -201,9 +228,19 @@ fn assert_equal_snapshots(directory: &Path) {
 }
 
 #[test]
-fn rights_hold_at_each_member_of_a_mixed_group() {
+fn rights_hold_beside_members_of_the_last_release() {
+    rights_hold_in_a_mixed_group(LAST);
+}
+
+#[test]
+fn rights_hold_beside_members_of_an_earlier_level() {
+    rights_hold_in_a_mixed_group(EARLIER);
+}
+
+fn rights_hold_in_a_mixed_group(release: &str) {
     let ann = ("ann", "ann-secret");
-    let mut cluster = Cluster::start_of(&released(), &format!("{STEADY}{}", accounts::SETTINGS));
+    let mut cluster =
+        Cluster::start_of(&released(release), &format!("{STEADY}{}", accounts::SETTINGS));
     accounts::create_user(ann, |words| cluster.ask_admin(words));
     let order = |cluster: &Cluster, line: &str| cluster.admin(&Vec::from_iter(line.split(' ')));
     order(&cluster, "createAcl -c RaftCluster -s User:ann -r Topic:Own -a Pub,Sub -d Allow");
@@ -243,6 +280,11 @@ fn rights_hold_at_each_member_of_a_mixed_group() {
 }
 
 #[test]
-fn the_manuals_upgrade_fails_no_send_of_a_stock_producer() {
-    crate::procedures::upgrade_from(&released());
+fn the_manuals_upgrade_fails_no_send() {
+    crate::procedures::upgrade_from(&released(LAST));
+}
+
+#[test]
+fn the_manuals_upgrade_from_an_earlier_level_fails_no_send() {
+    crate::procedures::upgrade_from(&released(EARLIER));
 }
