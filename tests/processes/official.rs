@@ -19,7 +19,7 @@ use std::time::Duration;
 use crate::support::accounts::{self, Rights};
 use crate::support::certificates::{Authority, lines};
 use crate::support::nodes::{GROUPS, Nodes};
-use crate::support::official::{JAVA_TLS, java, play, prepared, suites};
+use crate::support::official::{JAVA_TLS, java, play, prepared, say, suites};
 
 /// Only Java 5 has a call that recalls a message, and consumers that pop.
 const JAVA_CASES: [(&str, usize); 2] = [("4.9.8", 64), ("5.5.0", 66)];
@@ -102,6 +102,9 @@ fn java_client_5_5_0_sends_consumes_and_survives_a_failover() {
 
 #[test]
 fn cpp_client_through_python_sends_consumes_and_survives_a_failover() {
+    if !cfg!(target_arch = "x86_64") {
+        return say("NOT RUN: the C++ client: its wheel has a library for x86_64 only");
+    }
     let Some(home) = prepared("python", &["python3"]) else { return };
     let program = home.join("venv/bin/python");
     let name = "C++ client through PyPI rocketmq 0.4.4";
