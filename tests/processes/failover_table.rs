@@ -1,6 +1,7 @@
-//! What stock Java clients notice when one of three nodes with three groups is killed, is paused until its
+//! What Java clients notice when one of three nodes with three groups is killed, is paused until its
 //! watchdog kills it, or is stopped. `tests/official/failover-table N` repeats each fault N times and prints
-//! the table; this test runs each fault once. A second test replaces all three nodes.
+//! the table; the tests run each fault once, on a busy machine and with stock clients on an idle one. Another
+//! test replaces all three nodes.
 //!
 //! Whatever the times are, no acknowledged message is lost. A message is stored twice only if its producer did
 //! not learn the outcome of its first attempt.
@@ -38,12 +39,28 @@ type Rounds = BTreeMap<(&'static str, String), Vec<Figures>>;
 #[test]
 fn producers_and_consumers_hardly_notice_that_a_node_dies() {
     let Some(home) = official::prepared_java() else { return };
+    play_faults(&home, &[]);
+}
+
+#[test]
+fn stock_producers_fail_no_send_when_one_of_three_nodes_dies() {
+    let Some(home) = official::prepared_java() else { return };
+    for (case, rounds) in play_faults(&home, &[("FAILOVER_STOCK", "true")]) {
+        assert_eq!(sum(&rounds, "failed"), 0, "{case:?}");
+        let longest = sorted(&rounds, "gap_ms").pop().unwrap();
+        assert!(longest < SEND_MS, "{case:?}: {rounds:?}");
+    }
+}
+
+/// The clients get `variables` as their environment.
+fn play_faults(home: &Path, variables: &[(&str, &str)]) -> Rounds {
     let times = std::env::var("RAFTMQ_FAILOVERS").map_or(1, |times| times.parse().unwrap());
     let mut nodes = Nodes::start_with("watchdogTimeoutMs=500\n");
     for side in SIDES {
         nodes.create_topic(&format!("FailoverTable-{side}"), "2");
     }
-    let mut clients = start_clients(&home, nodes.directory(), &nodes.name_servers(), times);
+    let mut clients =
+        start_clients(home, nodes.directory(), &nodes.name_servers(), times, variables);
     let mut rounds = Rounds::new();
     for round in 0..times * FAULTS.len() {
         let fault = FAULTS[round % FAULTS.len()];
@@ -52,6 +69,7 @@ fn producers_and_consumers_hardly_notice_that_a_node_dies() {
         }
     }
     judge(&mut clients, &rounds);
+    rounds
 }
 
 #[test]
@@ -65,7 +83,7 @@ fn all_nodes_are_replaced_while_leaders_die() {
     for (machine, group) in GROUPS.iter().enumerate() {
         fleet.order(&format!("transferLeader -g {group} -m n{machine}"));
     }
-    let mut clients = start_clients(&home, fleet.directory(), &fleet.name_servers(), 4);
+    let mut clients = start_clients(&home, fleet.directory(), &fleet.name_servers(), 4, &[]);
     let mut rounds = Rounds::new();
     for old in 0..3 {
         clients.say("mark");
@@ -103,11 +121,19 @@ fn replace(fleet: &mut Fleet, old: usize) {
 }
 
 /// Starts the clients with memory for so many times of three faults.
-fn start_clients(home: &Path, directory: &Path, name_servers: &str, times: usize) -> Process {
+fn start_clients(
+    home: &Path,
+    directory: &Path,
+    name_servers: &str,
+    times: usize,
+    variables: &[(&str, &str)],
+) -> Process {
     let directory = directory.join("client");
     std::fs::create_dir(&directory).unwrap();
     let heap_mib = HEAP_MIB + times * HEAP_MIB_A_TIME;
-    let command = official::java_within(heap_mib, home, "FailoverTable", &directory, name_servers);
+    let mut command =
+        official::java_within(heap_mib, home, "FailoverTable", &directory, name_servers);
+    command.envs(variables.iter().copied());
     let clients = Process::spawn("Java client", command, &directory.join("table.log"));
     clients.await_line("READY", ANSWER_LIMIT);
     clients

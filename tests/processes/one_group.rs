@@ -1,22 +1,24 @@
-//! One group of three and stock clients, which renew their routes every 30 s: no send fails when the leader stops or
-//! dies.
+//! One group of three and clients that renew their routes every 30 s: no send fails when the leader stops or dies.
+//! The producer waits longer than by default, except in the `stock_` tests, which run alone.
 //!
-//! With `RAFTMQ_ONE_GROUP_ROUNDS` the first two tests make the figures of docs/clients.md, with more clients.
+//! With `RAFTMQ_ONE_GROUP_ROUNDS` the first two tests make the figures of docs/performance.md, with stock clients.
 
 use std::io::ErrorKind;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::support::cluster::{Cluster, GRPC_PORT};
-use crate::support::steady_clients::{Figures, PATIENT, SteadyClients};
+use crate::support::steady_clients::{
+    Figures, PATIENT, PLAIN, SHIPPED_DRAIN, STOCK_SEND_MS, SteadyClients,
+};
 use crate::support::{official, poll};
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// Tests stop members at once, unless they say otherwise.
-const SHIPPED_DRAIN: &str = "drainTimeoutMs=35000\n";
 const ALIASES: &str = "routeAliasEnable=true\n";
 /// Every client has renewed its route after this time.
 const ROUTE_LIFE: Duration = Duration::from_secs(32);
+/// The 30 s of a route, and the 3 s for which a consumer pauses after a failed pull.
+const STOCK_WAIT_MS_MAX: u64 = 35_000;
 
 fn measured_rounds() -> Option<usize> {
     std::env::var("RAFTMQ_ONE_GROUP_ROUNDS").ok().map(|rounds| rounds.parse().unwrap())
@@ -107,6 +109,36 @@ fn no_send_fails_when_the_leader_is_killed() {
         bring_back(&mut cluster, leader);
     }
     assert_eq!(finish("kill", clients).of("failed"), 0);
+}
+
+/// What stock clients notice of a leader that is killed just after they got their routes, and stays away.
+fn kill_beside_stock_clients(settings: &str) -> Option<Figures> {
+    let mut cluster = Cluster::start_as_told(settings);
+    let mut java = SteadyClients::java("5.5.0", &cluster)?;
+    java.envs([PLAIN]);
+    cluster.admin(&["waitUntilBack"]);
+    let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-a", "+dedup=true"]);
+    clients.ask("start");
+    cluster.kill(cluster.await_leader(None).0);
+    poll::until_time(Instant::now() + ROUTE_LIFE);
+    // Without this, a producer that never came back would have no long pause among its figures.
+    clients.ask("flow");
+    let figures = finish("kill", vec![("stock Java550", clients)]);
+    assert!(figures.of("consume_wait_ms") < STOCK_WAIT_MS_MAX, "{figures:?}");
+    Some(figures)
+}
+
+#[test]
+fn stock_producers_go_on_at_an_alias_when_the_leader_is_killed() {
+    let Some(figures) = kill_beside_stock_clients(ALIASES) else { return };
+    assert_eq!(figures.of("failed"), 0, "{figures:?}");
+    assert!(figures.of("send_pause_ms") < STOCK_SEND_MS, "{figures:?}");
+}
+
+#[test]
+fn stock_clients_go_on_with_their_next_route_when_the_leader_is_killed() {
+    let Some(figures) = kill_beside_stock_clients("") else { return };
+    assert!(figures.of("send_pause_ms") < STOCK_WAIT_MS_MAX, "{figures:?}");
 }
 
 #[test]

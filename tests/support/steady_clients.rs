@@ -1,10 +1,12 @@
-//! A stock producer and consumer that work all the time, in a process of their own.
+//! A producer and a consumer of an official client that work all the time, in a process of their own. They are stock
+//! unless a variable such as [`PATIENT`] tunes them.
 //!
 //! The process answers each command with a line that begins with `DONE`:
 //!
 //! | command | effect |
 //! |---|---|
 //! | `start` | starts both, and answers when messages flow |
+//! | `flow` | answers when more sends were acknowledged |
 //! | `stop` | stops both when all has arrived, and answers with the figures so far |
 //! | `anew` | new clients send and consume one message of the topic whose name ends in `Anew` |
 //! | `queues` | answers with the queue ids of twenty keys in that topic |
@@ -21,6 +23,12 @@ use super::process::Process;
 const LIMIT: Duration = Duration::from_secs(180);
 /// The client's own 3 s are few on a machine that runs many tests at once.
 pub const PATIENT: (&str, &str) = ("STEADY_SEND_MS", "20000");
+/// No transactions among the sends.
+pub const PLAIN: (&str, &str) = ("STEADY_PLAIN", "true");
+/// A stock producer's time for a send. A client that never pauses so long has noticed nothing.
+pub const STOCK_SEND_MS: u64 = 3_000;
+/// Tests stop members at once, unless they have this setting.
+pub const SHIPPED_DRAIN: &str = "drainTimeoutMs=35000\n";
 
 pub struct SteadyClients(Process);
 

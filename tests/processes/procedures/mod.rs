@@ -10,6 +10,8 @@ use page::blocks;
 use site::{BROKER_FILES, Site};
 
 use crate::support::cluster::{BROKER_NAME, built};
+use crate::support::process::Process;
+use crate::support::steady_clients::STOCK_SEND_MS;
 
 fn switch_accounts_on(site: &mut Site) {
     let [credentials, users, at_brokers, at_name_servers] =
@@ -140,6 +142,14 @@ fn a_machine_is_replaced_and_a_lost_majority_is_recovered() {
     site.run("raftmq admin waitUntilStoppable -g broker-a -m n1");
 }
 
+fn start_second_group(site: &mut Site) -> Process {
+    let peers = site.free_address();
+    site.start_another(
+        "broker-b",
+        &format!("brokerName=broker-b\ndLegerGroup=broker-b\ndLegerPeers=n0-{peers}"),
+    )
+}
+
 #[test]
 fn a_broker_group_is_added_and_the_first_one_is_retired() {
     let Some(mut site) = Site::open(built()) else { return };
@@ -151,11 +161,7 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
          raftmq admin setConsumeMode -c RaftCluster -t Reports -g reports -m POP -q 1
          raftmq admin sendMessage -t Ledger -p unread",
     );
-    let peers = site.free_address();
-    let _new = site.start_another(
-        "broker-b",
-        &format!("brokerName=broker-b\ndLegerGroup=broker-b\ndLegerPeers=n0-{peers}"),
-    );
+    let _new = start_second_group(&mut site);
     let [add] = blocks("members.md", "Add a broker group");
     site.run(add.lines().next().unwrap());
     assert!(site.try_run("raftmq admin doctor").1.contains("and refuses them: orders"));
@@ -201,7 +207,30 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
     assert!(!site.try_run("raftmq admin doctor").1.contains(BROKER_NAME));
 }
 
-/// Upgrades a group from the program of the last release.
+/// Most procedures are rounds of these restarts. With stock clients each takes 35 s, so this test has the hardest one.
+#[test]
+fn stock_clients_notice_no_restart_of_the_name_server_and_the_leader() {
+    let Some(mut site) = Site::open_stock() else { return };
+    site.round_of_name_servers("");
+    site.restart(site.cluster.await_leader(None).0, built());
+    let figures = site.finish("restarts, stock clients");
+    for pause in ["send_pause_ms", "consume_wait_ms"] {
+        assert!(figures.of(pause) < STOCK_SEND_MS, "{figures:?}");
+    }
+}
+
+#[test]
+fn stock_clients_move_from_a_retired_group_to_a_new_one() {
+    let Some(mut site) = Site::open_stock() else { return };
+    let _new = start_second_group(&mut site);
+    let [add] = blocks("members.md", "Add a broker group");
+    let [retire] = blocks("members.md", "Retire a broker group");
+    assert!(site.run(&format!("{add}{retire}")).contains("It may go"));
+    site.clients.ask("flow");
+    site.finish("retire a broker group, stock clients");
+}
+
+/// Upgrades a group from the program of a release.
 pub fn upgrade_from(released: &Path) {
     let Some(mut site) = Site::open(released) else { return };
     let [away, raise] = blocks("upgrading.md", "Upgrade a group");

@@ -1,6 +1,7 @@
-//! A cluster with stock clients at work, on which an operator follows the manual.
+//! A cluster with Java clients at work, on which an operator follows the manual.
 //!
-//! Clients renew their routes every half second here, so that a drain can be short.
+//! The clients are tuned: they renew their routes every half second, so that a drain can be short, and wait longer for
+//! a send. Only those of [`Site::open_stock`] have their defaults.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,7 +13,7 @@ use crate::support::official;
 use crate::support::ports::HeldPorts;
 use crate::support::process::Process;
 use crate::support::steady::STEADY;
-use crate::support::steady_clients::{PATIENT, SteadyClients};
+use crate::support::steady_clients::{Figures, PATIENT, SHIPPED_DRAIN, SteadyClients};
 
 const SETTINGS: &str = "routeAliasEnable=true\ndrainTimeoutMs=2000\n\
                         transactionTimeOut=1000\ntransactionCheckInterval=3000\ntransactionCheckMax=100\n";
@@ -38,8 +39,17 @@ impl Site {
     /// Like `open`, with more lines in each broker's file.
     pub fn open_with(program: &Path, settings: &str) -> Option<Site> {
         let cluster = Cluster::start_of(program, &format!("{STEADY}{SETTINGS}{settings}"));
+        Site::with_clients(cluster, &[PATIENT, ("STEADY_ROUTE_MS", "500")])
+    }
+
+    /// Stock clients, and members with the shipped times for elections and drains. The test must run alone.
+    pub fn open_stock() -> Option<Site> {
+        Site::with_clients(Cluster::start_as_told(SHIPPED_DRAIN), &[])
+    }
+
+    fn with_clients(cluster: Cluster, tuning: &[(&str, &str)]) -> Option<Site> {
         let mut java = SteadyClients::java("5.5.0", &cluster)?;
-        java.envs([PATIENT, ("STEADY_ROUTE_MS", "500")]);
+        java.envs(tuning.iter().copied());
         let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-r", "2", "-w", "2"]);
         clients.ask("start");
         let mut names = vec![
@@ -158,12 +168,13 @@ impl Site {
     }
 
     /// Ends a procedure: no send has failed, no message is lost, and new clients work.
-    pub fn finish(&mut self, procedure: &str) {
+    pub fn finish(&mut self, procedure: &str) -> Figures {
         self.clients.ask("anew");
         let figures = self.clients.stop();
         official::say(&format!("{procedure}: {:.0?}, {}", self.began.elapsed(), figures.0));
         assert_eq!((figures.of("failed"), figures.of("lost")), (0, 0), "{procedure}: {figures:?}");
         self.clients.ask("start");
         self.began = Instant::now();
+        figures
     }
 }

@@ -28,7 +28,7 @@ fn open() -> Option<Site> {
     Some(site)
 }
 
-/// Fills some segments through another member than the first, beside the stock clients. `step` runs meanwhile.
+/// Fills some segments through another member than the first, beside the Java clients. `step` runs meanwhile.
 fn under_load(site: &mut Site, all: &mut Acknowledged, step: impl FnOnce(&mut Site)) {
     let load = Load::start(site.cluster.address(1), TOPIC, QUEUES, all.len());
     step(site);

@@ -74,8 +74,8 @@ final class Cases {
     }
 
     /**
-     * Tries again until it succeeds. For clients whose time limits are fixed: three seconds for a first request are
-     * too few on a machine that runs many tests at once.
+     * Tries again until it succeeds, as an application must after a restore or when its AMQP connection has ended. Not
+     * for a test of stock clients: it would hide the failures that they show.
      */
     static void retry(long limitMs, Case attempt) throws Exception {
         long end = System.nanoTime() + limitMs * 1_000_000L;

@@ -128,10 +128,15 @@ final class FailoverSide {
 
     /**
      * A client that gets no answer within three seconds does not start. After the start it waits as long
-     * as by default, because that time is a part of what the table shows.
+     * as by default, because that time is a part of what the table shows. With FAILOVER_STOCK the
+     * machine is idle, and the start has the default too.
      */
     private static void start(ClientConfig client, Callable<MQClientInstance> starting)
             throws Exception {
+        if (System.getenv("FAILOVER_STOCK") != null) {
+            starting.call();
+            return;
+        }
         int shippedMs = client.getMqClientApiTimeout();
         client.setMqClientApiTimeout(START_MS);
         MQClientInstance started = starting.call();

@@ -39,8 +39,9 @@ import org.apache.rocketmq.remoting.RPCHook;
  * {@code Steady <name servers> <topic>}: a producer and a consumer at work while the runner operates the
  * cluster. tests/support/steady_clients.rs has its commands.
  *
- * <p>Every fifth message is a transaction. STEADY_ROUTE_MS and STEADY_SEND_MS replace the client's period
- * for routes and its time for a send; nothing else that a send depends on differs from the defaults.
+ * <p>Every fifth message is a transaction, unless STEADY_PLAIN is set. STEADY_ROUTE_MS replaces the client's period for
+ * routes. STEADY_SEND_MS replaces its time for a send, and lengthens that for other requests. Without these two the
+ * clients are stock: all time limits, periods and retries are the defaults. A failed send is counted, never repeated.
  */
 final class Steady {
     private static final long LIMIT_MS = 120_000;
@@ -92,6 +93,7 @@ final class Steady {
             case "sign" -> signer = new AclClientRPCHook(new SessionCredentials(words[1], words[2]));
             case "tls" -> usesTls = true;
             case "start" -> start();
+            case "flow" -> awaitSends();
             case "anew" -> sendAndConsumeOnce();
             case "queues" -> {
                 return queuesOfKeys();
@@ -111,8 +113,10 @@ final class Steady {
         client.setNamesrvAddr(nameServers);
         client.setInstanceName("steady-" + ++instances);
         client.setUseTLS(usesTls);
-        // A client whose first question takes 3 s, as on a busy machine, does not start.
-        client.setMqClientApiTimeout(START_MS);
+        if (System.getenv("STEADY_SEND_MS") != null) {
+            // A client whose first question takes 3 s, as on a busy machine, does not start.
+            client.setMqClientApiTimeout(START_MS);
+        }
         client.setPollNameServerInterval(setting("STEADY_ROUTE_MS", client.getPollNameServerInterval()));
     }
 
@@ -161,6 +165,11 @@ final class Steady {
         sender = new Thread(this::send);
         sender.start();
         Cases.await(LIMIT_MS, "the first messages", () -> places.size() > before + 20);
+    }
+
+    private void awaitSends() throws Exception {
+        int before = acknowledged.size();
+        Cases.await(LIMIT_MS, "more sends", () -> acknowledged.size() > before + 20);
     }
 
     private void take(MessageExt message) {

@@ -30,8 +30,7 @@ public final class VipChannel {
             producer.start();
             for (int number = 0; number < MESSAGES; number++) {
                 Message message = new Message(TOPIC, ("message " + number).getBytes(StandardCharsets.UTF_8));
-                Cases.retry(60_000, () ->
-                        Cases.equal(SendStatus.SEND_OK, producer.send(message).getSendStatus(), "status"));
+                Cases.equal(SendStatus.SEND_OK, producer.send(message).getSendStatus(), "status");
             }
         });
         cases.run("a consumer with the VIP channel gets it all", () -> {
