@@ -1,4 +1,4 @@
-//! Stock mqadmin moves logical queues while a stock client works, and a producer batches by itself.
+//! Stock mqadmin moves logical queues while a Java client works, and a stock producer batches by itself.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -64,10 +64,6 @@ fn a_producer_with_auto_batch_is_told_the_place_of_each_message() {
     let told = BTreeSet::from_iter(
         std::iter::from_fn(|| producer.next_line(end)).filter(|line| line.starts_with("SENT")),
     );
-    let output = producer.output();
-    BTreeSet::from_iter(output.lines().filter(|line| line.starts_with("AGAIN")))
-        .into_iter()
-        .for_each(official::say);
     let mut wire = leader(&cluster);
     let records =
         Vec::from_iter((0..2).flat_map(|queue| wire.pull_all("Batched", queue, 0).unwrap()));
@@ -76,5 +72,5 @@ fn a_producer_with_auto_batch_is_told_the_place_of_each_message() {
     });
     assert_eq!(told.len(), COUNT, "{}", producer.tail());
     assert!(told.is_subset(&stored.collect()));
-    assert!(records.len() == COUNT || output.contains("AGAIN"));
+    assert_eq!(records.len(), COUNT);
 }
