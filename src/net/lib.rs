@@ -8,6 +8,7 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
+pub mod keepalive;
 pub mod remoting;
 pub mod spare_port;
 #[cfg(not(madsim))]

@@ -253,6 +253,22 @@ impl RemotingClient {
         }
     }
 
+    /// Frees the requests that wait for a server which may be gone. Those that wait for a connection fail unsent. An
+    /// open connection gets `ping`, and is reset if nothing arrives on it within `timeout`.
+    #[doc(hidden)]
+    pub fn probe(&self, addr: &str, ping: RemotingCommand, timeout: Duration) {
+        let Some(slot) = self.shared.slots.lock().get(addr).cloned() else { return };
+        let unsent = match &mut *slot.state.lock() {
+            SlotState::Idle => return,
+            SlotState::Connecting(queue) => Some(std::mem::take(queue)),
+            SlotState::Open(_) => None,
+        };
+        let Some(unsent) = unsent else { return self.invoke_with(addr, ping, timeout, drop) };
+        let reason = "the server has been replaced".to_owned();
+        let error = InvokeError::Connect { addr: addr.to_owned(), reason };
+        unsent.into_iter().for_each(|waiting| waiting.fail(error.clone()));
+    }
+
     /// Closes every connection. Requests in flight and all later ones fail.
     pub fn shutdown(&self) {
         self.shared.shut_down();

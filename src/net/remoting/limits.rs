@@ -53,6 +53,8 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long connecting may take.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A client ends a connection when the server's machine is silent for this long, also during a long poll.
+pub const SERVER_SILENCE_MAX: Duration = Duration::from_secs(8);
 /// How often a client checks for requests that have waited too long.
 pub const TIMEOUT_SWEEP: Duration = Duration::from_millis(20);
 /// Maximal number of requests in flight on one connection.

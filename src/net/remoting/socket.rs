@@ -44,6 +44,7 @@ pub async fn listen_if_free(addr: SocketAddr) -> io::Result<TcpListener> {
 pub async fn connect(addr: &str, tls: Option<&Dialer>) -> io::Result<Stream> {
     let stream = TcpStream::connect(addr).await?;
     stream.set_nodelay(true)?;
+    crate::keepalive::limit_silence(&stream, super::limits::SERVER_SILENCE_MAX);
     match tls {
         Some(tls) => tls.secure(addr, stream).await,
         None => Ok(stream.into()),
