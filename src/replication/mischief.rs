@@ -1,5 +1,5 @@
 //! What a simulation does to messages between members, beyond what its network can: it loses, repeats and
-//! reorders them, slows a link down, and hides that a connection has ended.
+//! reorders them, slows a link down, hides that a connection has ended, and stalls connections as TCP's back-off does.
 //!
 //! Raft takes any of it: a message that was true once stays harmless. What is tested is that nothing
 //! around raft relies on more.
@@ -8,11 +8,13 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::io;
+use std::task::Poll;
 
 use madsim::rand::{Rng as _, thread_rng};
 use madsim::task::NodeId;
 use raft::eraftpb::Message;
-use tokio::time::{Duration, sleep};
+use tokio::time::{Duration, Instant, sleep};
 
 /// Messages of one link that wait for later ones to go before them.
 const HELD_MAX: usize = 4;
@@ -39,6 +41,7 @@ thread_local! {
     };
     static HELD: RefCell<BTreeMap<Connection, Vec<Message>>> = const { RefCell::new(BTreeMap::new()) };
     static SLOW_MS: RefCell<BTreeMap<Link, u64>> = const { RefCell::new(BTreeMap::new()) };
+    static STALLED_AT: RefCell<BTreeMap<Link, Instant>> = const { RefCell::new(BTreeMap::new()) };
     static ENDS_HIDDEN: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -57,6 +60,40 @@ pub fn slow(from: NodeId, to: u64, longest_ms: u64) {
 /// Hides from members, or no longer, that connections between them have ended.
 pub fn hide_ends(hidden: bool) {
     ENDS_HIDDEN.set(hidden);
+}
+
+/// Stalls the open connections from a node to a member of that number, while new ones work. After a long partition
+/// TCP's back-off does so for up to two minutes, which is longer than the rest of a run.
+pub fn stall(from: NodeId, to: u64) {
+    STALLED_AT.with_borrow_mut(|stalled| stalled.insert((from, to), Instant::now()));
+}
+
+/// For how long no connection has been stalled.
+pub fn unstalled_for() -> Duration {
+    STALLED_AT.with_borrow(|stalled| stalled.values().max().map_or(Duration::MAX, Instant::elapsed))
+}
+
+/// Runs a new connection to that member. Once stalled, it stays open and carries nothing, until the socket's
+/// `user_timeout` ends it.
+pub(crate) async fn until_stalled(
+    to: u64,
+    user_timeout: Duration,
+    connection: impl Future<Output = io::Error>,
+) -> io::Error {
+    let (link, opened_at) = ((madsim::plugin::node(), to), Instant::now());
+    let mut connection = std::pin::pin!(connection);
+    let ended = std::future::poll_fn(|context| {
+        match STALLED_AT.with_borrow(|stalled| stalled.get(&link) > Some(&opened_at)) {
+            true => Poll::Ready(None),
+            false => connection.as_mut().poll(context).map(Some),
+        }
+    });
+    if let Some(error) = ended.await {
+        return error;
+    }
+    mistake!(TrustsWrites => std::future::pending::<()>().await);
+    sleep(user_timeout).await;
+    io::ErrorKind::TimedOut.into()
 }
 
 /// Nothing is upset any more.

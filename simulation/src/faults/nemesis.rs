@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use madsim::task::NodeId;
+use raftmq_replication::mischief;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -17,6 +18,8 @@ use crate::parameters::Parameters;
 use crate::workload::Consumers;
 
 const HOUR_MS: i64 = 3_600_000;
+/// A cut of this length stands for one so long that TCP's back-off outlasts the run.
+const BACK_OFF_AFTER_MS: u64 = 3_000;
 
 /// Injects faults until it is told to stop.
 pub async fn torment(
@@ -63,7 +66,7 @@ pub fn heal(cluster: &Cluster, consumers: &Consumers, parameters: &Parameters) {
         raftmq_base::open_files::set_short(member.node, false);
         cluster.resume(number);
     }
-    raftmq_replication::mischief::stop();
+    mischief::stop();
     cluster.start_name_server_again();
     consumers.start_all();
 }
@@ -186,7 +189,7 @@ impl Nemesis {
                 self.cluster.start_again(victim);
             }
             Kind::IsolateLeader | Kind::Split | Kind::OneWay | Kind::Bridge | Kind::Loss => {
-                self.cut(kind, dice);
+                self.cut(kind, dice, long_ms);
                 self.wait_ms(long_ms).await;
                 self.cluster.trace.tell(format_args!("the network is whole again"));
                 self.cluster.network.heal();
@@ -301,7 +304,7 @@ impl Nemesis {
         self.cluster.start_again(victim);
     }
 
-    fn cut(&self, kind: Kind, dice: &mut Dice) {
+    fn cut(&self, kind: Kind, dice: &mut Dice, long_ms: u64) {
         let (cluster, network) = (&self.cluster, &self.cluster.network);
         let (one, other) = self.two(dice);
         match kind {
@@ -309,6 +312,15 @@ impl Nemesis {
                 let leader = self.leader_or_any(dice);
                 cluster.trace.tell(format_args!("n{leader} is cut off"));
                 network.isolate(self.node(leader));
+                if long_ms >= BACK_OFF_AFTER_MS {
+                    cluster
+                        .trace
+                        .tell(format_args!("the open connections of n{leader} stay silent"));
+                    for other in 0..cluster.members.len() {
+                        mischief::stall(self.node(leader), other as u64 + 1);
+                        mischief::stall(self.node(other), leader as u64 + 1);
+                    }
+                }
             }
             Kind::Split => {
                 let (mut left, mut right) = (vec![self.node(one)], vec![self.node(other)]);

@@ -61,6 +61,8 @@ const FAULTS: &[Kind] = &[
     Kind::OneWay,
     Kind::Bridge,
 ];
+/// Stalled connections outlast their fault: members notice the silence after five seconds, and dial again.
+const STALL_ENDS: Duration = Duration::from_secs(7);
 
 /// What a cluster has shown.
 struct Run {
@@ -149,7 +151,9 @@ async fn sweep(sequences: Range<u64>, disturbance: Disturbance, trace: Trace) ->
 
 /// Waits until all members run and one of them leads.
 async fn recovered(cluster: &Cluster) {
-    while cluster.leader(0).is_none() || !cluster.members.iter().all(|member| member.has_started())
+    while cluster.leader(0).is_none()
+        || !cluster.members.iter().all(|member| member.has_started())
+        || raftmq_replication::mischief::unstalled_for() < STALL_ENDS
     {
         sleep(LOOK).await;
     }

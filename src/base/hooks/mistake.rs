@@ -124,6 +124,8 @@ mistakes! {
     IgnoresHistories = "ignores-histories",
     /// Members go on in a history that a forced recovery has replaced.
     FencesNobody = "fences-nobody",
+    /// A member keeps its connection to a peer for as long as writes succeed.
+    TrustsWrites = "trusts-writes",
     /// A block counts as archived although its upload failed.
     TrustsFailedUploads = "trusts-failed-uploads",
     /// Segments leave the disks before the archive has them.

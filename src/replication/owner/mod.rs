@@ -103,7 +103,7 @@ struct Applying<P> {
 #[derive(Default)]
 struct Election {
     hint: Option<Hint>,
-    /// A majority has been connected since the start.
+    /// A majority was connected when a connection last changed.
     assembled: bool,
 }
 
@@ -495,7 +495,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if assembled && !self.election.assembled && self.raft.raft.leader_id == raft::INVALID_ID {
             self.election.hint = Some(Hint::group_assembled(Instant::now(), self.rank_without(0)));
         }
-        self.election.assembled |= assembled;
+        self.election.assembled = assembled;
         if self.peers.table().get(&peer).is_some_and(|peer| !peer.connected()) {
             self.unreachable.insert(peer);
         } else {

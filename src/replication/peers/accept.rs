@@ -33,7 +33,7 @@ use crate::wire::{self, FrameBuffer, Hello, MAGIC, Parcel, Purpose, Welcome};
 /// How long a new connection may take to send its handshake.
 const HELLO_PATIENCE: Duration = Duration::from_secs(5);
 /// A peer sends something at least twice a second. Silence of this length breaks the connection.
-const SILENCE_MAX: Duration = Duration::from_secs(5);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A peer heard from this recently is alive. Another process with the same id is then refused.
 const ALIVE: Duration = Duration::from_millis(1500);
 /// Largest snapshot accepted.
@@ -332,8 +332,8 @@ struct Mute<'a> {
 impl Drop for Mute<'_> {
     fn drop(&mut self) {
         let mut inbound = self.peer.inbound.lock();
-        if inbound.as_ref().is_some_and(|inbound| inbound.sequence == self.sequence) {
-            *inbound = None;
+        if let Some(ended) = inbound.take_if(|inbound| inbound.sequence == self.sequence) {
+            self.peer.note_heard(ended.heard);
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The connection that this member opens to a peer, and opens again whenever it breaks.
 //!
-//! Invariant: messages queued for a broken connection are dropped, never sent on the next one. Raft
-//! repeats those that still matter.
+//! Invariants: messages queued for a broken connection are dropped, never sent on the next one. Raft
+//! repeats those that still matter. A write that succeeds proves nothing: the connection ends when the peer is not
+//! heard.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,12 +11,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prost::Message as _;
-use raftmq_net::tls::Stream;
+use raftmq_net::keepalive;
+use raftmq_net::tls::{self, Stream};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::accept::SILENCE_MAX;
 use super::frame::{FrameReader, write_all};
 use super::identity::Identity;
 use super::peer::{Peer, PeerEvent};
@@ -67,7 +70,8 @@ pub(super) async fn run(
     let mut backoff = Backoff::new(identity.instance ^ peer.id);
     let mut last_failures = BTreeMap::new();
     loop {
-        let address = peer.address();
+        // An attempt that timed out has paused long enough.
+        let (address, mut pause_from) = (peer.address(), Instant::now());
         match connect(&identity, &peer, Purpose::Messages).await {
             Ok(stream) => {
                 tracing::info!(
@@ -80,7 +84,18 @@ pub(super) async fn run(
                 crate::mischief::connected(&peer.address());
                 peer.connected.store(true, Ordering::Relaxed);
                 let _ = events.send(PeerEvent::Reachable { peer: peer.id }).await;
-                let broken = speak(stream, &peer, &mut queued).await;
+                // For a connection that is dropped on its way while the peer's own one works.
+                keepalive::limit_silence(tls::socket(&stream), SILENCE_MAX);
+                peer.note_heard(Instant::now());
+                let speaking = speak(stream, &peer, &mut queued);
+                #[cfg(madsim)]
+                let speaking = crate::mischief::until_stalled(peer.id, SILENCE_MAX, speaking);
+                let broken = tokio::select! {
+                    biased;
+                    broken = speaking => broken,
+                    broken = silent(&peer) => broken,
+                };
+                pause_from = Instant::now();
                 *peer.seen_at.lock() = Instant::now();
                 peer.connected.store(false, Ordering::Relaxed);
                 tracing::warn!(
@@ -103,7 +118,7 @@ pub(super) async fn run(
         while let Ok(stale) = queued.try_recv() {
             peer.queued_bytes.fetch_sub(wire::queued_bytes(&stale), Ordering::Relaxed);
         }
-        sleep(backoff.next()).await;
+        sleep_until(pause_from + backoff.next()).await;
     }
 }
 
@@ -239,6 +254,15 @@ async fn speak(stream: Stream, peer: &Peer, queued: &mut mpsc::Receiver<Parcel>)
         }
         last_write = Instant::now();
     }
+}
+
+/// Completes when the peer has not been heard for too long.
+async fn silent(peer: &Peer) -> io::Error {
+    mistake!(TrustsWrites => std::future::pending::<()>().await);
+    while peer.silence() < SILENCE_MAX {
+        sleep(KEEPALIVE).await;
+    }
+    io::Error::new(io::ErrorKind::TimedOut, "the peer is silent")
 }
 
 /// Completes when the connection ends: the peer never sends anything on it.

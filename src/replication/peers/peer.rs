@@ -48,6 +48,8 @@ pub(crate) struct Peer {
     pub(super) tasks: Tasks,
     /// When this member's connection to the peer ended, or when the peer became known.
     pub(super) seen_at: Mutex<Instant>,
+    /// When the peer was last heard in a handshake, or on a connection that has ended.
+    heard_at: Mutex<Instant>,
     /// The peer said in the last handshake that it leads.
     pub(super) leads: AtomicBool,
     /// A member of a group answered at the peer's address, and refused the last connection.
@@ -79,6 +81,7 @@ impl Peer {
             queued: Mutex::new(Some(queued)),
             tasks: Tasks::default(),
             seen_at: Mutex::new(Instant::now()),
+            heard_at: Mutex::new(Instant::now()),
             leads: AtomicBool::new(false),
             refuses: AtomicBool::new(false),
             queued_bytes: AtomicUsize::new(0),
@@ -121,6 +124,17 @@ impl Peer {
     /// For how long this member has had no connection to the peer.
     pub fn absence(&self) -> Duration {
         if self.connected() { Duration::ZERO } else { self.seen_at.lock().elapsed() }
+    }
+
+    pub(super) fn note_heard(&self, at: Instant) {
+        let mut heard_at = self.heard_at.lock();
+        *heard_at = at.max(*heard_at);
+    }
+
+    /// For how long the peer has not been heard. Zero while its own connection is open, which silence ends.
+    pub(super) fn silence(&self) -> Duration {
+        let is_speaking = self.inbound.lock().is_some();
+        if is_speaking { Duration::ZERO } else { self.heard_at.lock().elapsed() }
     }
 
     /// Bytes of the messages that wait for the peer's connection.
