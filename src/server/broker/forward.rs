@@ -23,7 +23,7 @@ use super::core::Core;
 use super::static_topics;
 
 /// The longest wait before the leader is looked up again.
-const POLL_PERIOD: Duration = Duration::from_millis(20);
+pub const POLL_PERIOD: Duration = Duration::from_millis(20);
 /// The field that marks a forwarded request.
 pub const HOP: &str = "raftHop";
 /// Address of the client that a forwarded request came from.
@@ -34,7 +34,7 @@ const ELECTION_WAIT: Duration = Duration::from_millis(1500);
 /// The same for a forwarded request. The member that forwarded it learns of the new leader soon, and tries again.
 const FORWARDED_WAIT: Duration = Duration::from_millis(200);
 /// The limit for all waiting and forwarding of one request. Clients give up after three seconds.
-const TOTAL: Duration = Duration::from_millis(2600);
+pub const TOTAL: Duration = Duration::from_millis(2600);
 /// Longer than the longest long poll.
 const FORWARD_PULL_TIMEOUT: Duration = Duration::from_secs(25);
 
@@ -74,8 +74,7 @@ where
     F: Fn() -> R,
     R: Future<Output = Outcome>,
 {
-    let wait = if is_forwarded(command) { FORWARDED_WAIT } else { ELECTION_WAIT };
-    let deadline = began + wait;
+    let deadline = began + election_wait(command);
     let mut status = core.status.clone();
     loop {
         status.mark_unchanged();
@@ -94,9 +93,6 @@ where
             && let Some(outcome) =
                 forward_once(core, command, peer, &leader, left + hold(command)).await
         {
-            if outcome.is_err() && core.extras.added.route_alias_enable {
-                await_successor(core, &leader, deadline).await;
-            }
             return outcome;
         }
         if !changed_before(&mut status, deadline).await {
@@ -105,9 +101,14 @@ where
     }
 }
 
+/// How long a request waits for a leader.
+pub fn election_wait(command: &RemotingCommand) -> Duration {
+    if is_forwarded(command) { FORWARDED_WAIT } else { ELECTION_WAIT }
+}
+
 /// Waits until another member leads. A producer has three attempts, and would use them up within a millisecond at
 /// aliases that have not noticed the leader's death yet.
-async fn await_successor(core: &Core, leader: &str, deadline: Instant) {
+pub async fn await_successor(core: &Core, leader: &str, deadline: Instant) {
     let mut status = core.status.clone();
     while !core.serving()
         && core.leader_elsewhere().is_none_or(|known| known == leader)
@@ -211,7 +212,12 @@ async fn forward_once(
         core.client.invoke_oneway(leader, forwarded);
         return Some(Ok(super::answer::success()));
     }
-    match core.client.invoke(leader, forwarded, timeout).await {
+    outcome_of(leader, core.client.invoke(leader, forwarded, timeout).await)
+}
+
+/// What the client of a forwarded request gets. `None` if the attempt certainly had no effect.
+pub fn outcome_of(leader: &str, answer: Result<RemotingCommand, InvokeError>) -> Option<Outcome> {
+    match answer {
         Ok(answer)
             if answer.code == response::SERVICE_NOT_AVAILABLE
                 && answer.ext_fields.get(NOT_LEADER).is_some() =>

@@ -48,7 +48,7 @@ use super::lead::kept_topics::KeptTopics;
 use super::lead::registrar::Registrar;
 use super::lead::{comparison, feature_level, history, name_servers, preferred_leader, retention};
 use super::live::LiveSettings;
-use super::produce::Producing;
+use super::produce::{Producing, forwarding};
 use super::secured::Secured;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
@@ -299,6 +299,7 @@ impl Broker {
         let mut tasks = name_servers::start(&core);
         tasks.extend([
             tokio::spawn(pull::answer_woken(core.clone())),
+            tokio::spawn(forwarding::run(core.clone())),
             tokio::spawn(duties::sweep(core.clone())),
             tokio::spawn(notify::tell_consumers(core.clone())),
             tokio::spawn(duties::doubt_indexes(core.clone())),

@@ -2,6 +2,7 @@
 
 pub mod delayed;
 pub mod ended_transaction;
+pub mod forwarding;
 pub mod light_queues;
 pub(crate) mod mirrored;
 mod outputs;
@@ -23,6 +24,8 @@ use tokio::time::Instant;
 
 /// The shared parts for storing messages only.
 pub struct Producing {
+    /// The sends that wait for a leader.
+    forwarding: forwarding::Forwarding,
     /// Creates unique keys for messages that arrive without one.
     pub unique_ids: UniqueIdGenerator,
     /// The next queue for a delayed message whose destination may be any queue. The queue is chosen before the
@@ -40,6 +43,7 @@ impl Producing {
     pub fn new(address: SocketAddr) -> Producing {
         let (process, port) = (raftmq_base::process::number(), u32::from(address.port()));
         Producing {
+            forwarding: forwarding::Forwarding::default(),
             unique_ids: UniqueIdGenerator::new(address.ip(), process, port),
             queue_turn: AtomicU32::new(0),
             timers_turn: tokio::sync::Mutex::new(()),

@@ -32,6 +32,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::delayed::{self, Place};
+use super::forwarding;
 use super::light_queues;
 use super::outputs;
 use super::priority;
@@ -149,7 +150,7 @@ struct Features {
 }
 
 /// Handles a send request.
-pub fn handle(core: &Arc<Core>, request: Request, admitted: &Admitted) {
+pub fn handle(core: &Arc<Core>, mut request: Request, admitted: &Admitted) {
     let read = Sending::read(core, &request.command, request.connection.peer_addr());
     if let Ok(sending) = &read
         && let Err(failure) =
@@ -159,16 +160,34 @@ pub fn handle(core: &Arc<Core>, request: Request, admitted: &Admitted) {
     }
     let code = request.command.code;
     let asker = || admitted.asker(core, code);
-    let wait = |mut request: Request| {
+    if !core.serving() || core.producing.forwarding.has_backlog() {
         auth::sent_by(&mut request.command, admitted);
-        send_later(core, request, asker());
-    };
-    if !core.serving() {
-        return wait(request);
+        return forwarding::submit(core, request, asker());
     }
-    let mut checked = match read.and_then(|sending| check(core, &sending, asker)) {
+    let checked = read.and_then(|sending| check(core, &sending, asker));
+    if checked.as_ref().is_err_and(|failure| failure.awaits_repair) {
+        auth::sent_by(&mut request.command, admitted);
+    }
+    store(core, request, checked, asker, None);
+}
+
+/// Stores a send that has waited since `began` for this member to lead.
+pub(super) fn store_late(core: &Arc<Core>, request: Request, asker: Asker, began: Instant) {
+    let read = Sending::read(core, &request.command, request.connection.peer_addr());
+    let checked = read.and_then(|sending| check(core, &sending, || asker.clone()));
+    store(core, request, checked, || asker, Some(began));
+}
+
+fn store(
+    core: &Arc<Core>,
+    request: Request,
+    checked: Result<Checked, Failure>,
+    asker: impl FnOnce() -> Asker,
+    began: Option<Instant>,
+) {
+    let mut checked = match checked {
         Ok(checked) => checked,
-        Err(failure) if failure.awaits_repair => return wait(request),
+        Err(failure) if failure.awaits_repair => return send_after_repair(core, request, asker()),
         Err(failure) => {
             core.stats.put_failed.count(1, 0);
             return refuse(request.responder, &failure);
@@ -185,9 +204,9 @@ pub fn handle(core: &Arc<Core>, request: Request, admitted: &Admitted) {
                 });
             }
             SendOutcome::Refused(Refusal::NotLeader { .. }) => {
-                // The sender's rights were checked. The time limit starts again here, because the message may still be
-                // stored even if the request is given up.
-                send_later(&reply_core, request, Asker::UNRESTRICTED);
+                // The sender's rights were checked.
+                let began = began.unwrap_or_else(Instant::now);
+                reply_core.producing.forwarding.retry(request, Asker::UNRESTRICTED, began);
             }
             refused => {
                 reply_core.stats.put_failed.count(1, 0);
@@ -198,7 +217,7 @@ pub fn handle(core: &Arc<Core>, request: Request, admitted: &Admitted) {
 }
 
 /// Has a send carried out on a task of its own, by whichever member leads.
-fn send_later(core: &Arc<Core>, request: Request, asker: Asker) {
+fn send_after_repair(core: &Arc<Core>, request: Request, asker: Asker) {
     hand_over(core, request, Instant::now(), move |core, command, peer| {
         send_and_wait(core, command, peer, asker.clone())
     });
