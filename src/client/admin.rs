@@ -177,7 +177,9 @@ impl Admin {
 
     /// All brokers of all clusters.
     pub async fn cluster_info(&self) -> Result<ClusterInfo, ClientError> {
-        let answer = self.name_server(&Ask::new(request::GET_BROKER_CLUSTER_INFO)).await?;
+        let ask =
+            Ask::new(request::GET_BROKER_CLUSTER_INFO).with(raftmq_protocol::alias::WITHOUT, true);
+        let answer = self.name_server(&ask).await?;
         answer.decode(ClusterInfo::decode)
     }
 

@@ -57,6 +57,6 @@ async fn is_repetition(core: &Core, command: &RemotingCommand) -> bool {
         route.broker_datas.iter().find(|it| it.broker_name == name).and_then(BrokerData::master)
     };
     let name = &core.config.broker_name;
-    let own_alias = alias::name(name, core.config.follower_broker_id());
-    master_of(name).is_some() && master_of(&own_alias) == Some(&core.identity.told_address)
+    let is_own = |alias: &String| master_of(alias) == Some(&core.identity.told_address);
+    master_of(name).is_some() && alias::names(name).iter().any(is_own)
 }

@@ -73,7 +73,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         Ok(admitted) => admitted,
         Err(failure) => return refuse(request.responder, &failure),
     };
-    core.drain.note(command, &request.connection);
+    core.drain.note(command, &request.connection, core.extras.added.route_alias_enable);
     long_names::shorten(command);
     if let Some(logical) = static_topics::translate(core, command) {
         auth::sent_by(command, &admitted);

@@ -29,10 +29,11 @@ pub struct Drain {
 }
 
 impl Drain {
-    /// Notes a request that has arrived.
-    pub fn note(&self, command: &RemotingCommand, connection: &Connection) {
-        if goes_by_route(command.code) && connection.note_first() && !forward::is_forwarded(command)
-        {
+    /// Notes a request that has arrived. With aliases, a producer that has only sent heartbeats may send here next.
+    pub fn note(&self, command: &RemotingCommand, connection: &Connection, has_aliases: bool) {
+        let counts =
+            goes_by_route(command.code) || has_aliases && command.code == request::HEART_BEAT;
+        if counts && connection.note_first() && !forward::is_forwarded(command) {
             self.connections.lock().insert(connection.id());
         }
     }

@@ -27,8 +27,8 @@ settings! {
              has left the routes; and how long a retired group goes on taking sends. Stock \
              clients renew their routes every 30 s. 0 stops at once.";
         route_alias_enable: bool = "routeAliasEnable", "false", "", Any,
-            "The route of a topic that only this group takes names each follower as a write-only \
-             broker, so that a stock producer's retry reaches a living member when the leader \
+            "The route of a topic that only this group takes names followers as two write-only \
+             brokers, so that a stock producer's retry reaches a living member when the leader \
              dies. Give all members of a group the same value: the leader's counts.";
     }
 

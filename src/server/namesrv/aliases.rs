@@ -4,23 +4,64 @@
 //! many aliases there are. That would not hold with two groups, whose producers need no aliases anyway. Aliases come
 //! last, because mqadmin takes a topic's settings from the first entry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use raftmq_protocol::route::{BrokerData, MASTER_ID, QueueData, TopicRouteData};
+use raftmq_protocol::body::TopicConfigSerializeWrapper;
+use raftmq_protocol::route::{BrokerData, ClusterInfo, MASTER_ID, QueueData, TopicRouteData};
 use raftmq_protocol::topic::permission;
 use raftmq_protocol::{alias, names};
 
-use super::route_table::RouteTable;
+use super::route_table::{Group, RouteTable};
 
 /// More than a group has members.
 const ALIASES_MAX: usize = 32;
 
+/// The topics of a registration that aliases do not suit; none if it lists no topics.
+pub(super) fn unsuited(listed: &TopicConfigSerializeWrapper) -> Option<BTreeSet<String>> {
+    let topics = &listed.topic_config_table;
+    let unsuited = topics.iter().filter(|(_, topic)| !alias::suits(topic));
+    (!topics.is_empty()).then(|| unsuited.map(|(name, _)| name.clone()).collect())
+}
+
+/// A group's aliases, spread over its followers among `addresses`. Without any they lead to the leader.
+fn aliases(name: &str, group: &Group, addresses: &BTreeMap<i64, String>) -> Vec<BrokerData> {
+    let followers = addresses.range(MASTER_ID + 1..).map(|(_, at)| at);
+    let mut targets = Vec::from_iter(followers.filter(|at| group.alias_addresses.contains(at)));
+    if targets.is_empty() && !group.alias_addresses.is_empty() {
+        targets.extend(addresses.get(&MASTER_ID));
+    }
+    let alias = |(broker_name, address): (String, &String)| BrokerData {
+        broker_addrs: BTreeMap::from([(MASTER_ID, address.clone())]),
+        broker_name,
+        cluster: group.cluster.clone(),
+        enable_acting_master: false,
+        zone_name: group.zone_name.clone(),
+    };
+    alias::names(name).into_iter().zip(targets.into_iter().cycle()).map(alias).collect()
+}
+
 impl RouteTable {
-    /// Takes the list of addresses from a leader's registration.
-    pub(super) fn set_aliases(&mut self, broker_name: &str, addresses: &str) {
-        if let Some(group) = self.groups.get_mut(broker_name) {
-            group.alias_addresses =
-                addresses.split(',').take(ALIASES_MAX).map(str::to_owned).collect();
+    /// Takes the list of addresses and the [`unsuited`] topics from a leader's registration.
+    pub(super) fn set_aliases(
+        &mut self,
+        broker_name: &str,
+        addresses: &str,
+        unsuited: Option<BTreeSet<String>>,
+    ) {
+        let Some(group) = self.groups.get_mut(broker_name) else { return };
+        group.alias_addresses =
+            addresses.split_terminator(',').take(ALIASES_MAX).map(str::to_owned).collect();
+        if let Some(topics) = unsuited {
+            group.unaliased_topics = topics;
+        }
+    }
+
+    /// Lets tools look up each name of a route. Aliases are in no cluster's list, so no tool counts a group twice.
+    pub(super) fn list_aliases(&self, info: &mut ClusterInfo) {
+        for (name, group) in &self.groups {
+            for alias in aliases(name, group, &group.addresses) {
+                info.broker_addr_table.entry(alias.broker_name.clone()).or_insert(alias);
+            }
         }
     }
 
@@ -34,27 +75,15 @@ impl RouteTable {
             || names::is_dead_letter_topic(topic)
             || names::is_reply_topic(topic, &group.cluster)
             || [&group.cluster, &queues.broker_name].iter().any(|name| *name == topic);
-        if is_internal || route.order_topic_conf.is_some() {
+        if is_internal || route.order_topic_conf.is_some() || group.unaliased_topics.contains(topic)
+        {
             return;
         }
-        let followers = group
-            .addresses
-            .iter()
-            .filter(|(id, at)| **id != MASTER_ID && group.alias_addresses.contains(at));
-        let mut aliases =
-            Vec::from_iter(followers.map(|(id, at)| (alias::name(&queues.broker_name, *id), at)));
-        // A follower may fail one attempt when the leader dies. With two names it gets the next attempt too.
-        if let [(name, address)] = &aliases[..] {
-            aliases.push((format!("{name}b"), *address));
-        }
-        for (broker_name, address) in aliases {
-            route.broker_datas.push(BrokerData {
-                broker_addrs: BTreeMap::from([(MASTER_ID, address.clone())]),
-                broker_name: broker_name.clone(),
-                cluster: group.cluster.clone(),
-                enable_acting_master: false,
-                zone_name: group.zone_name.clone(),
-            });
+        let own = route.broker_datas.iter().find(|it| it.broker_name == queues.broker_name);
+        let Some(own) = own else { return };
+        for alias in aliases(&own.broker_name, group, &own.broker_addrs) {
+            let broker_name = alias.broker_name.clone();
+            route.broker_datas.push(alias);
             let (perm, read_queue_nums) = (permission::WRITE, 0);
             route.queue_datas.push(QueueData { broker_name, perm, read_queue_nums, ..queues });
         }
@@ -82,7 +111,7 @@ mod tests {
         };
         table.register(0, registration);
         if id == MASTER_ID {
-            table.set_aliases(name, of);
+            table.set_aliases(name, of, None);
         }
     }
 
@@ -113,7 +142,41 @@ mod tests {
         assert_eq!(route(&table, "T"), ["a - 4/4", "a@2 h:2 0/4", "a@3 h:3 0/4"]);
         register(&mut table, ("a", 0, 2), "h:2", "h:3");
         register(&mut table, ("a", 1, 2), "h:1", "");
-        assert_eq!(route(&table, "T"), ["a h:2 4/4", "a@3 h:3 0/4", "a@3b h:3 0/4"]);
+        assert_eq!(route(&table, "T"), ["a h:2 4/4", "a@2 h:3 0/4", "a@3 h:3 0/4"]);
+        table.unregister("a", "h:3");
+        assert_eq!(route(&table, "T"), ["a h:2 4/4", "a@2 h:2 0/4", "a@3 h:2 0/4"]);
+    }
+
+    #[test]
+    fn ordered_topics_and_topics_of_transactions_have_none() {
+        let plain = TopicConfig::new("T", 4, 6);
+        let of_type = |kind: &str| TopicConfig {
+            attributes: [("message.type".to_owned(), kind.to_owned())].into(),
+            ..plain.clone()
+        };
+        let mut table = group_of_three();
+        for (topic, names) in [
+            (TopicConfig { order: true, ..plain.clone() }, 1),
+            (of_type("NORMAL"), 3),
+            (of_type("fifo"), 1),
+            (of_type("TRANSACTION"), 1),
+        ] {
+            let mut listed = TopicConfigSerializeWrapper::default();
+            let without_topics = unsuited(&listed);
+            listed.topic_config_table.insert("T".to_owned(), topic);
+            table.set_aliases("a", "h:2,h:3", unsuited(&listed));
+            table.set_aliases("a", "h:2,h:3", without_topics);
+            assert_eq!(route(&table, "T").len(), names, "{listed:?}");
+        }
+    }
+
+    #[test]
+    fn the_table_of_brokers_has_aliases_and_no_cluster_lists_them() {
+        let table = group_of_three();
+        let mut info = table.cluster_info();
+        table.list_aliases(&mut info);
+        assert_eq!(Vec::from_iter(info.broker_addr_table.keys()), ["a", "a@2", "a@3"]);
+        assert_eq!(info.cluster_addr_table, table.cluster_info().cluster_addr_table);
     }
 
     #[test]

@@ -101,7 +101,11 @@ impl Service {
     }
 
     fn cluster_info(&self, command: &RemotingCommand) -> Answer {
-        let mut answer = with_body(self.table.cluster_info().encode());
+        let mut info = self.table.cluster_info();
+        if command.ext_fields.get(raftmq_protocol::alias::WITHOUT).is_none() {
+            self.table.list_aliases(&mut info);
+        }
+        let mut answer = with_body(info.encode());
         if command.ext_fields.get(ENDED_BROKERS).is_some() {
             let listed = serde_json::json!(self.ended.list()).to_string();
             answer.response.ext_fields.insert(ENDED_BROKERS, listed.as_str());

@@ -44,6 +44,8 @@ pub(super) struct Group {
     pub addresses: BTreeMap<i64, String>,
     /// The followers with an alias, as the last leader said. They outlive it, because producers need them then.
     pub alias_addresses: Vec<String>,
+    /// The topics that aliases do not suit.
+    pub unaliased_topics: BTreeSet<String>,
     /// The mappings of its static topics.
     pub mappings: BTreeMap<String, RoutedMapping>,
     /// Version of the leader's registration from which the queues were taken.

@@ -190,12 +190,13 @@ impl Service {
             let remark = format!("brokerAddr `{}` is not host:port", registration.broker_addr);
             return Err(Refusal::new(response::SYSTEM_ERROR, remark));
         }
-        let mut mappings = ListedMappings::default();
+        let (mut mappings, mut unaliased) = (ListedMappings::default(), None);
         if !command.body.is_empty() {
             let compressed = fields.get_bool("compressed")?.unwrap_or(false);
             let mut listed = RegisterBrokerBody::decode_any(&command.body, compressed)?
                 .topic_config_serialize_wrapper;
             mappings = self.table.listed_mappings(&registration.broker_name, &mut listed);
+            unaliased = super::aliases::unsuited(&listed);
             registration = registration.with_topics(listed);
         }
         let name = registration.broker_name.clone();
@@ -219,7 +220,8 @@ impl Service {
             Outcome::Accepted { new_member, leader_changed } => {
                 self.ended.forget(&name, &address);
                 if id == MASTER_ID {
-                    self.table.set_aliases(&name, fields.get(alias::ADDRESSES).unwrap_or_default());
+                    let followers = fields.get(alias::ADDRESSES).unwrap_or_default();
+                    self.table.set_aliases(&name, followers, unaliased);
                     self.table.set_mappings(&name, mappings);
                 }
                 if new_member {

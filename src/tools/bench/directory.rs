@@ -186,7 +186,7 @@ impl Directory {
     /// The leaders of all broker names. Parsed leniently, because Apache's NameServer does not quote the integer
     /// keys of this answer.
     async fn masters(&self) -> Result<Vec<String>, DirectoryError> {
-        let body = self.ask_name_server(GET_CLUSTER, "").await?;
+        let body = self.ask_name_server(GET_CLUSTER, r#""raftWithoutAliases":"true""#).await?;
         let text = String::from_utf8_lossy(&body).replace("\"0\":\"", "0:\"");
         let mut masters: Vec<String> = Vec::new();
         let mut rest = &text[..];

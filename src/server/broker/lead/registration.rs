@@ -173,11 +173,14 @@ fn is_static(core: &Core, topic: &str) -> bool {
     core.view.rules(topic).is_some_and(|rules| rules.mapping.is_some())
 }
 
-/// Sends single topics. False if that is not enough: a topic was deleted or has a mapping, or the name server does not
-/// support such requests.
+/// Sends single topics. False if that is not enough: a topic was deleted, has a mapping or must have no aliases, or
+/// the name server does not support such requests.
 async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Result<bool, String> {
     let known: Vec<_> = topics.iter().map_while(|topic| core.view.topic(topic)).collect();
     if known.len() < topics.len() || topics.iter().any(|topic| is_static(core, topic)) {
+        return Ok(false);
+    }
+    if core.extras.added.route_alias_enable && !known.iter().all(|it| alias::suits(&it.config)) {
         return Ok(false);
     }
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
