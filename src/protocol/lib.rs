@@ -33,6 +33,7 @@ pub mod json_limits;
 mod lenient;
 pub mod light_queue;
 pub mod lite_topic;
+pub mod liveness;
 pub mod message_id;
 pub mod mirror;
 pub mod names;

@@ -171,21 +171,28 @@ async fn all_members_stay_in_the_routes_while_many_topics_change_without_a_pause
 }
 
 #[tokio::test]
-async fn a_name_server_that_dropped_a_silent_group_gets_its_many_topics_again() {
-    let lines = "brokerExpiredTimeoutMillis=1500\nscanNotActiveBrokerInterval=100\n";
-    let (_server, name_server, _directory) = name_server_with(lines).await;
+async fn a_name_server_that_dropped_a_group_or_its_many_topics_gets_them_again() {
+    let (_server, name_server, _directory) = name_server_with("").await;
     let cluster = Cluster::start_with(1, &name_server, "registerNameServerPeriod=3000").await;
     let ask = Ask::new();
     let at = cluster.node(cluster.leader().await).address.clone();
     create_many(&ask, &at).await;
-    // The group is dropped in every period. By the third one the leader has sent its whole list before.
-    for _ in 0..3 {
+    wait_for_leader(&ask, &name_server, "Many0", &at).await;
+    let route =
+        ask.fields(&name_server, request::GET_ROUTEINFO_BY_TOPIC, &[("topic", "Many0")]).await;
+    let name = TopicRouteData::decode(&route.body).unwrap().broker_datas.remove(0).broker_name;
+    // By the second round the leader has sent its whole list before.
+    for _ in 0..2 {
+        let member = [("brokerName", &*name), ("brokerAddr", &*at)];
+        assert_eq!(ask.fields(&name_server, request::UNREGISTER_BROKER, &member).await.code, 0);
         wait_for_leader(&ask, &name_server, "Many0", &at).await;
-        let dropped = async {
-            while routed_members(&ask, &name_server, "Many0").await > 0 {
-                sleep(AGAIN).await;
-            }
-        };
-        timeout(LIMIT, dropped).await.expect("the name server drops the group");
+        // No heartbeat shows this loss, as at RocketMQ's name server.
+        for topic in ["Many0", "SCHEDULE_TOPIC_XXXX"] {
+            let deleted = ask
+                .fields(&name_server, request::DELETE_TOPIC_IN_NAMESRV, &[("topic", topic)])
+                .await;
+            assert_eq!(deleted.code, 0);
+        }
+        wait_for_leader(&ask, &name_server, "Many0", &at).await;
     }
 }

@@ -244,6 +244,8 @@ impl Broker {
             started_at_ms: raftmq_base::clock::now_ms(),
             started_at: Instant::now(),
         };
+        let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
+        let security = Security { credentials, tls: secured.servers };
         let core = Arc::new(Core {
             guard: auth::guard(&config),
             current_accounts: CurrentAccounts::default(),
@@ -272,13 +274,7 @@ impl Broker {
                     frame_bytes_max: frame_bytes_max(&config),
                     ..ClientOptions::default()
                 },
-                Security {
-                    credentials: config
-                        .inner_client_authentication_credentials
-                        .clone()
-                        .map(Arc::new),
-                    tls: secured.servers,
-                },
+                security.clone(),
                 None,
             ),
             registrar,
@@ -296,7 +292,8 @@ impl Broker {
         if let Some(exporter) = &exporter {
             exporter.speaks_for(&core);
         }
-        let mut tasks = name_servers::start(&core);
+        let heartbeats = RemotingClient::secured(ClientOptions::default(), security, None);
+        let mut tasks = name_servers::start(&core, &heartbeats);
         tasks.extend([
             tokio::spawn(pull::answer_woken(core.clone())),
             tokio::spawn(forwarding::run(core.clone())),

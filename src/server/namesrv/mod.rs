@@ -24,6 +24,7 @@ mod registration;
 mod route_table;
 mod server;
 mod service;
+mod silence;
 mod static_topics;
 
 pub use kv::{KvError, ORDER_TOPIC_CONFIG};

@@ -68,6 +68,8 @@ pub(super) struct Member {
     pub term: Option<i64>,
     pub heard_ms: i64,
     pub timeout_ms: i64,
+    /// The number of name servers to which it sends heartbeats; zero if it sends none.
+    pub name_servers: i64,
     pub data_version: DataVersion,
     pub ha_server_addr: String,
     pub connection: ConnectionId,
@@ -148,6 +150,7 @@ impl RouteTable {
         let member = Member {
             term: registration.raft_term,
             heard_ms: now_ms,
+            name_servers: 0,
             timeout_ms: registration.heartbeat_timeout_ms.unwrap_or(self.expired_timeout_ms),
             data_version: registration.data_version,
             ha_server_addr: registration.ha_server_addr,

@@ -2,6 +2,7 @@
 //!
 //! Invariant: an answer that confirms a durable change is sent after the change is durable.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -17,6 +18,7 @@ use raftmq_net::remoting::{
 };
 use raftmq_net::tls::{Dialer, Port, TlsError};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::{alias, liveness};
 use thiserror::Error;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -95,6 +97,7 @@ impl NameServer {
         let shared = Arc::new(Shared {
             service: Mutex::new(Service::new(config, kv, 0)),
             started: Instant::now(),
+            stock_clients: Mutex::default(),
             disk,
             config_file,
             brokers: brokers.clone(),
@@ -136,9 +139,17 @@ async fn scan<D: Disk>(shared: Weak<Shared<D>>, period: Duration) {
     let mut ticks = tokio::time::interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        ticks.tick().await;
+        let is_due =
+            tokio::time::timeout(liveness::HEARTBEAT_PERIOD / 2, ticks.tick()).await.is_ok();
         let Some(shared) = shared.upgrade() else { return };
-        shared.service.lock().scan(shared.now_ms());
+        let mut service = shared.service.lock();
+        if service.is_cut_off(shared.now_ms()) {
+            // Before their next request, because after a failed one they wait for a whole period.
+            shared.stock_clients.lock().values().for_each(|client| client.close());
+        }
+        if is_due {
+            service.scan(shared.now_ms());
+        }
     }
 }
 
@@ -147,6 +158,8 @@ struct Shared<D> {
     /// The service's time starts at zero and never jumps, because it measures how long brokers are
     /// silent.
     started: Instant,
+    /// The connections on which stock clients ask for routes.
+    stock_clients: Mutex<BTreeMap<u64, Arc<Connection>>>,
     disk: D,
     config_file: Option<PathBuf>,
     /// For requests to a controller, questions about signatures, and the record of operators' changes. No connection is
@@ -225,8 +238,25 @@ impl<D: Disk> RequestHandler for Shared<D> {
             return self.handle_as_controller(request);
         }
         let mut service = self.service.lock();
-        let Answer { response, keep, changed } =
+        let is_route = code == request::GET_ROUTEINFO_BY_TOPIC;
+        let is_cut_off = is_route && service.is_cut_off(self.now_ms());
+        // A broker would leave the routes with its connection, and registers before it asks for any route.
+        let is_first =
+            (is_route || code == request::REGISTER_BROKER) && request.connection.note_first();
+        if is_route && request.command.ext_fields.get(alias::WITHOUT).is_none() {
+            let (mut clients, connection) = (self.stock_clients.lock(), &request.connection);
+            if is_first && !connection.is_closing() {
+                clients.insert(connection.id(), Arc::clone(connection));
+            }
+            if is_cut_off && clients.contains_key(&connection.id()) {
+                return connection.close_with_reset();
+            }
+        }
+        let Answer { mut response, keep, changed } =
             service.answer(self.now_ms(), request.connection.id(), &request.command);
+        if is_cut_off {
+            response.ext_fields.insert(liveness::IS_CUT_OFF, true);
+        }
         if let Some(change) = changed {
             let note = change.note(&request, service.has_checked(code));
             let leaders = service.table.leaders().map(str::to_owned).collect();
@@ -250,6 +280,7 @@ impl<D: Disk> RequestHandler for Shared<D> {
     }
 
     fn connection_closed(&self, connection: &Arc<Connection>) {
+        self.stock_clients.lock().remove(&connection.id());
         self.service.lock().connection_closed(connection.id());
     }
 }

@@ -403,3 +403,22 @@ async fn a_broker_records_what_operators_change() {
     assert_eq!(ask(&tool, &ns.addr, delete).await.code, response::SUCCESS);
     assert!(notes.try_recv().is_err(), "the topic was gone before");
 }
+
+#[tokio::test]
+async fn a_name_server_that_hears_no_leader_sends_stock_clients_away() {
+    use raftmq_protocol::liveness::{IS_CUT_OFF, NAME_SERVERS};
+    let (ns, broker, stock) = (start("").await, client(), client());
+    let leader = registration("10.0.0.1:1", 0, 3, &["T"]).with_ext(NAME_SERVERS, 3);
+    ask(&broker, &ns.addr, leader.clone()).await;
+    let mut closed = stock.subscribe_closed();
+    ask(&stock, &ns.addr, route_of("T")).await;
+    tokio::time::timeout(TIMEOUT, closed.recv()).await.unwrap().unwrap();
+    assert!(stock.invoke(&ns.addr, route_of("T"), TIMEOUT).await.is_err());
+    let of_tool = route_of("T").with_ext(raftmq_protocol::alias::WITHOUT, true);
+    assert_eq!(ask(&client(), &ns.addr, of_tool).await.ext_fields.get(IS_CUT_OFF), Some("true"));
+
+    let mut heartbeat = leader.with_body("");
+    heartbeat.code = request::BROKER_HEARTBEAT;
+    ask(&broker, &ns.addr, heartbeat).await;
+    assert_eq!(ask(&stock, &ns.addr, route_of("T")).await.code, response::SUCCESS);
+}

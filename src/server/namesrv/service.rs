@@ -14,6 +14,7 @@ use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::ended::LastWords;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
 use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, SET_BACK_FROM, UNSURE_MS};
+use raftmq_protocol::liveness::{IS_UNKNOWN, NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::route::MASTER_ID;
 use tracing::{info, warn};
 
@@ -93,6 +94,7 @@ pub struct Service {
     pub(super) ended: Ended,
     /// The time of the last request or scan.
     now_ms: i64,
+    was_cut_off: bool,
     pub(super) readiness: Readiness,
     pub(super) kv: KvConfig,
 }
@@ -108,6 +110,7 @@ impl Service {
             histories: Histories::default(),
             ended: Ended::default(),
             now_ms,
+            was_cut_off: false,
             readiness: Readiness::new(now_ms),
             kv,
         }
@@ -147,6 +150,17 @@ impl Service {
         if !departures.is_empty() {
             self.ended.note_departures(self.now_ms, &departures);
         }
+    }
+
+    /// Whether clients should ask another name server: see [`super::silence`].
+    pub fn is_cut_off(&mut self, now_ms: i64) -> bool {
+        let is_cut_off = self.table.is_cut_off(now_ms, self.was_cut_off);
+        match (std::mem::replace(&mut self.was_cut_off, is_cut_off), is_cut_off) {
+            (false, true) => warn!("no leader is heard; clients are sent to other name servers"),
+            (true, false) => info!("a leader is heard again"),
+            _ => {}
+        }
+        is_cut_off
     }
 
     /// Removes brokers that were silent for too long.
@@ -190,6 +204,7 @@ impl Service {
             let remark = format!("brokerAddr `{}` is not host:port", registration.broker_addr);
             return Err(Refusal::new(response::SYSTEM_ERROR, remark));
         }
+        let name_servers = fields.get_i64(NAME_SERVERS)?.unwrap_or(0);
         let (mut mappings, mut unaliased) = (ListedMappings::default(), None);
         if !command.body.is_empty() {
             let compressed = fields.get_bool("compressed")?.unwrap_or(false);
@@ -216,6 +231,10 @@ impl Service {
         let mut answer = RemotingCommand::response(response::SUCCESS)
             .with_ext(GROUP_EXISTS, exists)
             .with_ext(UNSURE_MS, self.readiness.unsure_ms(now_ms, &self.config));
+        if name_servers > 0 {
+            self.table.expect_heartbeats(&name, &address, name_servers);
+            answer = answer.with_ext(TAKES_HEARTBEATS, true);
+        }
         match outcome {
             Outcome::Accepted { new_member, leader_changed } => {
                 self.ended.forget(&name, &address);
@@ -312,8 +331,10 @@ impl Service {
     fn heartbeat(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
         let name = named(command, "brokerName")?;
         let address = named(command, "brokerAddr")?;
-        self.table.heard(now_ms, &name, &address);
-        Ok(success())
+        Ok(match self.table.heard(now_ms, &name, &address) {
+            true => success(),
+            false => RemotingCommand::response(response::SUCCESS).with_ext(IS_UNKNOWN, true).into(),
+        })
     }
 
     fn route(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
@@ -329,6 +350,7 @@ impl Service {
             let remark = format!("No topic route info in name server for the topic: {topic}");
             return Err(Refusal::new(response::TOPIC_NOT_EXIST, remark));
         };
+        self.table.omit_silent(now_ms, &mut route);
         if self.config.order_message_enable {
             // Go clients panic at a trailing separator.
             let order =

@@ -2,16 +2,19 @@
 //! the others.
 //!
 //! A name server is informed (see `registration`) as soon as anything has changed, after it closed the connection
-//! (because it then forgets this broker), and in every period.
+//! (because it then forgets this broker), and in every period. In between, heartbeats show each side that the other
+//! is there.
 //!
 //! Invariant: this member claims broker id 0 only while it serves as leader, and together with its term. A name
 //! server gives id 0 to the highest term.
 
 use std::sync::Arc;
 
+use raftmq_net::remoting::RemotingClient;
 use raftmq_protocol::code::request;
-use tokio::sync::broadcast;
+use raftmq_protocol::liveness::{HEARTBEAT_PERIOD, IS_UNKNOWN};
 use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Notify, broadcast};
 use tokio::time::{Duration, sleep};
 
 use super::registrar::Known;
@@ -24,11 +27,39 @@ const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 /// The time limit for unregistering.
 const GOODBYE: Duration = Duration::from_secs(1);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Starts one task for each name server.
-pub fn start(core: &Arc<Core>) -> Vec<tokio::task::JoinHandle<()>> {
-    let count = core.registrar.name_servers.len();
-    (0..count).map(|at| tokio::spawn(keep_registered(core.clone(), at))).collect()
+/// Starts one task for each name server. Heartbeats have a client of their own: a late answer resets its connection,
+/// and a name server forgets a broker with the connection of its registration.
+pub fn start(core: &Arc<Core>, heartbeats: &RemotingClient) -> Vec<tokio::task::JoinHandle<()>> {
+    let task = |at: usize| {
+        let (core, client, forgotten) = (core.clone(), heartbeats.clone(), Notify::new());
+        tokio::spawn(async move {
+            let beating =
+                send_heartbeats(&core, &client, &core.config.namesrv_addr[at], &forgotten);
+            futures_util::future::join(keep_registered(core.clone(), at, &forgotten), beating)
+                .await;
+        })
+    };
+    (0..core.registrar.name_servers.len()).map(task).collect()
+}
+
+async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, forgotten: &Notify) {
+    mistake!(RegistersAfterPausesOnly => return);
+    loop {
+        sleep(HEARTBEAT_PERIOD).await;
+        if !core.registrar.heartbeats.lock().contains_key(address) || !core.is_member() {
+            continue;
+        }
+        let heartbeat = identified(core, request::BROKER_HEARTBEAT, broker_id(core));
+        let answer = client.invoke(address, heartbeat, HEARTBEAT_TIMEOUT).await;
+        if let Some(is_answered) = core.registrar.heartbeats.lock().get_mut(address) {
+            *is_answered = answer.is_ok();
+        }
+        if answer.is_ok_and(|answer| answer.ext_fields.get(IS_UNKNOWN).is_some()) {
+            forgotten.notify_waiters();
+        }
+    }
 }
 
 /// Unregisters this broker from every name server.
@@ -44,7 +75,7 @@ async fn unregister_at(core: &Core, address: &str) {
     }
 }
 
-async fn keep_registered(core: Arc<Core>, at: usize) {
+async fn keep_registered(core: Arc<Core>, at: usize, forgotten: &Notify) {
     let (address, known) = &core.registrar.name_servers[at];
     let mut wanted = core.registrar.wanted.subscribe();
     let mut closed = core.client.subscribe_closed();
@@ -92,6 +123,7 @@ async fn keep_registered(core: Arc<Core>, at: usize) {
             biased;
             // This comes first, so that a stream of changes does not hide it.
             () = closed_to(&mut closed, address), if !failing => told = Told::default(),
+            () = forgotten.notified() => told = Told::default(),
             // The sender belongs to `core`, so this does not fail.
             _ = wanted.changed() => {}
             _ = members.changed() => {}

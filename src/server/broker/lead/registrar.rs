@@ -2,7 +2,7 @@
 //!
 //! Code that changes something reports it here, and `name_servers` sends it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -40,6 +40,8 @@ pub struct Registrar {
     /// The number of the last change that the name servers have to know.
     pub(super) wanted: watch::Sender<u64>,
     pub(super) name_servers: Vec<(String, watch::Sender<Known>)>,
+    /// The name servers that take heartbeats, and whether each has answered the last one.
+    pub(super) heartbeats: Mutex<BTreeMap<String, bool>>,
 }
 
 impl Registrar {
@@ -52,6 +54,7 @@ impl Registrar {
             changes: Mutex::new(changes),
             started: Instant::now(),
             sure_at: Mutex::default(),
+            heartbeats: Mutex::default(),
             wanted: watch::channel(first).0,
             name_servers: config.namesrv_addr.iter().map(known).collect(),
         }
@@ -145,6 +148,13 @@ impl Registrar {
             self.name_servers.iter().map(|(_, known)| known.borrow().clone()).collect();
         let is_unlisted = all.iter().all(|known| known.tried > 0 && !known.answered);
         all.into_iter().find_map(|known| known.rival).filter(|_| is_unlisted)
+    }
+
+    /// The number of name servers that have accepted this member, and still answer.
+    pub fn reached(&self) -> usize {
+        let heartbeats = self.heartbeats.lock();
+        let accepted = self.name_servers.iter().filter(|(_, known)| known.borrow().answered);
+        accepted.filter(|(address, _)| heartbeats.get(address) != Some(&false)).count()
     }
 
     /// Whether every name server that answers knows another member as leader.

@@ -19,6 +19,7 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::history::SET_BACK_FROM;
+use raftmq_protocol::liveness::{NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::route::{MASTER_ID, QueueData, TopicRouteData};
 use tokio::time::{Duration, Instant};
@@ -217,6 +218,7 @@ async fn register(
     fields.insert("compressed", compressed);
     fields.insert("bodyCrc32", 0);
     fields.insert("raftTerm", term.0);
+    fields.insert(NAME_SERVERS, core.config.namesrv_addr.len() as u64);
     let aliases = aliases::addresses(core);
     if !aliases.is_empty() {
         fields.insert(alias::ADDRESSES, aliases.join(",").as_str());
@@ -240,6 +242,11 @@ async fn register(
         let remark = answer.remark.unwrap_or_default();
         return Err(Untold { reason: format!("it answered {}: {remark}", answer.code), rival });
     }
+    let mut heartbeats = core.registrar.heartbeats.lock();
+    match answer.ext_fields.get(TAKES_HEARTBEATS) {
+        Some(_) => heartbeats.insert(address.to_owned(), true),
+        None => heartbeats.remove(address),
+    };
     Ok(answer.ext_fields.get("masterAddr").filter(|text| !text.is_empty()).map(str::to_owned))
 }
 

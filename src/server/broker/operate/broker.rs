@@ -8,6 +8,7 @@ use raftmq_net::tls;
 use raftmq_protocol::attributes::OF_TOPICS;
 use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus};
 use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::liveness::NAME_SERVERS_REACHED;
 use raftmq_protocol::names;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::MASTER_ID;
@@ -101,6 +102,7 @@ pub fn raft_status(core: &Core) -> Outcome {
     };
     let mut answer = success_with(body.encode());
     answer.ext_fields.insert("members", members.encode().as_str());
+    answer.ext_fields.insert(NAME_SERVERS_REACHED, core.registrar.reached() as u64);
     Ok(answer)
 }
 
