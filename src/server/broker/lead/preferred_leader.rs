@@ -1,43 +1,45 @@
 //! Hands leadership to the member that `preferredLeaderId` names, so that the leaders of several groups stay spread
-//! over the nodes.
+//! over the nodes. A leader that misses half of its name servers hands over to a member that reaches more.
 //!
 //! Invariant: only a serving leader hands over, and only to a member that has been connected and up to date for a
-//! while. A member that reconnects repeatedly, or is stopping, does not get leadership.
+//! while. A member that reconnects repeatedly, or is stopping, does not get leadership. The two reasons never undo
+//! each other, and nothing moves while no member reaches a name server.
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
+use raftmq_protocol::liveness::NAME_SERVERS_REACHED;
 use raftmq_replication::MemberName;
 use raftmq_replication::ReplicaStatus;
-use tokio::time::{Duration, interval};
+use tokio::time::{Duration, sleep};
 
 use crate::broker::core::Core;
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// So many successive checks must find the same member fit. That takes longer than a stop without a drain.
 const FIT_POLLS: u32 = 5;
 /// A member may lack this many entries and still count as up to date.
 const LAG_ENTRIES_MAX: u64 = 256;
 
-/// Checks once a second while the broker runs. Returns at once if no leader is preferred.
+/// Checks once a second while the broker runs.
 pub async fn keep_preferred(core: Arc<Core>) {
     let preferred = core.config.preferred_raft_ids();
-    if preferred.is_empty() {
-        return;
-    }
-    let mut looks = interval(POLL_PERIOD);
     let mut fit = (None, 0);
     loop {
-        looks.tick().await;
-        let candidate = {
-            let status = core.status.borrow();
-            if core.is_stopping() { None } else { better_leader(&status, &preferred) }
-        };
+        sleep(POLL_PERIOD).await;
+        let candidate = if core.is_stopping() { None } else { successor(&core, &preferred).await };
         fit = if candidate == fit.0 { (candidate, fit.1 + 1) } else { (candidate, 1) };
         let (Some(member), FIT_POLLS..) = fit else { continue };
         fit = (None, 0);
         match core.replica.transfer_leader(Some(member)).await {
             Ok(leader) => {
-                tracing::info!(broker = core.config.broker_name, leader = %MemberName(leader), "preferred leader leads");
+                tracing::info!(
+                    broker = core.config.broker_name, leader = %MemberName(leader),
+                    name_servers_reached = core.registrar.reached(), "preferred leader leads"
+                );
             }
             Err(refusal) => {
                 tracing::info!(
@@ -47,6 +49,41 @@ pub async fn keep_preferred(core: Arc<Core>) {
             }
         }
     }
+}
+
+/// The member that should lead instead of this one, for either reason.
+async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
+    let status = core.status.borrow().clone();
+    let (own, all) = (core.registrar.reached(), core.config.namesrv_addr.len());
+    if !is_hard_to_find(own, all) && better_leader(&status, preferred).is_none() {
+        return None;
+    }
+    let fit = status.peers.iter().filter(|peer| better_leader(&status, &[peer.id]).is_some());
+    let asked = fit.map(|peer| async move {
+        let question = RemotingCommand::request(request::RAFT_STATUS);
+        let answer = core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await;
+        let reached =
+            answer.ok()?.ext_fields.get(NAME_SERVERS_REACHED).and_then(|it| it.parse().ok());
+        // Earlier releases do not say it.
+        Some((peer.id, reached.unwrap_or(own)))
+    });
+    let others = Vec::from_iter(join_all(asked).await.into_iter().flatten());
+    better_leader(&status, &ranked(preferred, (status.member, own), &others, all))
+}
+
+fn is_hard_to_find(reached: usize, name_servers: usize) -> bool {
+    reached < name_servers && reached * 2 <= name_servers
+}
+
+/// The members in the order in which they should lead. Each comes with the number of name servers that it reaches.
+fn ranked(preferred: &[u64], own: (u64, usize), others: &[(u64, usize)], all: usize) -> Vec<u64> {
+    let mut members = [&[own], others].concat();
+    // The sort is stable, so among equals the leader stays.
+    members.sort_by_key(|(id, reached)| {
+        let missed = if is_hard_to_find(*reached, all) { all - reached } else { 0 };
+        (missed, preferred.iter().position(|it| it == id).unwrap_or(usize::MAX))
+    });
+    members.into_iter().map(|(id, _)| id).collect()
 }
 
 /// The member that should lead instead of this one: the first fit member of `preferred`, unless this member comes
@@ -89,6 +126,19 @@ mod tests {
             peers: peers.collect(),
             ..ReplicaStatus::default()
         }
+    }
+
+    #[test]
+    fn name_servers_count_before_preference_and_equals_change_nothing() {
+        let first = |preferred: &[u64], [one, two, three]: [usize; 3]| {
+            ranked(preferred, (1, one), &[(2, two), (3, three)], 3)[0]
+        };
+        assert_eq!(first(&[1], [0, 3, 3]), 2);
+        assert_eq!(first(&[1, 3], [1, 2, 2]), 3);
+        assert_eq!(first(&[], [2, 3, 3]), 1, "most name servers know the leader");
+        assert_eq!(first(&[], [0, 0, 0]), 1, "all name servers are down");
+        assert_eq!(first(&[2], [3, 1, 3]), 1, "the preferred member would hand back");
+        assert_eq!(first(&[2], [0, 0, 0]), 2);
     }
 
     #[test]
