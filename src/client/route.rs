@@ -7,23 +7,28 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
 use raftmq_protocol::alias;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::exactly_once::InputName;
 use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::liveness::IS_CUT_OFF;
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::route::{BrokerData, TopicRouteData};
 use raftmq_protocol::tags::java_string_hash;
 use raftmq_protocol::topic::permission;
 use tokio::sync::watch;
+use tokio::time::{Duration, sleep};
 
 use super::error::ClientError;
 use super::remote::{Answer, Ask, Remote};
 
 /// The most queues of a topic that the first send creates.
 const AUTO_CREATE_QUEUES_MAX: i32 = 4;
+/// After this time without an answer the next NameServer is asked too. It is far below the time limit of any call.
+const HEDGE_AFTER: Duration = Duration::from_millis(300);
 
 /// A topic's route, ready to use.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -140,21 +145,32 @@ impl Routes {
         &self.name_servers
     }
 
-    /// Asks the NameServers until one answers, beginning with the one that answered last.
+    /// Asks the NameServers until one answers, beginning with the one that answered last. The answer of one that is cut
+    /// off counts only if there is no other.
     pub(super) async fn ask_name_server(&self, ask: &Ask) -> Result<Answer, ClientError> {
-        let mut last = ClientError::NoNameServer;
-        let start = self.current.load(Ordering::Relaxed);
-        for step in 0..self.name_servers.len() {
-            let index = (start + step) % self.name_servers.len();
-            match self.remote.ask(&self.name_servers[index], ask).await {
-                Ok(answer) => {
+        let (start, count) = (self.current.load(Ordering::Relaxed), self.name_servers.len());
+        let mut unasked = (0..count).map(|step| (start + step) % count);
+        let (mut asked, mut last) = (FuturesUnordered::new(), Err(ClientError::NoNameServer));
+        loop {
+            if let Some(index) = unasked.next() {
+                asked.push(async move {
+                    (index, self.remote.ask(&self.name_servers[index], ask).await)
+                });
+            }
+            let answered = tokio::select! {
+                biased;
+                answered = asked.next() => answered,
+                () = sleep(HEDGE_AFTER), if unasked.len() > 0 => continue,
+            };
+            match answered {
+                None => return last,
+                Some((index, Ok(answer))) if answer.text(IS_CUT_OFF).is_none() => {
                     self.current.store(index, Ordering::Relaxed);
                     return Ok(answer);
                 }
-                Err(error) => last = error,
+                Some((_, outcome)) => last = last.or(outcome),
             }
         }
-        Err(last)
     }
 
     /// The present route from the NameServer, without any cache.

@@ -487,3 +487,19 @@ async fn a_paused_queue_is_not_pulled_until_it_is_resumed() {
     assert_eq!(next(LIMIT).await, Some(13));
     timeout(LIMIT, consumer.shutdown()).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_lookup_passes_name_servers_that_are_silent_or_cut_off() {
+    let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let cut_off = server(|_| {
+        let unknown = RemotingCommand::error(response::TOPIC_NOT_EXIST, "no such topic");
+        Some(unknown.with_ext(raftmq_protocol::liveness::IS_CUT_OFF, true))
+    });
+    let (cut_off, well) = (cut_off.await, name_server(Arc::default()).await);
+    let all =
+        format!("{};{};{}", silent.local_addr().unwrap(), cut_off.local_addr(), well.local_addr());
+    let options = ClientOptions { request_timeout: 2 * LIMIT, ..ClientOptions::new(&all) };
+    let client = Client::start(options).await.unwrap();
+    let route = timeout(LIMIT, client.shared.routes.for_reading(TOPIC)).await.unwrap().unwrap();
+    assert_eq!(route.subscribe.len(), 1);
+}
