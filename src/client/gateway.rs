@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use raftmq_net::remoting::RemotingClient;
 #[cfg(not(madsim))]
 use raftmq_net::remoting::Shortcut;
 use raftmq_net::tls::Dialer;
-use raftmq_protocol::body::FrontEndClients;
+use raftmq_protocol::body::{FrontEndClients, RaftStatus};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -86,6 +87,31 @@ impl Gateway {
     #[cfg(not(madsim))]
     pub fn take_shortcut(&self, shortcut: Shortcut) {
         self.client.shared.remote.take_shortcut(shortcut);
+    }
+
+    /// Says who leads the group of this process, as far as its member knows.
+    pub fn set_leader(&self, broker_name: &str, leader: Option<&str>) {
+        self.client.shared.routes.set_leader(broker_name, leader);
+    }
+
+    /// The connections to brokers and name servers.
+    pub fn connections(&self) -> &RemotingClient {
+        self.client.shared.remote.connections()
+    }
+
+    /// Whether the leader of any route in use answers, and still leads. Without such a route, any group's counts.
+    pub async fn reaches_a_leader(&self) -> bool {
+        let (ask, routes) = (Ask::new(request::RAFT_STATUS), &self.client.shared.routes);
+        let mut leaders = routes.addresses(true);
+        if routes.all().is_empty() {
+            let brokers = self.brokers().await.unwrap_or_default().into_iter();
+            leaders.extend(brokers.filter(|it| it.broker_id == MASTER_ID).map(|it| it.address));
+        }
+        let answers = join_all(leaders.iter().map(|address| self.ask_broker(address, &ask))).await;
+        // RocketMQ's brokers have no such status.
+        let leads =
+            |answer: Answer| answer.decode(RaftStatus::decode).map_or(true, |it| it.serving);
+        answers.into_iter().flatten().any(leads)
     }
 
     /// The route of a topic that exists.

@@ -140,6 +140,11 @@ impl Remote {
         self.client.take_shortcut(shortcut);
     }
 
+    /// The connections themselves.
+    pub(super) fn connections(&self) -> &RemotingClient {
+        &self.client
+    }
+
     /// The usual time limit of a request.
     pub(super) fn timeout(&self) -> Duration {
         self.timeout

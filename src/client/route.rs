@@ -1,7 +1,8 @@
 //! The routes of the topics in use, with the leader of each broker name.
 //!
 //! Invariant: a route is replaced only by one that a NameServer returned later. While no NameServer answers, the
-//! last known route stays in use. Callers that fail at the same time share one lookup.
+//! last known route stays in use. Callers that fail at the same time share one lookup. A leader that is known
+//! from Raft counts before the one in a route.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::liveness::IS_CUT_OFF;
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
 use raftmq_protocol::queue::MessageQueue;
-use raftmq_protocol::route::{BrokerData, TopicRouteData};
+use raftmq_protocol::route::{BrokerData, MASTER_ID, TopicRouteData};
 use raftmq_protocol::tags::java_string_hash;
 use raftmq_protocol::topic::permission;
 use tokio::sync::watch;
@@ -116,6 +117,8 @@ pub(super) struct Routes {
     /// The NameServer that answered last.
     current: AtomicUsize,
     table: Mutex<HashMap<String, Arc<TopicRoute>>>,
+    /// The name of the group that this process is a member of, and the address of its leader. Locked after `table`.
+    own_leader: Mutex<Option<(String, String)>>,
     looking_up: tokio::sync::Mutex<()>,
     generation: AtomicU64,
     /// Changes whenever a route changes.
@@ -129,6 +132,7 @@ impl Routes {
             name_servers,
             current: AtomicUsize::new(0),
             table: Mutex::new(HashMap::new()),
+            own_leader: Mutex::default(),
             looking_up: tokio::sync::Mutex::new(()),
             generation: AtomicU64::new(0),
             changes: watch::Sender::new(0),
@@ -245,10 +249,36 @@ impl Routes {
         seen: u64,
         may_create: bool,
     ) -> Result<Arc<TopicRoute>, ClientError> {
+        // A NameServer may be slower than Raft.
+        let mut changes = self.changes();
+        let replaced = async {
+            loop {
+                if let Some(route) = self.newer_than(topic, seen) {
+                    return route;
+                }
+                // The wait cannot fail, because `self` holds the sender.
+                let _ = changes.changed().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            route = replaced => Ok(route),
+            route = self.look_up_in_turn(topic, seen, may_create) => route,
+        }
+    }
+
+    fn newer_than(&self, topic: &str, seen: u64) -> Option<Arc<TopicRoute>> {
+        self.cached(topic).filter(|route| route.generation > seen)
+    }
+
+    async fn look_up_in_turn(
+        &self,
+        topic: &str,
+        seen: u64,
+        may_create: bool,
+    ) -> Result<Arc<TopicRoute>, ClientError> {
         let _one_at_a_time = self.looking_up.lock().await;
-        if let Some(route) = self.cached(topic)
-            && route.generation > seen
-        {
+        if let Some(route) = self.newer_than(topic, seen) {
             return Ok(route);
         }
         let (data, provisional) = match self.fetch(topic).await {
@@ -257,13 +287,36 @@ impl Routes {
             }
             fetched => (fetched?, false),
         };
-        let generation = self.generation.fetch_add(1, Ordering::Relaxed) + 1;
-        let route = Arc::new(TopicRoute::new(topic, data, provisional, generation));
-        let before = self.table.lock().insert(topic.to_owned(), route.clone());
+        let mut table = self.table.lock();
+        let route = self.newest(topic, data, provisional);
+        let before = table.insert(topic.to_owned(), route.clone());
+        drop(table);
         if before.is_none_or(|before| before.data != route.data) {
             self.changes.send_modify(|count| *count += 1);
         }
         Ok(route)
+    }
+
+    fn newest(&self, topic: &str, mut data: TopicRouteData, provisional: bool) -> Arc<TopicRoute> {
+        if let Some((name, leader)) = &*self.own_leader.lock()
+            && let Some(own) = data.broker_datas.iter_mut().find(|it| it.broker_name == *name)
+        {
+            own.broker_addrs.retain(|_, address| address != leader);
+            own.broker_addrs.insert(MASTER_ID, leader.clone());
+        }
+        let generation = self.generation.fetch_add(1, Ordering::Relaxed) + 1;
+        Arc::new(TopicRoute::new(topic, data, provisional, generation))
+    }
+
+    /// Puts a group's leader into all routes. Without one, the NameServers count again from the next lookup on.
+    pub(super) fn set_leader(&self, broker_name: &str, leader: Option<&str>) {
+        let mut table = self.table.lock();
+        *self.own_leader.lock() = leader.map(|at| (broker_name.to_owned(), at.to_owned()));
+        for (topic, route) in table.iter_mut() {
+            *route = self.newest(topic, route.data.clone(), route.provisional);
+        }
+        drop(table);
+        self.changes.send_modify(|count| *count += 1);
     }
 
     /// The addresses of all routes in use: of leaders only, or of every member.
@@ -271,7 +324,7 @@ impl Routes {
         let mut addresses = BTreeSet::new();
         for route in self.all() {
             for broker in &route.data.broker_datas {
-                let wanted = |id: i64| !leaders_only || id == raftmq_protocol::route::MASTER_ID;
+                let wanted = |id: i64| !leaders_only || id == MASTER_ID;
                 let of_broker = broker.broker_addrs.iter().filter(|(id, _)| wanted(**id));
                 addresses.extend(of_broker.map(|(_, address)| address.clone()));
             }

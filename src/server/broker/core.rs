@@ -31,6 +31,7 @@ use super::consume::Consuming;
 use super::current_accounts::CurrentAccounts;
 use super::disk::LogDisk;
 use super::drain::Drain;
+use super::failover::Failover;
 use super::gateways::Gateways;
 use super::lead::agreement::Agreement;
 use super::lead::kept_topics::KeptTopics;
@@ -117,6 +118,8 @@ pub struct Core {
     pub stats: BrokerStats,
     /// The clients for which an orderly stop waits.
     pub drain: Drain,
+    /// Whether this member is cut off.
+    pub failover: Failover,
     /// True while the broker is stopping.
     pub stopping: watch::Sender<bool>,
 }

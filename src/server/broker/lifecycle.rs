@@ -42,6 +42,7 @@ use super::disk::LogDisk;
 use super::dispatch::Dispatcher;
 use super::drain::Drain;
 use super::error::BrokerError;
+use super::failover::{self, Failover};
 use super::lead::agreement::{Agreement, Distrust};
 use super::lead::duties::{self, Effects};
 use super::lead::kept_topics::KeptTopics;
@@ -281,6 +282,7 @@ impl Broker {
             storage,
             stats: BrokerStats::new(raftmq_base::clock::now_ms()),
             drain: Drain::default(),
+            failover: Failover::default(),
             stopping: watch::channel(false).0,
             config,
             extras,
@@ -314,6 +316,12 @@ impl Broker {
                 host.hour_of_day(),
             )),
         ]);
+        #[cfg(not(madsim))]
+        let front = grpc.as_ref().map(grpc::Server::front);
+        #[cfg(madsim)]
+        let front = None;
+        tasks.push(tokio::spawn(failover::follow_leader(core.clone(), front.clone())));
+        tasks.extend(front.map(|it| tokio::spawn(failover::shed_grpc_clients(core.clone(), it))));
         tasks.extend(storage::start(&core, archived, key_file));
         tasks.extend(gateway_ports.serve(&core));
         if core.guard.authenticates() {

@@ -33,6 +33,7 @@ mod disk_reserve;
 mod dispatch;
 mod drain;
 mod error;
+mod failover;
 mod fields;
 mod follower_read;
 mod forward;

@@ -369,6 +369,15 @@ fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
         Verdict::Answer(code, fetched) => answer(core, pull, code, &fetched),
         Verdict::Fail(failure) => fail(pull, &failure),
         Verdict::NotBefore(turn) => fetch_again(core, pull, turn),
+        // After an empty answer the consumer would pull here again at once.
+        Verdict::Wait(_) | Verdict::Beyond(_)
+            if pull.deadline.is_some() && core.sheds_clients() =>
+        {
+            fail(
+                pull,
+                &Failure::unavailable("this member is cut off or stopping; pull at another"),
+            );
+        }
         Verdict::Wait(fetched) => {
             // Messages that were examined and not wanted are not examined again.
             pull.offset = pull.offset.max(fetched.next_begin_offset);

@@ -109,6 +109,8 @@ pub struct Front {
     limit_per_address: Arc<AddressLimit>,
     /// Becomes true when this front end stops.
     stopping: watch::Sender<bool>,
+    /// True while clients should use another front end.
+    shedding: watch::Sender<bool>,
 }
 
 impl Front {
@@ -144,12 +146,23 @@ impl Front {
             #[cfg(not(madsim))]
             limit_per_address: AddressLimit::new(connections_per_address_max),
             stopping: watch::Sender::new(false),
+            shedding: watch::Sender::new(false),
         });
         tokio::spawn(forget_silent_clients(Arc::downgrade(&front)));
         tokio::spawn(registration::tell_brokers(Arc::downgrade(&front)));
         tokio::spawn(consume::keep_invisible(Arc::downgrade(&front)));
         tokio::spawn(consume::tell_losses(Arc::downgrade(&front), losses));
         Ok(front)
+    }
+
+    /// The cluster, as this front end sees it.
+    pub(crate) fn gateway(&self) -> &Gateway {
+        &self.gateway
+    }
+
+    /// Closes the connections of clients and refuses new ones, or serves them again.
+    pub(crate) fn set_shedding(&self, sheds: bool) {
+        self.shedding.send_if_modified(|known| std::mem::replace(known, sheds) != sheds);
     }
 
     /// Waits until this front end stops.

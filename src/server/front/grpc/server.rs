@@ -62,6 +62,11 @@ impl Server {
         self.address
     }
 
+    /// The front end behind the port.
+    pub(crate) fn front(&self) -> Arc<Front> {
+        Arc::clone(&self.front)
+    }
+
     /// From now on takes the shortcut to the broker of this process.
     pub fn take_shortcut(&self, shortcut: Shortcut) {
         self.front.gateway.take_shortcut(shortcut);
@@ -107,7 +112,13 @@ async fn serve<T>(
                     let Some(place) = front.limit_per_address.take(peer.ip()) else { continue };
                     let (front, tls) = (Arc::clone(&front), tls.clone());
                     connections.spawn(async move {
-                        if let Err(reason) = converse(stream, peer, front, tls).await {
+                        let mut shedding = front.shedding.subscribe();
+                        let ended = tokio::select! {
+                            biased;
+                            _ = shedding.wait_for(|sheds| *sheds) => Err("no leader is known".to_owned()),
+                            ended = converse(stream, peer, front, tls) => ended,
+                        };
+                        if let Err(reason) = ended {
                             tracing::debug!(%peer, reason, "a gRPC connection has ended");
                         }
                         drop((permit, place));

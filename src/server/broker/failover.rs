@@ -1,0 +1,98 @@
+//! Keeps clients from waiting where nothing will come: at a former leader, or at a member that is cut off.
+//!
+//! Invariant: nothing here starts an election, and an ordinary election sends no client away.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
+use tokio::time::{Duration, Instant, sleep, timeout};
+
+use super::core::Core;
+use crate::front::grpc::Front;
+
+const POLL_PERIOD: Duration = Duration::from_millis(100);
+/// A former leader that lives answers its requests itself. After this much silence they fail, and go to its successor.
+const FORMER_LEADER_SILENCE_MAX: Duration = Duration::from_millis(700);
+/// A member is cut off after so many election timeouts without a leader, and no sooner than `CUT_OFF_AFTER_MIN`.
+const CUT_OFF_AFTER_ELECTIONS: u32 = 3;
+const CUT_OFF_AFTER_MIN: Duration = Duration::from_secs(3);
+
+/// Whether this member is of use to clients.
+#[derive(Default)]
+pub struct Failover {
+    is_cut_off: AtomicBool,
+}
+
+impl Core {
+    /// Whether clients should go to another member.
+    pub fn sheds_clients(&self) -> bool {
+        self.failover.is_cut_off.load(Ordering::Relaxed)
+    }
+
+    /// The client address of the leader, which may be this member.
+    fn leader(&self) -> Option<String> {
+        let leads = self.status.borrow().leader == Some(self.config.raft_id());
+        if leads { Some(self.identity.told_address.clone()) } else { self.leader_elsewhere() }
+    }
+}
+
+/// Follows the group's leader for as long as the broker runs. `front` is its gRPC front end.
+pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
+    let election_timeout = Duration::from_millis(core.config.raft_election_timeout_ms);
+    let cut_off_after = (election_timeout * CUT_OFF_AFTER_ELECTIONS).max(CUT_OFF_AFTER_MIN);
+    let gateway = front.as_deref().map(Front::gateway);
+    let (mut status, mut led_at) = (core.status.clone(), Instant::now());
+    let (mut known, mut last_leader) = (None, None::<String>);
+    while !matches!(timeout(POLL_PERIOD, status.changed()).await, Ok(Err(_))) {
+        // A broker outside of its group takes no part in Raft, and has only the name servers to go by.
+        let is_member = core.is_member();
+        let leader = core.leader().filter(|_| is_member);
+        if leader != known {
+            if let Some(gateway) = gateway {
+                gateway.set_leader(&core.config.broker_name, leader.as_deref());
+            }
+            if let Some(leader) = &leader
+                && let Some(former) = last_leader.replace(leader.clone()).filter(|it| it != leader)
+            {
+                for client in gateway.map(|it| it.connections()).into_iter().chain([&core.client]) {
+                    let ping = RemotingCommand::request(request::RAFT_STATUS);
+                    client.probe(&former, ping, FORMER_LEADER_SILENCE_MAX);
+                }
+            }
+            known = leader;
+        }
+        if known.is_some() || !is_member {
+            led_at = Instant::now();
+        }
+        let is_cut_off = led_at.elapsed() >= cut_off_after;
+        if !core.failover.is_cut_off.swap(is_cut_off, Ordering::Relaxed) && is_cut_off {
+            tracing::warn!(
+                broker = core.config.broker_name,
+                "no leader is known; clients are sent away"
+            );
+            core.consuming.release_waiting();
+        }
+    }
+}
+
+/// Closes the gRPC port to clients while this member is cut off, unless the front end still serves another group. A
+/// gRPC client moves to its next endpoint only when it gets no connection.
+pub async fn shed_grpc_clients(core: Arc<Core>, front: Arc<Front>) {
+    let is_cut_off = || core.failover.is_cut_off.load(Ordering::Relaxed);
+    let back = async || {
+        while is_cut_off() {
+            sleep(POLL_PERIOD).await;
+        }
+    };
+    loop {
+        let is_useful = tokio::select! {
+            biased;
+            () = back() => true,
+            reaches = front.gateway().reaches_a_leader() => reaches,
+        };
+        front.set_shedding(!is_useful);
+        sleep(POLL_PERIOD).await;
+    }
+}
