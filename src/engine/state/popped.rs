@@ -132,6 +132,21 @@ impl Popped {
         self.queue(group, topic, queue_id)?.batches.get(&id)
     }
 
+    /// The batch that a message has for itself, because its invisible time was changed after `pop_time_ms`.
+    #[doc(hidden)]
+    pub fn renewed(
+        &self,
+        (group, topic, queue_id): (&str, &str, i32),
+        offset: i64,
+        pop_time_ms: i64,
+    ) -> Option<BatchId> {
+        let first = BatchId { pop_time_ms: pop_time_ms.saturating_add(1), start_offset: 0 };
+        let mut later = self.queue(group, topic, queue_id)?.batches.range(first..);
+        later
+            .find(|(id, batch)| id.start_offset == offset && *batch.distances == [0])
+            .map(|(id, _)| *id)
+    }
+
     /// How many messages of a queue are in flight in a group.
     pub fn message_count(&self, group: &str, topic: &str, queue_id: i32) -> usize {
         self.queue(group, topic, queue_id).map_or(0, QueueInFlight::count)

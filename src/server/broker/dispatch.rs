@@ -16,7 +16,7 @@ use raftmq_net::remoting::header::{
 use raftmq_net::remoting::{Connection, RemotingCommand, Request, RequestHandler};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
-use raftmq_protocol::front_end::MAY_BE_REPEATED;
+use raftmq_protocol::front_end::{MAY_BE_RENEWED, MAY_BE_REPEATED};
 use tokio::time::Instant;
 
 use super::answer::{Failure, Outcome, refuse, respond, success, success_with};
@@ -274,6 +274,7 @@ async fn carry_out(
 ) -> Outcome {
     use consume::{assignment, offsets, pop, queue_locks};
     use operate::{access, broker, group, message, offset, replication, settings, topic, upkeep};
+    let may_be_renewed = || command.ext_fields.get(MAY_BE_RENEWED).is_some();
     match command.code {
         request::CONSUMER_SEND_MSG_BACK => {
             produce::send_back::take(core, &header(command)?, command.version, asker).await?;
@@ -357,13 +358,14 @@ async fn carry_out(
             let count = pop::notification::polling(core, &header(command)?).await?;
             Ok(success().with_ext("pollingNum", count as u64))
         }
-        request::ACK_MESSAGE => pop::ack::one(core, &header(command)?).await,
+        request::ACK_MESSAGE => pop::ack::one(core, &header(command)?, may_be_renewed()).await,
         request::BATCH_ACK_MESSAGE => {
             pop::ack::many(core, &body(command)?).await?;
             Ok(success())
         }
         request::CHANGE_MESSAGE_INVISIBLETIME => {
-            let changed = pop::invisible_time::change(core, &header(command)?).await?;
+            let changed =
+                pop::invisible_time::change(core, &header(command)?, may_be_renewed()).await?;
             Ok(pop::remoting::changed(&changed))
         }
         request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?).await,

@@ -109,6 +109,8 @@ pub struct Front {
     limit_per_address: Arc<AddressLimit>,
     /// Becomes true when this front end stops.
     stopping: watch::Sender<bool>,
+    /// Each pop and each release that is under way holds a receiver.
+    unfinished: watch::Sender<()>,
     /// True while clients should use another front end.
     shedding: watch::Sender<bool>,
 }
@@ -146,6 +148,7 @@ impl Front {
             #[cfg(not(madsim))]
             limit_per_address: AddressLimit::new(connections_per_address_max),
             stopping: watch::Sender::new(false),
+            unfinished: watch::Sender::new(()),
             shedding: watch::Sender::new(false),
         });
         tokio::spawn(forget_silent_clients(Arc::downgrade(&front)));
@@ -163,6 +166,15 @@ impl Front {
     /// Closes the connections of clients and refuses new ones, or serves them again.
     pub(crate) fn set_shedding(&self, sheds: bool) {
         self.shedding.send_if_modified(|known| std::mem::replace(known, sheds) != sheds);
+    }
+
+    /// Runs work for which a stop waits a moment, because messages would stay invisible without it.
+    fn finish_before_stop(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let unfinished = self.unfinished.subscribe();
+        tokio::spawn(async move {
+            work.await;
+            drop(unfinished);
+        });
     }
 
     /// Waits until this front end stops.

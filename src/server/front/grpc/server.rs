@@ -10,6 +10,7 @@ use std::sync::Arc;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use raftmq_net::keepalive;
 use raftmq_net::remoting::Shortcut;
 use raftmq_net::tls::Port;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -28,6 +29,10 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// How long it may take to give one.
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
+/// A connection ends when the client's machine is silent for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// How long a stopping server waits for pops that are under way, to release their messages.
+const RELEASE_MAX: Duration = Duration::from_secs(1);
 /// How long a stopping server waits for its calls to end.
 const DRAIN_MAX: Duration = Duration::from_secs(3);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -77,6 +82,10 @@ impl Server {
         self.front.stopping.send_replace(true);
         // The only error is the end of the runtime.
         let _ = (&mut self.serving).await;
+        self.front.change_due_leases();
+        // The pops that still wait for messages end with their connections.
+        let _ = timeout(RELEASE_MAX, self.front.unfinished.closed()).await;
+        self.front.gateway.connections().shutdown();
     }
 }
 
@@ -109,19 +118,12 @@ async fn serve<T>(
             Some(_) = connections.join_next() => {}
             (permit, accepted) = accepted => match accepted {
                 Ok((stream, peer)) => {
-                    let Some(place) = front.limit_per_address.take(peer.ip()) else { continue };
-                    let (front, tls) = (Arc::clone(&front), tls.clone());
+                    let served = serve_connection(stream, peer, Arc::clone(&front), tls.clone());
                     connections.spawn(async move {
-                        let mut shedding = front.shedding.subscribe();
-                        let ended = tokio::select! {
-                            biased;
-                            _ = shedding.wait_for(|sheds| *sheds) => Err("no leader is known".to_owned()),
-                            ended = converse(stream, peer, front, tls) => ended,
-                        };
-                        if let Err(reason) = ended {
+                        if let Err(reason) = served.await {
                             tracing::debug!(%peer, reason, "a gRPC connection has ended");
                         }
-                        drop((permit, place));
+                        drop(permit);
                     });
                 }
                 Err(error) => {
@@ -135,6 +137,24 @@ async fn serve<T>(
     drop(caller);
     // Connections that are still open after an optional port was given up go on.
     while connections.join_next().await.is_some() {}
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    peer: SocketAddr,
+    front: Arc<Front>,
+    tls: Port,
+) -> Result<(), String> {
+    let _place = front.limit_per_address.take(peer.ip()).ok_or("its address has too many")?;
+    keepalive::limit_silence(&stream, SILENCE_MAX);
+    let mut shedding = front.shedding.subscribe();
+    let ended = tokio::select! {
+        biased;
+        _ = shedding.wait_for(|sheds| *sheds) => Err("no leader is known".to_owned()),
+        ended = converse(stream, peer, Arc::clone(&front), tls) => ended,
+    };
+    front.renewals.connection_ended(peer, 2 * SILENCE_MAX);
+    ended
 }
 
 async fn converse(

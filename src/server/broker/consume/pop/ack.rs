@@ -76,8 +76,27 @@ impl NamedMessage<'_> {
     }
 }
 
+/// Makes `message` name its newest lease. False if it is not in flight.
+pub fn follow_renewals(core: &Core, message: &mut AckedBatch) -> bool {
+    let [distance] = message.distances[..] else { return false };
+    core.view.with_state(|state| {
+        let queue @ (group, topic, queue_id) = (&*message.group, &*message.topic, message.queue_id);
+        let first = state.popped().batch(group, topic, queue_id, message.id());
+        if first.is_some_and(|batch| batch.unacked().any(|it| it == distance)) {
+            return true;
+        }
+        let offset = message.start_offset + i64::from(distance);
+        let Some(id) = state.popped().renewed(queue, offset, message.pop_time_ms) else {
+            return false;
+        };
+        (message.pop_time_ms, message.start_offset) = (id.pop_time_ms, id.start_offset);
+        message.distances = vec![0];
+        true
+    })
+}
+
 /// Acknowledges one message. The answer says if that came too late to be sure of an effect.
-pub async fn one(core: &Core, asked: &AckHeader) -> Outcome {
+pub async fn one(core: &Core, asked: &AckHeader, may_be_renewed: bool) -> Outcome {
     check_level(core)?;
     let named = NamedMessage {
         group: &asked.consumer_group,
@@ -86,10 +105,13 @@ pub async fn one(core: &Core, asked: &AckHeader) -> Outcome {
         offset: asked.offset,
         extra_info: &asked.extra_info,
     };
-    acknowledge(core, vec![named.place(core).await?]).await?;
-    let is_late = ReceiptHandle::parse(&asked.extra_info).is_ok_and(|handle| {
-        handle.pop_time_ms.saturating_add(handle.invisible_ms) <= core.replica.now_ms()
-    });
+    let mut message = named.place(core).await?;
+    let is_leased = may_be_renewed && follow_renewals(core, &mut message);
+    acknowledge(core, vec![message]).await?;
+    let is_late = !is_leased
+        && ReceiptHandle::parse(&asked.extra_info).is_ok_and(|handle| {
+            handle.pop_time_ms.saturating_add(handle.invisible_ms) <= core.replica.now_ms()
+        });
     Ok(if is_late { success().with_ext(IS_LATE, true) } else { success() })
 }
 

@@ -3,13 +3,14 @@
 //! The message leaves the batch with which it was popped and becomes one of its own, so it gets a new receipt handle. A
 //! message that was popped in order stays in its batch.
 //!
-//! Invariant: of two receipt handles of a message, only the newer one counts.
+//! Invariant: of two receipt handles of a message, only the newer one counts. The exception is the first handle of a
+//! push consumer, which never learns of its front end's renewals.
 
 use raftmq_engine::state::{BatchId, ChangeInvisibleTime, Kind};
 use raftmq_net::remoting::header::ChangeInvisibleTimeHeader;
 use raftmq_protocol::code::response;
 
-use super::ack::NamedMessage;
+use super::ack::{NamedMessage, follow_renewals};
 use super::target::check_level;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
@@ -25,7 +26,11 @@ pub struct Changed {
 }
 
 /// Makes a message in flight visible again after `invisible_ms` from now.
-pub async fn change(core: &Core, asked: &ChangeInvisibleTimeHeader) -> Result<Changed, Failure> {
+pub async fn change(
+    core: &Core,
+    asked: &ChangeInvisibleTimeHeader,
+    may_be_renewed: bool,
+) -> Result<Changed, Failure> {
     check_level(core)?;
     if asked.invisible_ms < 0 {
         let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
@@ -33,7 +38,11 @@ pub async fn change(core: &Core, asked: &ChangeInvisibleTimeHeader) -> Result<Ch
     }
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let (offset, extra_info) = (asked.offset, &*asked.extra_info);
-    let message = NamedMessage { group, topic, queue_id, offset, extra_info }.place(core).await?;
+    let mut message =
+        NamedMessage { group, topic, queue_id, offset, extra_info }.place(core).await?;
+    if may_be_renewed {
+        follow_renewals(core, &mut message);
+    }
     let (id, now_ms, invisible_ms) = (message.id(), core.replica.now_ms(), asked.invisible_ms);
     // A later time than the last one, so that no two batches of the queue have the same name.
     let pop_time_ms = now_ms.max(id.pop_time_ms.saturating_add(1));

@@ -152,6 +152,11 @@ impl Handle {
         Ok(changed)
     }
 
+    /// For how long the message was made invisible.
+    pub fn invisible_ms(&self) -> i64 {
+        self.receipt.invisible_ms
+    }
+
     /// The broker that has the message.
     pub fn broker_name(&self) -> &str {
         &self.receipt.broker_name
@@ -187,11 +192,6 @@ impl Handle {
     pub fn extra_info(&self) -> String {
         self.receipt.to_string()
     }
-
-    /// When other consumers get the message, in milliseconds since the Unix epoch by the broker's clock.
-    pub fn visible_at_ms(&self) -> i64 {
-        self.receipt.pop_time_ms.saturating_add(self.receipt.invisible_ms)
-    }
 }
 
 impl fmt::Display for Handle {
@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(handle.to_string(), text);
         assert_eq!((handle.queue_id(), handle.offset(), handle.position()), (3, 101, 4096));
         assert_eq!(handle.topic("g", "T"), "%RETRY%g_T");
-        assert_eq!(handle.visible_at_ms(), 1_700_000_060_000);
+        assert_eq!(handle.invisible_ms(), 60_000);
         assert!(text.starts_with(&handle.extra_info()));
         let text = "7 1700000000000 60000 999 0 RaftNode00 0 7 4096 session-1";
         let handle = Handle::parse(text).unwrap();

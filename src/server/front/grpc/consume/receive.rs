@@ -20,6 +20,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
 use super::handle::{Handle, Popped};
+use super::renewal::{Holder, LEASE_MS};
 use crate::front::grpc::Front;
 use crate::front::grpc::access::OnBehalf;
 use crate::front::grpc::call::Call;
@@ -41,8 +42,6 @@ const EARLY_PAUSE: Duration = Duration::from_millis(100);
 /// The range of the invisible time that a consumer may choose.
 const INVISIBLE_MS_MIN: i64 = 10_000;
 const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
-/// The invisible time of messages that this front end keeps invisible by itself.
-const INVISIBLE_MS_RENEWED: i64 = 60_000;
 /// Stands for all queues of a broker.
 const ANY_QUEUE: i32 = -1;
 /// A group without an offset begins at the end of a queue.
@@ -84,7 +83,6 @@ struct Parcel {
 /// visible again.
 pub struct Messages {
     front: Arc<Front>,
-    client_id: String,
     checked: Option<Arc<CheckedReceive>>,
     status: Option<Status>,
     parcels: VecDeque<Parcel>,
@@ -115,7 +113,7 @@ impl Drop for Messages {
             return;
         };
         let handles = self.parcels.drain(..).map(|parcel| parcel.handle).collect();
-        tokio::spawn(release(Arc::clone(&self.front), checked, handles));
+        self.front.finish_before_stop(release(Arc::clone(&self.front), checked, handles));
     }
 }
 
@@ -124,7 +122,7 @@ impl Messages {
         let checked = self.checked.as_ref().expect("only a checked request gets messages");
         let delivery = Delivery {
             receipt_handle: Some(parcel.handle.to_string()),
-            invisible_ms: Some(checked.invisible_ms),
+            invisible_ms: Some(if checked.is_renewed { LEASE_MS } else { checked.invisible_ms }),
             earlier_attempts: parcel.earlier_attempts,
         };
         let record = parcel.parsed();
@@ -137,9 +135,6 @@ impl Messages {
                 message_id: &message::id_of(&record),
             };
             message.user_properties.insert(INPUT.to_owned(), name.to_string());
-        }
-        if checked.is_renewed {
-            self.front.renewals.add(&self.client_id, &checked.group, &checked.topic, parcel.handle);
         }
         message
     }
@@ -169,15 +164,17 @@ impl Front {
             Ok((checked, parcels)) => (Status::ok(), Some(checked), parcels),
             Err(status) => (status, None, VecDeque::new()),
         };
-        let client_id = call.client_id;
-        Messages {
-            front: self,
-            client_id,
-            checked,
-            status: Some(status),
-            parcels,
-            has_ended: false,
+        if let Some(checked) = checked.as_ref().filter(|it| it.is_renewed && !parcels.is_empty()) {
+            let holder = Arc::new(Holder {
+                client_id: call.client_id,
+                peer: call.peer,
+                group: checked.group.clone(),
+                topic: checked.topic.clone(),
+                is_in_order: checked.is_in_order || checked.lite_client.is_some(),
+            });
+            parcels.iter().for_each(|parcel| self.renewals.add(&holder, parcel.handle.clone()));
         }
+        Messages { front: self, checked, status: Some(status), parcels, has_ended: false }
     }
 
     async fn try_receive(
@@ -189,7 +186,7 @@ impl Front {
         // The pop goes on if the client gives up, so that its messages can be released.
         let (tell, mut popped) = oneshot::channel();
         let (front, asked) = (Arc::clone(self), Arc::clone(&checked));
-        tokio::spawn(async move {
+        self.finish_before_stop(async move {
             let outcome = front.pop(&asked).await;
             if let Err(Ok(parcels)) = tell.send(outcome) {
                 let handles = parcels.into_iter().map(|parcel: Parcel| parcel.handle).collect();
@@ -223,7 +220,7 @@ impl Front {
             return Err(Status::new(Code::BadRequest, "the message queue names no broker"));
         }
         let invisible_ms = match request.auto_renew {
-            true => INVISIBLE_MS_RENEWED,
+            true => LEASE_MS,
             false => request.invisible_duration.map_or(0, wire::Duration::to_ms),
         };
         if !(INVISIBLE_MS_MIN..=INVISIBLE_MS_MAX).contains(&invisible_ms) {
@@ -248,6 +245,12 @@ impl Front {
         let lite_client = match self.gateway.topic(&topic).await?.has_lite_topics() {
             true => Some(call.client_id()?.to_owned()),
             false => None,
+        };
+        let invisible_ms = match request.auto_renew {
+            true => self
+                .renewals
+                .first_lease_ms(settings.consume_message_orderly || lite_client.is_some()),
+            false => invisible_ms,
         };
         Ok(CheckedReceive {
             client: self.client_of(call),
@@ -281,7 +284,11 @@ impl Front {
                     }
                 }
                 // A broker that has too many waiting requests, or stops, answers early.
-                Ok(_) if Instant::now() + EARLY_PAUSE < checked.until => sleep(EARLY_PAUSE).await,
+                Ok(_)
+                    if Instant::now() + EARLY_PAUSE < checked.until && !*self.stopping.borrow() =>
+                {
+                    sleep(EARLY_PAUSE).await
+                }
                 Ok(_) => return Ok(VecDeque::new()),
                 // The time to wait is over while there is no leader or no connection. The client asks again.
                 Err(ClientError::Budget { last, .. }) if last.code().is_none() => {
@@ -394,13 +401,14 @@ fn parcels(checked: &CheckedReceive, answer: &Answer) -> Result<VecDeque<Parcel>
 
 /// Makes messages visible again that no client has.
 async fn release(front: Arc<Front>, checked: Arc<CheckedReceive>, handles: Vec<Handle>) {
-    for handle in handles {
-        let deadline = Instant::now() + POLL_MIN;
-        let changed =
-            front.set_invisible(&checked.group, &checked.topic, &handle, 0, deadline).await;
-        if let Err(status) = changed {
-            tracing::debug!(reason = status.message, "a message stays invisible for its time");
-        }
+    let (CheckedReceive { group, topic, .. }, deadline) = (&*checked, Instant::now() + POLL_MIN);
+    let released = handles.iter().map(async |handle| {
+        let newest = front.renewals.take(group, topic, &handle.to_string()).await?;
+        front.set_invisible(group, topic, &newest, 0, deadline).await
+    });
+    for status in futures_util::future::join_all(released).await.into_iter().filter_map(Result::err)
+    {
+        tracing::debug!(reason = status.message, "a message stays invisible for its time");
     }
 }
 

@@ -6,10 +6,11 @@
 use futures_util::stream::{self, StreamExt as _};
 use raftmq_client::{Answer, Ask, ClientError};
 use raftmq_protocol::code::{request, response};
-use raftmq_protocol::front_end::IS_LATE;
+use raftmq_protocol::front_end::{IS_LATE, MAY_BE_RENEWED};
 use tokio::time::Instant;
 
 use super::handle::Handle;
+use super::renewal::FIRST_LEASE_MS;
 use crate::front::grpc::Front;
 use crate::front::grpc::access::OnBehalf;
 use crate::front::grpc::call::Call;
@@ -89,7 +90,7 @@ impl Front {
         handle: &Handle,
         deadline: Instant,
     ) -> Result<Answer, Status> {
-        let ask = named(Ask::new(request::ACK_MESSAGE), group, topic, handle);
+        let ask = named(of_client(request::ACK_MESSAGE, handle), group, topic, handle);
         let answer = self.gateway.ask_leader(topic, handle.broker_name(), deadline, &ask).await;
         answer.map_err(refusal)
     }
@@ -122,7 +123,8 @@ impl Front {
             return Err(Status::new(Code::IllegalInvisibleTime, text));
         }
         let handle = self.renewals.take(&group, &topic, &request.receipt_handle).await?;
-        self.set_invisible(&group, &topic, &handle, invisible_ms, call.deadline).await
+        let ask = of_client(request::CHANGE_MESSAGE_INVISIBLETIME, &handle);
+        self.change(ask, (&group, &topic), &handle, invisible_ms, call.deadline).await
     }
 
     /// Makes a message invisible for a time from now on. Returns its new handle.
@@ -134,8 +136,19 @@ impl Front {
         invisible_ms: i64,
         deadline: Instant,
     ) -> Result<Handle, Status> {
-        let ask = named(Ask::new(request::CHANGE_MESSAGE_INVISIBLETIME), group, topic, handle)
-            .with("invisibleTime", invisible_ms);
+        let ask = Ask::new(request::CHANGE_MESSAGE_INVISIBLETIME);
+        self.change(ask, (group, topic), handle, invisible_ms, deadline).await
+    }
+
+    async fn change(
+        &self,
+        ask: Ask,
+        (group, topic): (&str, &str),
+        handle: &Handle,
+        invisible_ms: i64,
+        deadline: Instant,
+    ) -> Result<Handle, Status> {
+        let ask = named(ask, group, topic, handle).with("invisibleTime", invisible_ms);
         let answer = self.gateway.ask_leader(topic, handle.broker_name(), deadline, &ask).await;
         handle.changed(&answer.map_err(refusal)?)
     }
@@ -183,6 +196,12 @@ impl Front {
         sent.map_err(refusal)?;
         self.end(group, topic, handle, deadline).await.map(drop)
     }
+}
+
+/// A request for a client, which may have received the message from another front end.
+fn of_client(code: i32, handle: &Handle) -> Ask {
+    Ask::new(code)
+        .with_some(MAY_BE_RENEWED, (handle.invisible_ms() == FIRST_LEASE_MS).then_some(true))
 }
 
 /// Names a received message in a request.
