@@ -105,7 +105,17 @@ fn packages_have_what_builds_the_program_and_nothing_else() {
         ("raftmq-log", &["LICENSE", "src"]),
         (
             "raftmq-net",
-            &["LICENSE", "lib.rs", "remoting", "spare_port.rs", "tls", "tls_settings.rs"],
+            &[
+                "LICENSE",
+                "balancers.rs",
+                "keepalive.rs",
+                "lib.rs",
+                "proxy_header.rs",
+                "remoting",
+                "spare_port.rs",
+                "tls",
+                "tls_settings.rs",
+            ],
         ),
     ];
     for (package, expected) in cases {

@@ -8,7 +8,10 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
+pub mod balancers;
 pub mod keepalive;
+#[cfg(not(madsim))]
+mod proxy_header;
 pub mod remoting;
 pub mod spare_port;
 #[cfg(not(madsim))]

@@ -469,9 +469,11 @@ async fn connect(shared: Weak<Shared>, slot: Arc<Slot>) {
     drop(strong);
     let connecting = socket::connect(&slot.addr, tls.as_ref());
     let opened = match tokio::time::timeout(options.connect_timeout, connecting).await {
-        Ok(Ok(stream)) => Connection::new(id, tls::socket(&stream), OUTBOUND_BYTES_MAX, backlog)
-            .map(|connection| (stream, connection))
-            .map_err(|error| error.to_string()),
+        Ok(Ok(stream)) => {
+            Connection::new(id, tls::socket(&stream), None, OUTBOUND_BYTES_MAX, backlog)
+                .map(|connection| (stream, connection))
+                .map_err(|error| error.to_string())
+        }
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err(format!("no connection within {:?}", options.connect_timeout)),
     };

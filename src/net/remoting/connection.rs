@@ -134,13 +134,14 @@ impl Connection {
     pub(super) fn new(
         id: u64,
         stream: &TcpStream,
+        client: Option<SocketAddr>,
         outbound_bytes_max: usize,
         backlog: Arc<Backlog>,
     ) -> std::io::Result<Arc<Self>> {
         let canonical = raftmq_protocol::record::canonical_host;
         Ok(Arc::new(Self {
             id,
-            peer_addr: canonical(stream.peer_addr()?),
+            peer_addr: canonical(client.map_or_else(|| stream.peer_addr(), Ok)?),
             local_addr: canonical(stream.local_addr()?),
             outbound: Outbound::new(outbound_bytes_max, backlog),
             pending: PendingTable::default(),
@@ -166,7 +167,7 @@ impl Connection {
         self.id
     }
 
-    /// The peer's address. An IPv4-mapped address is given as IPv4.
+    /// The peer's address, or the client's that a balancer has named. An IPv4-mapped address is given as IPv4.
     pub fn peer_addr(&self) -> SocketAddr {
         self.peer_addr
     }

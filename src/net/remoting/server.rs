@@ -25,6 +25,7 @@ use super::limits::{
 };
 use super::shortcut::Shortcut;
 use super::socket;
+use crate::balancers::Balancers;
 use crate::tls::{Port, Stream};
 
 /// The limits of a server.
@@ -73,6 +74,9 @@ pub(super) struct Shared {
     tls: Option<Port>,
     handler: Arc<dyn RequestHandler>,
     connections: Mutex<BTreeMap<u64, Arc<Connection>>>,
+    balancers: Mutex<Balancers>,
+    /// Connections of balancers whose header is being read.
+    opening: AtomicUsize,
     admission: Arc<Admission>,
     limit_per_address: Arc<AddressLimit>,
     backlog: Arc<Backlog>,
@@ -134,6 +138,8 @@ impl RemotingServer {
             limit_per_address: AddressLimit::new(security.connections_per_address_max),
             handler,
             connections: Mutex::default(),
+            balancers: Mutex::default(),
+            opening: AtomicUsize::new(0),
             admission: Arc::default(),
             last_id: Mutex::default(),
             is_stopping: watch::Sender::new(false),
@@ -153,6 +159,12 @@ impl RemotingServer {
         wanted: impl Future<Output = T> + Send + 'static,
     ) {
         self.shared.spawn_accepting(listener, wanted);
+    }
+
+    /// From now on these balancers may name the clients of their connections.
+    #[doc(hidden)]
+    pub fn trust(&self, balancers: Balancers) {
+        *self.shared.balancers.lock() = balancers;
     }
 
     /// The address on which the server listens.
@@ -289,7 +301,7 @@ async fn accept<T>(listener: TcpListener, wanted: impl Future<Output = T>, share
             () = &mut stop => break None,
             wanted_by = &mut wanted => break Some(wanted_by),
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => serve(stream, &shared),
+                Ok((stream, peer)) => identify(stream, peer, &shared),
                 Err(error) => {
                     shared.admission.cannot_accept(&error);
                     tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -303,21 +315,37 @@ async fn accept<T>(listener: TcpListener, wanted: impl Future<Output = T>, share
     shared.ended.notify_one();
 }
 
-fn serve(stream: TcpStream, shared: &Arc<Shared>) {
+/// Serves a connection as soon as its client is known.
+fn identify(stream: TcpStream, peer: SocketAddr, shared: &Arc<Shared>) {
+    let balancers = shared.balancers.lock().clone();
+    if !balancers.contains(peer.ip()) {
+        return serve(stream, peer, shared);
+    }
+    let connections = shared.connections.lock().len() + shared.opening.load(Ordering::SeqCst);
+    let admitted = shared.admission.admit(stream, connections, shared.options.connections_max);
+    let (Some(mut stream), shared) = (admitted, Arc::clone(shared)) else { return };
+    shared.opening.fetch_add(1, Ordering::SeqCst);
+    tokio::spawn(async move {
+        match balancers.client_of(&mut stream).await {
+            Ok(client) => serve(stream, client, &shared),
+            Err(error) => tracing::debug!(%peer, %error, "a PROXY header cannot be read"),
+        }
+        shared.opening.fetch_sub(1, Ordering::SeqCst);
+    });
+}
+
+fn serve(stream: TcpStream, client: SocketAddr, shared: &Arc<Shared>) {
     let mut last_id = shared.last_id.lock();
     let connections = shared.connections.lock().len();
     let connections_max = shared.options.connections_max;
     let Some(stream) = shared.admission.admit(stream, connections, connections_max) else { return };
-    let permit = match stream.peer_addr() {
-        Ok(peer) => shared.limit_per_address.take(peer.ip()),
-        Err(_) => None,
-    };
+    let permit = shared.limit_per_address.take(client.ip());
     let Some(permit) = permit else { return socket::reset(stream.into()) };
     *last_id += 1;
     let id = *last_id;
     let opened = socket::prepare(&stream).and_then(|()| {
         let backlog = Arc::clone(&shared.backlog);
-        Connection::new(id, &stream, shared.options.outbound_bytes_max, backlog)
+        Connection::new(id, &stream, Some(client), shared.options.outbound_bytes_max, backlog)
     });
     let connection = match opened {
         Ok(connection) => connection,

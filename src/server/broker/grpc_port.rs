@@ -11,7 +11,7 @@ use raftmq_net::spare_port::{self, Calls};
 use tokio::net::TcpListener;
 
 use super::error::BrokerError;
-use crate::config::{BrokerConfig, CertificateFiles};
+use crate::config::{BrokerConfig, BrokerSettings, CertificateFiles};
 use crate::front::grpc::{self, Options, Security, Server, Signatures};
 
 /// RocketMQ's port for these clients.
@@ -21,7 +21,12 @@ const PORT_DEFAULT: u16 = 8081;
 ///
 /// # Errors
 /// When a configured port or certificate cannot be used.
-pub(super) async fn open(config: &BrokerConfig) -> Result<Option<Server>, BrokerError> {
+pub(super) async fn open(settings: &BrokerSettings) -> Result<Option<Server>, BrokerError> {
+    let balancers = &settings.extras.added.proxy_protocol_addresses;
+    Ok(listen(&settings.config).await?.inspect(|server| server.trust(balancers.clone())))
+}
+
+async fn listen(config: &BrokerConfig) -> Result<Option<Server>, BrokerError> {
     match config.grpc_server_port {
         Some(0) => Ok(None),
         Some(port) => configured(config, port).await.map(Some).map_err(|source| {

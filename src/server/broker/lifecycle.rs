@@ -183,7 +183,7 @@ impl Broker {
         let exporter = Exporter::start(config).await?;
         // It needs only the other brokers, so its clients need not wait for this one.
         #[cfg(not(madsim))]
-        let grpc = grpc_port::open(config).await?;
+        let grpc = grpc_port::open(&settings).await?;
         open::check_root(host, config)?;
         let secured = Secured::as_configured(config)?;
         let mut options = config.replica_options(listen);
@@ -223,6 +223,7 @@ impl Broker {
 
         let handler = Arc::new(LateHandler { dispatcher: OnceLock::new() });
         let server = bind(&config, secured.clients, handler.clone()).await?;
+        server.trust(extras.added.proxy_protocol_addresses.clone());
         let address = resolved(&config, server.local_addr().port()).await?;
         let told_address = told_address(&config, address);
 

@@ -7,6 +7,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use raftmq_net::balancers::Balancers;
 use raftmq_protocol::credentials::{Credentials, Secret};
 
 /// A type of configuration values.
@@ -93,6 +94,15 @@ impl Setting for PathBuf {
 impl Setting for IpAddr {
     fn parse(text: &str) -> Result<Self, String> {
         text.parse().map_err(|_| "an IP address to listen on, 0.0.0.0 for all".to_owned())
+    }
+    fn render(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Setting for Balancers {
+    fn parse(text: &str) -> Result<Self, String> {
+        text.parse()
     }
     fn render(&self) -> String {
         self.to_string()

@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 
 use raftmq_encryption::Cipher;
+use raftmq_net::balancers::Balancers;
 use raftmq_protocol::credentials::Secret;
 
 use super::ignored::COSTLY_KEYS;
@@ -20,6 +21,13 @@ settings! {
     /// The keys of a broker that [`BrokerConfig`] has no field for.
     #[non_exhaustive]
     AddedConfig;
+
+    "Behind a load balancer" => {
+        proxy_protocol_addresses: Balancers = "proxyProtocolAddresses", "", "", Any,
+            "IP addresses or networks of balancers, with semicolons between. Their connections to \
+             the ports for remoting, gRPC, MQTT and AMQP may begin with a PROXY header of version \
+             1 or 2. Every program there can then claim any client address.";
+    }
 
     "Clients with an old route" => {
         drain_timeout_ms: u64 = "drainTimeoutMs", "35000", "ms", Between(0, 3_600_000),

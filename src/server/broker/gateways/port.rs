@@ -103,13 +103,14 @@ async fn accept(core: Arc<Core>, gateway: Gateway, listener: TcpListener, tls: O
             Arc::strong_count(&open) - 1,
             core.config.server_connections_max,
         );
-        let Some((stream, place)) = admitted.zip(limit.take(peer.ip())) else { continue };
+        let Some(stream) = admitted else { continue };
+        let limit = Arc::clone(&limit);
         let (core, tls, counted) = (Arc::clone(&core), tls.clone(), Arc::clone(&open));
         tokio::spawn(async move {
-            if let Err(error) = converse(&core, gateway, (stream, peer), tls).await {
+            if let Err(error) = converse(&core, gateway, stream, &limit, tls).await {
                 tracing::debug!(gateway = gateway.name(), %peer, %error, "a connection has ended");
             }
-            drop((place, counted));
+            drop(counted);
         });
     }
 }
@@ -163,9 +164,12 @@ impl<T: AsyncWrite + Unpin + Send> Outlet for Bare<T> {
 async fn converse(
     core: &Arc<Core>,
     gateway: Gateway,
-    (stream, peer): (TcpStream, SocketAddr),
+    mut stream: TcpStream,
+    limit: &Arc<AddressLimit>,
     tls: Option<Port>,
 ) -> io::Result<()> {
+    let peer = core.extras.added.proxy_protocol_addresses.client_of(&mut stream).await?;
+    let _place = limit.take(peer.ip()).ok_or(io::ErrorKind::QuotaExceeded)?;
     stream.set_nodelay(true)?;
     // On the heap, because a connection should not keep room for its handshakes.
     let opening = Box::pin(timeout(HANDSHAKE_MAX, async {

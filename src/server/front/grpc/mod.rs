@@ -107,6 +107,8 @@ pub struct Front {
     consents: access::Consents,
     #[cfg(not(madsim))]
     limit_per_address: Arc<AddressLimit>,
+    #[cfg(not(madsim))]
+    balancers: parking_lot::Mutex<raftmq_net::balancers::Balancers>,
     /// Becomes true when this front end stops.
     stopping: watch::Sender<bool>,
     /// Each pop and each release that is under way holds a receiver.
@@ -147,6 +149,8 @@ impl Front {
             consents: access::Consents::default(),
             #[cfg(not(madsim))]
             limit_per_address: AddressLimit::new(connections_per_address_max),
+            #[cfg(not(madsim))]
+            balancers: parking_lot::Mutex::default(),
             stopping: watch::Sender::new(false),
             unfinished: watch::Sender::new(()),
             shedding: watch::Sender::new(false),

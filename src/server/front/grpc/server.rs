@@ -10,6 +10,7 @@ use std::sync::Arc;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use raftmq_net::balancers::Balancers;
 use raftmq_net::keepalive;
 use raftmq_net::remoting::Shortcut;
 use raftmq_net::tls::Port;
@@ -31,6 +32,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// A connection ends when the client's machine is silent for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// The same for a balancer's machine, which is near, and whose clients are back at once.
+const BALANCER_SILENCE_MAX: Duration = Duration::from_secs(2);
 /// How long a stopping server waits for pops that are under way, to release their messages.
 const RELEASE_MAX: Duration = Duration::from_secs(1);
 /// How long a stopping server waits for its calls to end.
@@ -65,6 +68,11 @@ impl Server {
     /// The address of the port.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// From now on these balancers may name the clients of their connections.
+    pub(crate) fn trust(&self, balancers: Balancers) {
+        *self.front.balancers.lock() = balancers;
     }
 
     /// The front end behind the port.
@@ -140,20 +148,23 @@ async fn serve<T>(
 }
 
 async fn serve_connection(
-    stream: TcpStream,
-    peer: SocketAddr,
+    mut stream: TcpStream,
+    from: SocketAddr,
     front: Arc<Front>,
     tls: Port,
 ) -> Result<(), String> {
+    let balancers = front.balancers.lock().clone();
+    let peer = balancers.client_of(&mut stream).await.map_err(|error| error.to_string())?;
+    let silence_max = if peer == from { SILENCE_MAX } else { BALANCER_SILENCE_MAX };
     let _place = front.limit_per_address.take(peer.ip()).ok_or("its address has too many")?;
-    keepalive::limit_silence(&stream, SILENCE_MAX);
+    keepalive::limit_silence(&stream, silence_max);
     let mut shedding = front.shedding.subscribe();
     let ended = tokio::select! {
         biased;
         _ = shedding.wait_for(|sheds| *sheds) => Err("no leader is known".to_owned()),
         ended = converse(stream, peer, Arc::clone(&front), tls) => ended,
     };
-    front.renewals.connection_ended(peer, 2 * SILENCE_MAX);
+    front.renewals.connection_ended(peer, 2 * silence_max);
     ended
 }
 

@@ -1,0 +1,121 @@
+//! The load balancers that may name a connection's client, in a header of the PROXY protocol.
+//!
+//! The header is optional, because members and tools often run on the balancers' machines.
+//!
+//! Invariant: no header is read from an address that is not listed.
+
+use std::net::{IpAddr, SocketAddr};
+use std::str::FromStr;
+use std::sync::Arc;
+use std::{fmt, io};
+
+use ipnet::IpNet;
+use tokio::net::TcpStream;
+
+/// Addresses and networks, written with semicolons between. Cheap to clone.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Balancers(Arc<[IpNet]>);
+
+impl Balancers {
+    /// Whether a connection from this address may begin with a header.
+    pub fn contains(&self, address: IpAddr) -> bool {
+        self.0.iter().any(|network| network.contains(&address.to_canonical()))
+    }
+
+    /// The client of a new connection. Takes the header off the stream, and nothing else.
+    ///
+    /// # Errors
+    /// When a header is malformed, or is not completed in time.
+    pub async fn client_of(&self, stream: &mut TcpStream) -> io::Result<SocketAddr> {
+        let peer = stream.peer_addr()?;
+        // The simulated network cannot look at bytes without taking them.
+        #[cfg(not(madsim))]
+        if self.contains(peer.ip()) {
+            // On the heap, because a connection should not keep room for it.
+            return Ok(Box::pin(crate::proxy_header::read(stream)).await?.unwrap_or(peer));
+        }
+        Ok(peer)
+    }
+}
+
+impl FromStr for Balancers {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Balancers, String> {
+        let parts = text.split([';', ',']).map(str::trim).filter(|part| !part.is_empty());
+        let network = |part: &str| {
+            let network = part.parse().or_else(|_| part.parse::<IpAddr>().map(IpNet::from));
+            network.map_err(|_| "IP addresses or networks: 10.0.0.1;10.0.1.0/24".to_owned())
+        };
+        parts.map(network).collect::<Result<_, _>>().map(Balancers)
+    }
+}
+
+impl fmt::Display for Balancers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&Vec::from_iter(self.0.iter().map(IpNet::to_string)).join(";"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    const V1: &[u8] = b"PROXY TCP4 192.0.2.7 192.0.2.1 4711 10911\r\n";
+    const V2: &[u8] =
+        b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xc0\0\x02\x07\xc0\0\x02\x01\x12\x67\x2a\x9f";
+
+    /// The client's address, and the bytes that are left for its protocol. They arrive one by one.
+    async fn seen(listed: &str, sent: &[u8]) -> io::Result<(String, Vec<u8>)> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let (mut near, sent) = (TcpStream::connect(listener.local_addr()?).await?, sent.to_vec());
+        tokio::spawn(async move {
+            for byte in sent {
+                drop(near.write_u8(byte).await);
+                tokio::task::yield_now().await;
+            }
+        });
+        let (mut far, mut rest) = (listener.accept().await?.0, Vec::new());
+        let client = listed.parse::<Balancers>().unwrap().client_of(&mut far).await?;
+        far.read_to_end(&mut rest).await?;
+        Ok((client.ip().to_string(), rest))
+    }
+
+    #[tokio::test]
+    async fn only_a_listed_address_may_name_a_client() {
+        for header in [V1, V2] {
+            let sent = [header, b"rest"].concat();
+            assert_eq!(
+                seen("::1; 127.0.0.0/8", &sent).await.unwrap(),
+                ("192.0.2.7".into(), b"rest".into())
+            );
+            assert_eq!(seen("127.0.0.2", &sent).await.unwrap(), ("127.0.0.1".into(), sent));
+        }
+        assert!("balancer.example".parse::<Balancers>().is_err());
+    }
+
+    #[tokio::test]
+    async fn a_listed_address_need_not_name_one() {
+        for own in [&b"PRI * HTTP/2.0"[..], b"AMQP", b"\0\0\0\x08", b""] {
+            assert_eq!(seen("127.0.0.1", own).await.unwrap(), ("127.0.0.1".into(), own.into()));
+        }
+        for health_check in [&b"PROXY UNKNOWN\r\n"[..], &[&V2[..12], b"\x20", &V2[13..]].concat()] {
+            assert_eq!(
+                seen("127.0.0.1", health_check).await.unwrap(),
+                ("127.0.0.1".into(), Vec::new())
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_bad_header_ends_the_connection() {
+        for bad in
+            [&V1[..20], &V2[..20], b"PROXY TCP4 x\r\n", &b"PROXY ".repeat(100), &b"\r\n".repeat(9)]
+        {
+            assert!(seen("127.0.0.1", bad).await.is_err(), "{bad:?}");
+        }
+    }
+}
