@@ -216,7 +216,7 @@ impl Admin {
 
     /// A topic's route.
     pub async fn route(&self, topic: &str) -> Result<TopicRouteData, ClientError> {
-        self.client.shared.routes.fetch(topic).await
+        self.client.shared.routes.fetch(topic, false).await
     }
 
     /// The offsets of a topic's queues on one broker.

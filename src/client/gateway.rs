@@ -75,8 +75,10 @@ impl Gateway {
     ) -> Result<Gateway, ClientError> {
         let options = ClientOptions::new(&name_servers.join(";")).with_instance_name(instance);
         let security = ClientSecurity::default().with_credentials(credentials).with_tls(tls);
+        let client = Client::start_secured(options, security).await?;
+        client.shared.routes.is_application.store(false, std::sync::atomic::Ordering::Relaxed);
         Ok(Gateway {
-            client: Client::start_secured(options, security).await?,
+            client,
             selector: Arc::default(),
             topics: Arc::default(),
             groups: Arc::default(),

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
@@ -14,6 +14,7 @@ use raftmq_protocol::alias;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::exactly_once::InputName;
 use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::group_address::FOR_APPLICATION;
 use raftmq_protocol::liveness::IS_CUT_OFF;
 use raftmq_protocol::names::AUTO_CREATE_TOPIC;
 use raftmq_protocol::queue::MessageQueue;
@@ -116,6 +117,8 @@ pub(super) struct Routes {
     name_servers: Vec<String>,
     /// The NameServer that answered last.
     current: AtomicUsize,
+    /// False in a front end, which reaches the members of a group without its balancer.
+    pub(super) is_application: AtomicBool,
     table: Mutex<HashMap<String, Arc<TopicRoute>>>,
     /// The name of the group that this process is a member of, and the address of its leader. Locked after `table`.
     own_leader: Mutex<Option<(String, String)>>,
@@ -131,6 +134,7 @@ impl Routes {
             remote,
             name_servers,
             current: AtomicUsize::new(0),
+            is_application: AtomicBool::new(true),
             table: Mutex::new(HashMap::new()),
             own_leader: Mutex::default(),
             looking_up: tokio::sync::Mutex::new(()),
@@ -177,11 +181,16 @@ impl Routes {
         }
     }
 
-    /// The present route from the NameServer, without any cache.
-    pub(super) async fn fetch(&self, topic: &str) -> Result<TopicRouteData, ClientError> {
+    /// The present route from the NameServer, without any cache. Tools get the members' own addresses in any case.
+    pub(super) async fn fetch(
+        &self,
+        topic: &str,
+        is_application: bool,
+    ) -> Result<TopicRouteData, ClientError> {
         let ask = Ask::new(request::GET_ROUTEINFO_BY_TOPIC)
             .with("topic", topic)
             .with("acceptStandardJsonOnly", true)
+            .with_some(FOR_APPLICATION, is_application.then_some(true))
             // This client finds a new leader by itself.
             .with(alias::WITHOUT, true);
         let answer = self.ask_name_server(&ask).await?;
@@ -281,9 +290,10 @@ impl Routes {
         if let Some(route) = self.newer_than(topic, seen) {
             return Ok(route);
         }
-        let (data, provisional) = match self.fetch(topic).await {
+        let is_application = self.is_application.load(Ordering::Relaxed);
+        let (data, provisional) = match self.fetch(topic, is_application).await {
             Err(error @ (ClientError::NoRoute(_) | ClientError::NotReady(_))) if may_create => {
-                (self.fetch(AUTO_CREATE_TOPIC).await.map_err(|_| error)?, true)
+                (self.fetch(AUTO_CREATE_TOPIC, is_application).await.map_err(|_| error)?, true)
             }
             fetched => (fetched?, false),
         };

@@ -184,6 +184,11 @@ pub mod request {
         /// connection, and `action` is `open` (with `gateway` and `client`), `write`, `read` or `close`. The bodies
         /// are the connection's bytes.
         RELAY_CONNECTION = 9040,
+        /// raftmq's own: a member behind a balancer tells another one that the clients of `consumerGroup` have changed.
+        NOTE_CONSUMERS_CHANGED = 9041,
+        /// raftmq's own: a follower behind a balancer has its leader store the groups and subscriptions of the
+        /// heartbeat in the body.
+        STORE_SUBSCRIPTIONS = 9042,
         POP_MESSAGE = 200_050,
         ACK_MESSAGE = 200_051,
         PEEK_MESSAGE = 200_052,

@@ -27,6 +27,7 @@ pub mod filter;
 pub mod front_end;
 pub mod gateway;
 pub mod group;
+pub mod group_address;
 pub mod heartbeat;
 pub mod history;
 pub mod json_limits;

@@ -86,7 +86,9 @@ pub fn check(command: &RemotingCommand) -> Result<(), OverLimit> {
         request::UPDATE_BROKER_CONFIG
         | request::UPDATE_NAMESRV_CONFIG
         | request::UPDATE_CONTROLLER_CONFIG => (SETTINGS_BYTES_MAX, false),
-        request::HEART_BEAT | request::TELL_FRONT_END_CLIENTS => (HEARTBEAT_BYTES_MAX, true),
+        request::HEART_BEAT | request::STORE_SUBSCRIPTIONS | request::TELL_FRONT_END_CLIENTS => {
+            (HEARTBEAT_BYTES_MAX, true)
+        }
         _ => (BODY_BYTES_MAX, true),
     };
     let bytes = command.body.len();

@@ -294,6 +294,8 @@ impl<'a> Gatherer<'a> {
             | request::CHECK_ACCESS
             | request::NOTE_CHANGE
             | request::RELAY_CONNECTION
+            | request::NOTE_CONSUMERS_CHANGED
+            | request::STORE_SUBSCRIPTIONS
             | request::TELL_FRONT_END_CLIENTS => UPDATE,
             _ => return false,
         };

@@ -11,13 +11,14 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::route::BrokerData;
 
 use super::answer::{Failure, Outcome, success_with};
-use super::consume::assignment::route_of;
+use super::consume::assignment::stock_route_of;
 use super::core::Core;
 
 /// The followers that get an alias. A follower that is cut off would only hold sends up.
 pub fn addresses(core: &Core) -> Vec<String> {
     let status = core.status.borrow();
-    let has_aliases = status.serving && core.extras.added.route_alias_enable;
+    let has_aliases =
+        status.serving && core.extras.added.route_alias_enable && core.group_address().is_none();
     let reached = status.peers.iter().filter(|peer| has_aliases && peer.connected);
     reached.filter_map(|peer| peer.client_addr.clone()).collect()
 }
@@ -52,7 +53,7 @@ async fn is_repetition(core: &Core, command: &RemotingCommand) -> bool {
         && command.ext_fields.get(alias::WITHOUT).is_none()
         && core.leader_elsewhere().is_some();
     let Some(topic) = command.ext_fields.get("topic").filter(|_| may_be) else { return false };
-    let Some(route) = route_of(core, topic).await else { return false };
+    let Some(route) = stock_route_of(core, topic).await else { return false };
     let master_of = |name: &str| {
         route.broker_datas.iter().find(|it| it.broker_name == name).and_then(BrokerData::master)
     };

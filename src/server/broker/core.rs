@@ -152,6 +152,17 @@ impl Core {
         self.replica.leader_client_addr()
     }
 
+    /// The address of the group's balancer, if it has one.
+    pub fn group_address(&self) -> Option<&str> {
+        self.extras.added.group_address.0.as_deref()
+    }
+
+    /// Whether a consumer may be connected to one member only. Otherwise it sends heartbeats to all. This does not go
+    /// by `groupAddressOnly`, of which the leader may have another value.
+    pub fn has_own_consumers(&self) -> bool {
+        self.group_address().is_some()
+    }
+
     /// The group's members, as far as this member knows.
     pub fn members(&self) -> Arc<raft_log::Membership> {
         Arc::clone(&self.replica.members().borrow())

@@ -94,6 +94,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         (request::UPDATE_CONSUMER_OFFSET, _) => consume::offsets::commit(core, request),
         (request::HEART_BEAT, _) => clients::heartbeat::heartbeat(core, request, &admitted.caller),
         (request::TELL_FRONT_END_CLIENTS, _) => clients::heartbeat::front_end(core, request),
+        (request::STORE_SUBSCRIPTIONS, _) => clients::heartbeat::of_follower(core, request),
         (request::RELAY_CONNECTION, _) => gateways::relay::handle(core, request),
         (_, Some(duty)) => spawn(core, request, duty, admitted.asker(core, code)),
         (_, None) => {
@@ -192,6 +193,7 @@ impl Duty {
             request::UNREGISTER_CLIENT
             | request::CHECK_CLIENT_CONFIG
             | request::GET_CONSUMER_LIST_BY_GROUP
+            | request::NOTE_CONSUMERS_CHANGED
             | request::GET_CONSUMER_CONNECTION_LIST
             | request::GET_PRODUCER_CONNECTION_LIST
             | request::GET_ALL_PRODUCER_INFO
@@ -410,6 +412,10 @@ async fn carry_out(
             consume::filter::check_client(&core.config, &body(command)?)
         }
         request::GET_CONSUMER_LIST_BY_GROUP => clients::ids::list(core, command).await,
+        request::NOTE_CONSUMERS_CHANGED => {
+            core.clients.tell_group(&header::<ConsumerGroupHeader>(command)?.consumer_group);
+            Ok(success())
+        }
         request::GET_CONSUMER_CONNECTION_LIST => {
             let ConsumerGroupHeader { consumer_group } = header(command)?;
             clients::heartbeat::consumers(core, &consumer_group)

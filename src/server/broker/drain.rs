@@ -6,7 +6,8 @@
 //! Invariant: a drain ends after `drainTimeoutMs` at the latest, and as soon as it is of no use: without such clients,
 //! or without another member that leads.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
@@ -24,17 +25,17 @@ const LEADER_PATIENCE: Duration = Duration::from_secs(3);
 /// The connections of clients that have found this member in a route, and whether it drains them.
 #[derive(Default)]
 pub struct Drain {
-    connections: Mutex<BTreeSet<u64>>,
+    connections: Mutex<BTreeMap<u64, Arc<Connection>>>,
     has_begun: AtomicBool,
 }
 
 impl Drain {
     /// Notes a request that has arrived. With aliases, a producer that has only sent heartbeats may send here next.
-    pub fn note(&self, command: &RemotingCommand, connection: &Connection, has_aliases: bool) {
+    pub fn note(&self, command: &RemotingCommand, connection: &Arc<Connection>, has_aliases: bool) {
         let counts =
             goes_by_route(command.code) || has_aliases && command.code == request::HEART_BEAT;
         if counts && connection.note_first() && !forward::is_forwarded(command) {
-            self.connections.lock().insert(connection.id());
+            self.connections.lock().insert(connection.id(), Arc::clone(connection));
         }
     }
 
@@ -63,10 +64,10 @@ fn goes_by_route(code: i32) -> bool {
     )
 }
 
-/// The number of connections that keep this member from stopping. A front end finds the leader by itself.
-fn connections(core: &Core) -> usize {
-    let ids = core.drain.connections.lock().clone();
-    ids.into_iter().filter(|id| !core.front_ends.has(*id)).count()
+/// The connections that keep this member from stopping. A front end finds the leader by itself.
+pub(super) fn connections(core: &Core) -> Vec<Arc<Connection>> {
+    let all = core.drain.connections.lock().clone();
+    all.into_values().filter(|connection| !core.front_ends.has(connection.id())).collect()
 }
 
 /// Returns when this member, which has left the routes, may stop.
@@ -77,7 +78,7 @@ pub(super) async fn wait(core: &Core) {
         if core.leader_elsewhere().is_some() {
             led_at = Instant::now();
         }
-        let connections = connections(core);
+        let connections = connections(core).len();
         if connections == 0 || core.serving() || led_at.elapsed() >= LEADER_PATIENCE {
             return;
         }

@@ -10,6 +10,7 @@ use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::core::Core;
+use super::drain;
 use crate::front::grpc::Front;
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
@@ -18,17 +19,29 @@ const FORMER_LEADER_SILENCE_MAX: Duration = Duration::from_millis(700);
 /// A member is cut off after so many election timeouts without a leader, and no sooner than `CUT_OFF_AFTER_MIN`.
 const CUT_OFF_AFTER_ELECTIONS: u32 = 3;
 const CUT_OFF_AFTER_MIN: Duration = Duration::from_secs(3);
+/// Some balancers leave the connections of a member that is not ready. After this time the member closes them itself.
+const BALANCER_NOTICES_WITHIN: Duration = Duration::from_secs(2);
 
 /// Whether this member is of use to clients.
 #[derive(Default)]
 pub struct Failover {
     is_cut_off: AtomicBool,
+    /// A leader is known, or was known until an election began a moment ago.
+    expects_leader: AtomicBool,
 }
 
 impl Core {
     /// Whether clients should go to another member.
     pub fn sheds_clients(&self) -> bool {
         self.failover.is_cut_off.load(Ordering::Relaxed)
+            || self.drain.has_begun() && self.group_address().is_some()
+    }
+
+    /// Whether a balancer should keep its connections to this member although no leader serves. Requests wait here for
+    /// the end of an election.
+    #[cfg(not(madsim))]
+    pub fn sits_out_election(&self) -> bool {
+        self.group_address().is_some() && self.failover.expects_leader.load(Ordering::Relaxed)
     }
 
     /// The client address of the leader, which may be this member.
@@ -44,7 +57,7 @@ pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
     let cut_off_after = (election_timeout * CUT_OFF_AFTER_ELECTIONS).max(CUT_OFF_AFTER_MIN);
     let gateway = front.as_deref().map(Front::gateway);
     let (mut status, mut led_at) = (core.status.clone(), Instant::now());
-    let (mut known, mut last_leader) = (None, None::<String>);
+    let (mut known, mut last_leader, mut shedding_since) = (None, None::<String>, None);
     while !matches!(timeout(POLL_PERIOD, status.changed()).await, Ok(Err(_))) {
         // A broker outside of its group takes no part in Raft, and has only the name servers to go by.
         let is_member = core.is_member();
@@ -66,15 +79,28 @@ pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
         if known.is_some() || !is_member {
             led_at = Instant::now();
         }
-        let is_cut_off = led_at.elapsed() >= cut_off_after;
-        if !core.failover.is_cut_off.swap(is_cut_off, Ordering::Relaxed) && is_cut_off {
-            tracing::warn!(
-                broker = core.config.broker_name,
-                "no leader is known; clients are sent away"
-            );
-            core.consuming.release_waiting();
-        }
+        let Failover { is_cut_off, expects_leader } = &core.failover;
+        is_cut_off.store(led_at.elapsed() >= cut_off_after, Ordering::Relaxed);
+        let was_led = last_leader.is_some() && led_at.elapsed() < election_timeout / 2;
+        expects_leader.store(was_led, Ordering::Relaxed);
+        shedding_since = core.sheds_clients().then(|| shed(&core, shedding_since));
     }
+}
+
+/// Sends the clients of the remoting protocol away. Returns when that began.
+fn shed(core: &Core, since: Option<Instant>) -> Instant {
+    let Some(since) = since else {
+        tracing::warn!(
+            broker = core.config.broker_name,
+            "this member knows no leader or stops; clients are sent away"
+        );
+        core.consuming.release_waiting();
+        return Instant::now();
+    };
+    if core.group_address().is_some() && since.elapsed() >= BALANCER_NOTICES_WITHIN {
+        drain::connections(core).iter().for_each(|connection| connection.close_with_reset());
+    }
+    since
 }
 
 /// Closes the gRPC port to clients while this member is cut off, unless the front end still serves another group. A

@@ -100,6 +100,25 @@ impl Setting for IpAddr {
     }
 }
 
+/// One `host:port`, or none.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Address(pub Option<String>);
+
+impl Setting for Address {
+    fn parse(text: &str) -> Result<Self, String> {
+        match split_host_port(text) {
+            _ if text.is_empty() => Ok(Address(None)),
+            Some((host, _)) if !host.contains([';', ',', '/']) => {
+                Ok(Address(Some(text.to_owned())))
+            }
+            _ => Err("one host:port with a port from 1 to 65535".to_owned()),
+        }
+    }
+    fn render(&self) -> String {
+        self.0.clone().unwrap_or_default()
+    }
+}
+
 impl Setting for Balancers {
     fn parse(text: &str) -> Result<Self, String> {
         text.parse()

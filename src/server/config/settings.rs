@@ -9,6 +9,7 @@ use raftmq_net::balancers::Balancers;
 use raftmq_protocol::credentials::Secret;
 
 use super::ignored::COSTLY_KEYS;
+use super::setting::Address;
 use super::storage::{self, Paths, TieredStorageLevel};
 use super::table::Allowed::{Any, Between};
 use super::table::settings;
@@ -23,6 +24,13 @@ settings! {
     AddedConfig;
 
     "Behind a load balancer" => {
+        group_address: Address = "groupAddress", "", "", Any,
+            "The host:port of a balancer before this group's members. Stock clients get it as the \
+             master's address, so they need no new route after a failover, and no aliases. Give \
+             all members of a group the same value: the leader's counts.";
+        group_address_only: bool = "groupAddressOnly", "false", "", Any,
+            "The routes of applications name no member beside groupAddress. For clients that cannot \
+             reach the members, or should not wait for a silent one. The leader's counts.";
         proxy_protocol_addresses: Balancers = "proxyProtocolAddresses", "", "", Any,
             "IP addresses or networks of balancers, with semicolons between. Their connections to \
              the ports for remoting, gRPC, MQTT and AMQP may begin with a PROXY header of version \
@@ -222,6 +230,10 @@ impl Configuration for BrokerSettings {
         let (config, mut remarks) =
             BrokerConfig::read_among(Self::keys(), properties, environment)?;
         let added = AddedConfig::read(properties)?;
+        if added.group_address_only && added.group_address.0.is_none() {
+            let fix = "name the balancer's host:port, or remove groupAddressOnly".to_owned();
+            return Err(Problem::Missing { key: "groupAddress", fix });
+        }
         let segment_paths = storage::segment_paths(&config, &added, properties, &mut remarks);
         let costly_keys = remarks.iter().filter_map(costly_key).map(str::to_owned).collect();
         let extras = Extras { added, costly_keys, segment_paths };
@@ -270,6 +282,23 @@ mod tests {
             let key = line.split('=').next().unwrap();
             assert_eq!(read(line).0.extras.costly_keys, Vec::from_iter(is_costly.then_some(key)));
         }
+    }
+
+    #[test]
+    fn a_group_has_one_address() {
+        for bad in [
+            "groupAddress=host",
+            "groupAddress=a:1;b:2",
+            "groupAddress=tcp://a:1",
+            "groupAddressOnly=true",
+        ] {
+            let problem = BrokerSettings::from_text(bad).unwrap_err().to_string();
+            assert!(problem.contains("host:port"), "{problem}");
+        }
+        assert_eq!(
+            read("groupAddress=mq.example:1").0.extras.added.group_address.render(),
+            "mq.example:1"
+        );
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod aliases;
 mod auth;
 mod controller;
 mod ended;
+mod group_address;
 mod histories;
 mod kv;
 #[cfg(madsim)]

@@ -12,6 +12,7 @@ use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::route::{MASTER_ID, QueueData};
 use raftmq_protocol::static_topic::RoutedMapping;
 
+use super::group_address::GroupAddress;
 use super::registration::Registration;
 
 /// Identifies the connection on which a broker registered.
@@ -42,6 +43,8 @@ pub(super) struct Group {
     pub enable_acting_master: bool,
     pub zone_name: Option<String>,
     pub addresses: BTreeMap<i64, String>,
+    /// The address of the group's balancer.
+    pub address: Option<GroupAddress>,
     /// The followers with an alias, as the last leader said. They outlive it, because producers need them then.
     pub alias_addresses: Vec<String>,
     /// The topics that aliases do not suit.

@@ -241,6 +241,7 @@ impl Service {
                 if id == MASTER_ID {
                     let followers = fields.get(alias::ADDRESSES).unwrap_or_default();
                     self.table.set_aliases(&name, followers, unaliased);
+                    self.table.set_group_address(&name, fields);
                     self.table.set_mappings(&name, mappings);
                 }
                 if new_member {
@@ -351,6 +352,7 @@ impl Service {
             return Err(Refusal::new(response::TOPIC_NOT_EXIST, remark));
         };
         self.table.omit_silent(now_ms, &mut route);
+        self.table.use_group_addresses(&command.ext_fields, &mut route);
         if self.config.order_message_enable {
             // Go clients panic at a trailing separator.
             let order =

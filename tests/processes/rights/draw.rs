@@ -57,11 +57,12 @@ fn fields_of(code: i32) -> &'static str {
         9025 => "brokerName brokerAddr raftId=1 exitCode=3 reason=drawn",
         9023 => "retired=false",
         9040 => "action=open link=1 gateway=mqtt client=127.0.0.1:1",
+        9041 => "consumerGroup",
         9005 => "address=127.0.0.1",
         9007 => "user=a address=b request=c resource=d before=e after=f",
         // All that these name is in their bodies.
-        18 | 25 | 34 | 41 | 42 | 46 | 200 | 225 | 318 | 400 | 401 | 1009 | 9008 | 200_071
-        | 200_151 => "",
+        18 | 25 | 34 | 41 | 42 | 46 | 200 | 225 | 318 | 400 | 401 | 1009 | 9008 | 9042
+        | 200_071 | 200_151 => "",
         // These name nothing.
         21
         | 26

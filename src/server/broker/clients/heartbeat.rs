@@ -1,7 +1,7 @@
 //! Handles heartbeats and unregistrations, and lists the connected clients.
 //!
 //! Each member keeps its own table of clients. Consumers send heartbeats to every member, so a new leader knows them
-//! already.
+//! already. Behind a balancer a consumer may reach only a follower, which then has the leader store what is new.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,19 +15,20 @@ use raftmq_protocol::body::{
     ClientConnection, ConsumerConnection, FrontEndClients, ProducerConnection, ProducerInfo,
     ProducerTable,
 };
-use raftmq_protocol::code::response;
+use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::heartbeat::{HeartbeatData, SubscriptionData};
 use raftmq_protocol::names;
 use raftmq_protocol::topic::{TopicConfig, permission};
 
-use super::kept_subscriptions;
-use super::manager::{GroupDescription, Member};
+use super::manager::{GroupDescription, Member, Subscription};
+use super::{ids, kept_subscriptions};
 use crate::broker::answer::{Failure, Outcome, refuse, success, success_json, success_with};
 use crate::broker::consume::queue_locks;
 use crate::broker::core::Core;
-use crate::broker::fields::named;
+use crate::broker::fields::{body, named};
+use crate::broker::forward::TOTAL;
 use crate::broker::long_names;
 
 /// The commands of a heartbeat that are proposed together, and so share an entry.
@@ -50,6 +51,10 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
         }
     };
     core.clients.signed_by(request.connection.id(), caller);
+    let groups = data.consumer_data_set.iter().map(|consumer| consumer.group_name.as_str());
+    let groups = BTreeSet::from_iter(groups);
+    let new_in =
+        Vec::from_iter(groups.iter().filter(|it| !core.clients.is_member(it, &data.client_id)));
     let wants_full = core.clients.heartbeat(
         &request.connection,
         command.language,
@@ -60,11 +65,42 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
     let mut answer = success();
     answer.ext_fields.insert("IS_SUPPORT_HEART_BEAT_V2", true);
     answer.ext_fields.insert("IS_SUB_CHANGE", wants_full);
-    let groups = data.consumer_data_set.iter().map(|consumer| consumer.group_name.as_str());
-    let groups = BTreeSet::from_iter(groups);
+    let joined = new_in.into_iter().filter(|group| core.clients.is_member(group, &data.client_id));
+    joined.for_each(|group| ids::tell_members(core, group));
     let mut commands = missing_groups(core, groups.iter().copied());
-    commands.extend(kept_subscriptions::changes(core, &groups, command.language));
+    let subscribed = groups.iter().map(|group| (*group, core.clients.subscriptions_of(group)));
+    commands.extend(kept_subscriptions::changes(core, subscribed, command.language));
+    if !commands.is_empty()
+        && core.has_own_consumers()
+        && let Some(leader) = core.leader_elsewhere()
+    {
+        let mut store =
+            RemotingCommand::request(request::STORE_SUBSCRIPTIONS).with_body(command.body.clone());
+        store.language = command.language;
+        // What is not stored now is still missing at the next heartbeat.
+        return core
+            .client
+            .invoke_with(&leader, store, TOTAL, |_| request.responder.respond(answer));
+    }
     answer_after(core, commands, request.responder, answer);
+}
+
+/// Stores the groups and subscriptions of a heartbeat that a follower has got.
+pub fn of_follower(core: &Arc<Core>, Request { command, responder, .. }: Request) {
+    let mut data: HeartbeatData = match body(&command) {
+        Ok(data) => data,
+        Err(failure) => return refuse(responder, &failure),
+    };
+    long_names::shorten_subscriptions(&mut data);
+    let consumers = data.consumer_data_set.iter().filter(|it| core.accepts_group(&it.group_name));
+    let groups = BTreeMap::from_iter(consumers.map(|it| (it.group_name.as_str(), it)));
+    let mut commands = missing_groups(core, groups.keys().copied());
+    let subscribed = groups.into_iter().map(|(group, consumer)| {
+        let subscriptions = consumer.subscription_data_set.iter();
+        (group, subscriptions.map(|data| Arc::new(Subscription::new(data))).collect())
+    });
+    commands.extend(kept_subscriptions::changes(core, subscribed, command.language));
+    answer_after(core, commands, responder, success());
 }
 
 /// Notes the clients of a front end for another protocol.

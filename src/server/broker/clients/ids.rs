@@ -2,7 +2,7 @@
 //!
 //! Clients send heartbeats to each member every half minute. So a member that has just started knows only a few of
 //! them. A client that relied on its list would take queues that others still consume. So such a member asks the
-//! other members too.
+//! other members too. So does a member behind a balancer, where each client may reach only one member.
 //!
 //! Invariant: while the other members can be reached, a restart hides no client that they know.
 
@@ -13,14 +13,14 @@ use futures_util::future::join_all;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::remoting::header::ConsumerGroupHeader;
 use raftmq_protocol::body::ConsumerIdList;
-use raftmq_protocol::code::response;
+use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody;
-use tokio::time::Duration;
+use tokio::time::{Duration, timeout};
 
 use crate::broker::answer::{Failure, Outcome, success_with};
 use crate::broker::core::Core;
 use crate::broker::fields::header;
-use crate::broker::forward::{HOP, is_forwarded};
+use crate::broker::forward::{HOP, TOTAL, is_forwarded};
 
 /// Within this time every running client sends a heartbeat. By default clients send one every thirty seconds.
 const ALL_HEARD_AFTER: Duration = Duration::from_secs(45);
@@ -30,10 +30,10 @@ const PEER_LIMIT: Duration = Duration::from_millis(500);
 /// The client ids of a consumer group.
 pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
     let group = &header::<ConsumerGroupHeader>(command)?.consumer_group;
-    let list = if core.identity.started_at.elapsed() < ALL_HEARD_AFTER && !is_forwarded(command) {
-        core.known_lists
-            .of_all(&core.clients, group, async || made_now(core, group, command).await)
-            .await
+    let knows_few =
+        core.identity.started_at.elapsed() < ALL_HEARD_AFTER || core.has_own_consumers();
+    let list = if knows_few && !is_forwarded(command) {
+        core.known_lists.of_all(&core.clients, group, async || made_now(core, group).await).await
     } else {
         core.known_lists.forget();
         core.clients.id_list(group)
@@ -45,22 +45,41 @@ pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
     list.map(success_with).ok_or_else(none)
 }
 
-async fn made_now(core: &Core, group: &str, command: &RemotingCommand) -> Option<Bytes> {
-    let elsewhere = known_to_others(core, command).await;
-    let mut ids: BTreeSet<String> = core.clients.consumer_ids(group);
+/// Has the other members tell their clients of a group to rebalance, because its clients here have changed.
+pub fn tell_members(core: &Core, group: &str) {
+    if core.has_own_consumers() {
+        let notice = RemotingCommand::request(request::NOTE_CONSUMERS_CHANGED)
+            .with_ext("consumerGroup", group);
+        core.members_elsewhere()
+            .iter()
+            .for_each(|at| core.client.invoke_oneway(at, notice.clone()));
+    }
+}
+
+/// The client ids that any member knows.
+pub async fn of_all_members(core: &Core, group: &str) -> BTreeSet<String> {
+    let elsewhere = known_to_others(core, group).await;
+    let mut ids = core.clients.consumer_ids(group);
     ids.extend(elsewhere);
-    let consumer_id_list: Vec<_> = ids.into_iter().collect();
+    ids
+}
+
+async fn made_now(core: &Core, group: &str) -> Option<Bytes> {
+    let consumer_id_list = Vec::from_iter(of_all_members(core, group).await);
     (!consumer_id_list.is_empty()).then(|| ConsumerIdList { consumer_id_list }.encode())
 }
 
-async fn known_to_others(core: &Core, command: &RemotingCommand) -> Vec<String> {
-    let mut command = command.clone();
-    command.ext_fields.insert(HOP, 1);
+async fn known_to_others(core: &Core, group: &str) -> Vec<String> {
+    let command = RemotingCommand::request(request::GET_CONSUMER_LIST_BY_GROUP)
+        .with_ext("consumerGroup", group)
+        .with_ext(HOP, 1);
     let asked = core.members_elsewhere().into_iter().map(|address| {
         let command = command.clone();
         async move {
-            // A member that knows no client, or does not answer, adds nothing.
-            let answer = core.client.invoke(&address, command, PEER_LIMIT).await.ok()?;
+            // A member that knows no client, or does not answer, adds nothing. The request itself has longer,
+            // because its timeout resets the connection on which sends are forwarded.
+            let asked = core.client.invoke(&address, command, TOTAL);
+            let answer = timeout(PEER_LIMIT, asked).await.ok()?.ok()?;
             ConsumerIdList::decode(&answer.body).ok().map(|list| list.consumer_id_list)
         }
     });

@@ -6,7 +6,7 @@
 //!
 //! Invariant: the leader answers a heartbeat after it has tried to store the subscriptions in it.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use raftmq_engine::state::{Command, KeptSubscription, level};
 use raftmq_net::remoting::Language;
@@ -26,15 +26,18 @@ pub fn kept(core: &Core, group: &str, topic: &str) -> Option<KeptSubscription> {
     core.view.with_state(|state| state.subscriptions().get(group, topic).cloned())
 }
 
-/// The commands that bring the state up to the subscriptions that this member knows after a heartbeat of
-/// these groups.
-pub(super) fn changes(core: &Core, groups: &BTreeSet<&str>, language: Language) -> Vec<Command> {
-    if !core.serving() || core.view.level() < level::SUBSCRIPTIONS {
+/// The commands that bring the state up to the subscriptions of these groups, after a heartbeat.
+pub(super) fn changes<'a>(
+    core: &Core,
+    groups: impl Iterator<Item = (&'a str, Vec<Arc<Subscription>>)>,
+    language: Language,
+) -> Vec<Command> {
+    if !(core.serving() || core.has_own_consumers()) || core.view.level() < level::SUBSCRIPTIONS {
         return Vec::new();
     }
     let mut commands = Vec::new();
-    for group in groups {
-        for subscription in core.clients.subscriptions_of(group) {
+    for (group, subscriptions) in groups {
+        for subscription in subscriptions {
             let topic = &subscription.data.topic;
             // The view shows light queues as topics too, but the state keeps no subscription to them.
             let is_topic = core.view.with_state(|state| state.topics().get(topic).is_some());

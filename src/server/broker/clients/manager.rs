@@ -610,7 +610,7 @@ fn sorted<C>(members: &HashMap<u64, Member<C>>) -> Vec<Member<C>> {
 }
 
 impl Subscription {
-    fn new(data: &SubscriptionData) -> Subscription {
+    pub(super) fn new(data: &SubscriptionData) -> Subscription {
         let data = with_codes(data);
         Subscription { filter: Filter::of(&data), data }
     }

@@ -17,6 +17,7 @@ use raftmq_protocol::route::TopicRouteData;
 use tokio::time::Duration;
 
 use crate::broker::answer::{Failure, Outcome, success};
+use crate::broker::clients::ids;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 
@@ -60,7 +61,10 @@ pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
     let sharing = core.view.with_state(|state| state.request_modes().popped(group, topic));
     let Some(route) = route_of(core, topic).await else { return AssignmentBody::default() };
     let queues = route.readable_queues(topic);
-    let consumers: Vec<String> = core.clients.consumer_ids(group).into_iter().collect();
+    let consumers = Vec::from_iter(match core.has_own_consumers() {
+        true => ids::of_all_members(core, group).await,
+        false => core.clients.consumer_ids(group),
+    });
     let queues = match &*asked.message_model {
         "BROADCASTING" => Some(queues),
         _ => assigned(queues, &consumers, client_id, &asked.strategy_name, sharing),
@@ -71,11 +75,23 @@ pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
     AssignmentBody { message_queue_assignments: assignments }
 }
 
-/// A topic's route, as a name server gives it to stock clients.
+/// A topic's route with the members' own addresses.
 pub async fn route_of(core: &Core, topic: &str) -> Option<TopicRouteData> {
-    let ask = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC)
+    ask_route(core, route_request(topic).with_ext(raftmq_protocol::alias::WITHOUT, true)).await
+}
+
+/// A topic's route, as a name server gives it to stock clients.
+pub async fn stock_route_of(core: &Core, topic: &str) -> Option<TopicRouteData> {
+    ask_route(core, route_request(topic)).await
+}
+
+fn route_request(topic: &str) -> RemotingCommand {
+    RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC)
         .with_ext("topic", topic)
-        .with_ext("acceptStandardJsonOnly", true);
+        .with_ext("acceptStandardJsonOnly", true)
+}
+
+async fn ask_route(core: &Core, ask: RemotingCommand) -> Option<TopicRouteData> {
     for name_server in &core.config.namesrv_addr {
         let answer = core.client.invoke(name_server, ask.clone(), ROUTE_LIMIT).await.ok();
         let answer = answer.filter(|answer| answer.code == response::SUCCESS);

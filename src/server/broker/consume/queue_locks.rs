@@ -22,6 +22,7 @@ use raftmq_protocol::static_topic::LOGICAL_BROKER_PREFIX;
 use tokio::time::{Duration, sleep};
 
 use crate::broker::answer::Failure;
+use crate::broker::clients::ids;
 use crate::broker::clients::manager::Departure;
 use crate::broker::core::Core;
 
@@ -122,6 +123,7 @@ pub async fn unlock(core: &Core, request: LockBatchRequest) -> Result<(), Failur
 
 /// Frees the locks of clients that have left. If they may return, it first waits for `queueLockReturnMs`.
 pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
+    departures.iter().for_each(|departure| ids::tell_members(core, &departure.group));
     if !core.serving() {
         return;
     }
@@ -145,6 +147,7 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
                         "the queue locks of a client that left are free"
                     );
                     core.clients.tell_group(&group);
+                    ids::tell_members(&core, &group);
                 }
                 // The new leader has no connection of the client either, and frees its locks when another client
                 // asks.

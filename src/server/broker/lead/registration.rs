@@ -13,7 +13,6 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_log::History;
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::alias;
 use raftmq_protocol::body::{RegisterBrokerBody, TopicConfigSerializeWrapper};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
@@ -22,6 +21,7 @@ use raftmq_protocol::history::SET_BACK_FROM;
 use raftmq_protocol::liveness::{NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::route::{MASTER_ID, QueueData, TopicRouteData};
+use raftmq_protocol::{alias, group_address};
 use tokio::time::{Duration, Instant};
 
 use super::history;
@@ -219,6 +219,12 @@ async fn register(
     fields.insert("bodyCrc32", 0);
     fields.insert("raftTerm", term.0);
     fields.insert(NAME_SERVERS, core.config.namesrv_addr.len() as u64);
+    if let Some(address) = core.group_address() {
+        fields.insert(group_address::ADDRESS, address);
+        if !core.extras.added.group_address_only {
+            fields.insert(group_address::LEADER_ID, core.config.follower_broker_id());
+        }
+    }
     let aliases = aliases::addresses(core);
     if !aliases.is_empty() {
         fields.insert(alias::ADDRESSES, aliases.join(",").as_str());

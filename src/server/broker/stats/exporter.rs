@@ -1,10 +1,10 @@
-//! The port for monitoring: `/metrics` for Prometheus, `/live` and `/ready` for orchestrators.
+//! The port for monitoring: `/metrics` for Prometheus, `/live`, `/ready` and `/leader` for orchestrators and balancers.
 //!
 //! It is open from the first moment of a start until the end of a stop. So a long recovery does not look like a dead
 //! process.
 //!
 //! Invariant: every process that can answer is live. Only a member that takes part in the group and knows the leader
-//! is ready.
+//! is ready. Behind a balancer it stays ready during a short election.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -86,12 +86,16 @@ impl Site for Pages {
         let core = self.core.get();
         match (path, core) {
             ("/live", _) => Some(Answer::text("200 OK", "alive")),
-            ("/metrics" | "/ready", None) => {
+            ("/metrics" | "/ready" | "/leader", None) => {
                 Some(Answer::text(UNAVAILABLE, "the broker is starting"))
             }
             ("/ready", Some(core)) => Some(match unready(&core.status.borrow(), core) {
                 None => Answer::text("200 OK", "ready"),
                 Some(why) => Answer::text(UNAVAILABLE, why),
+            }),
+            ("/leader", Some(core)) => Some(match core.serving() && !core.is_stopping() {
+                true => Answer::text("200 OK", "leader"),
+                false => Answer::text(UNAVAILABLE, "this member does not lead"),
             }),
             ("/metrics", Some(core)) => Some(Answer {
                 status: "200 OK",
@@ -103,7 +107,7 @@ impl Site for Pages {
     }
 
     fn paths(&self) -> &'static str {
-        "/metrics, /live and /ready"
+        "/metrics, /live, /ready and /leader"
     }
 }
 
@@ -119,6 +123,7 @@ fn unready(status: &ReplicaStatus, core: &Core) -> Option<&'static str> {
         (Role::Recovering, _) => {
             Some("this member may have lost votes or entries and is recovering")
         }
+        _ if core.sits_out_election() => None,
         (_, None) => Some("no leader is known"),
         (Role::Leader, _) if !status.serving => {
             Some("this member was elected and does not serve yet")
