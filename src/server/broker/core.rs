@@ -26,6 +26,7 @@ use super::answer::Failure;
 use super::audit_record;
 use super::clients::front_ends::FrontEnds;
 use super::clients::known_lists::KnownLists;
+use super::clients::lost_pulls::LostPulls;
 use super::clients::manager::ClientManager;
 use super::consume::Consuming;
 use super::current_accounts::CurrentAccounts;
@@ -94,6 +95,8 @@ pub struct Core {
     pub gateways: Arc<Gateways>,
     /// The client lists of large groups, while other members are asked for them too.
     pub known_lists: KnownLists,
+    /// The consumers that may wait for pulls of a former connection.
+    pub lost_pulls: LostPulls,
     /// Counts the clients that were refused because of a limit on connections or open files.
     pub admission: Arc<Admission>,
     /// The shared parts for storing messages.

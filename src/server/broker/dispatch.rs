@@ -74,6 +74,9 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         Err(failure) => return refuse(request.responder, &failure),
     };
     core.drain.note(command, &request.connection, core.extras.added.route_alias_enable);
+    if matches!(command.code, request::PULL_MESSAGE | request::UPDATE_CONSUMER_OFFSET) {
+        clients::lost_pulls::note(core, command, &request.connection);
+    }
     long_names::shorten(command);
     if let Some(logical) = static_topics::translate(core, command) {
         auth::sent_by(command, &admitted);
@@ -109,6 +112,7 @@ fn forget(core: &Arc<Core>, connection: &Connection) {
     let departures = core.clients.connection_closed(connection.id());
     core.front_ends.connection_closed(connection.id());
     core.gateways.connection_closed(connection.id());
+    core.lost_pulls.connection_closed(connection.id());
     core.drain.connection_closed(connection.id());
     consume::queue_locks::left(core, departures, true);
     core.consuming.long_polling.connection_closed(connection.id());
@@ -411,7 +415,12 @@ async fn carry_out(
         request::CHECK_CLIENT_CONFIG => {
             consume::filter::check_client(&core.config, &body(command)?)
         }
-        request::GET_CONSUMER_LIST_BY_GROUP => clients::ids::list(core, command).await,
+        request::GET_CONSUMER_LIST_BY_GROUP => {
+            match core.lost_pulls.list_without(connection, command) {
+                Some(list) => Ok(list),
+                None => clients::ids::list(core, command).await,
+            }
+        }
         request::NOTE_CONSUMERS_CHANGED => {
             core.clients.tell_group(&header::<ConsumerGroupHeader>(command)?.consumer_group);
             Ok(success())

@@ -30,6 +30,7 @@ use tokio::time::{Duration, Instant};
 use super::answer::{Failure, refuse};
 use super::clients::front_ends::FrontEnds;
 use super::clients::known_lists::KnownLists;
+use super::clients::lost_pulls::LostPulls;
 use super::clients::manager::ClientManager;
 use super::clients::notify;
 use super::consume::long_polling::LongPolling;
@@ -265,6 +266,7 @@ impl Broker {
             front_ends: FrontEnds::default(),
             gateways: effects.gateways,
             known_lists: KnownLists::default(),
+            lost_pulls: LostPulls::default(),
             admission: server.admission(),
             producing: Producing::new(address),
             consuming: Consuming::new(&config, host, long_polling, waiting_pops, lite),

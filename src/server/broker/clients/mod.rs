@@ -6,6 +6,7 @@ pub mod heartbeat;
 pub mod ids;
 pub mod kept_subscriptions;
 pub mod known_lists;
+pub mod lost_pulls;
 pub mod manager;
 #[cfg(test)]
 mod manager_tests;
