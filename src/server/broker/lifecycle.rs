@@ -336,6 +336,8 @@ impl Broker {
         // Opened last, after this broker has all its configured ports.
         #[cfg(not(madsim))]
         vip_port::open(&core.config, &host.disk(), &server).await;
+        #[cfg(not(madsim))]
+        tasks.push(tokio::spawn(super::loopback::warn(core.clone())));
         auth::tell_if_open(&core);
         tracing::info!(
             broker = core.config.broker_name,

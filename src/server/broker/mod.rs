@@ -52,6 +52,9 @@ mod lead;
 mod lifecycle;
 mod live;
 mod long_names;
+// The simulated machines have no resolver.
+#[cfg(not(madsim))]
+mod loopback;
 mod operate;
 // A simulation runs no commands beside a member.
 #[cfg(not(madsim))]
