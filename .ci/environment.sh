@@ -2,7 +2,7 @@
 # Sourced by .ci/run and ./check, so that both use the same tools.
 
 tools=${CARGO_HOME:-$HOME/.cargo}/bin
-# On Debian only root has /usr/sbin on the PATH.
+# Debian has haproxy, keepalived and nft in /usr/sbin, which only root has on the PATH.
 PATH=$PATH:$tools:/usr/sbin:/sbin
 
 # Warnings are errors, and each Rust has new ones. A rust-toolchain.toml would also bind those who only install.

@@ -1,10 +1,10 @@
-# A name server and a group of three brokers on one machine, each in a container (Docker Compose
-# 2.23.1 or later, for `content`).
+# A name server, a group of three brokers and a balancer on one machine, each in a container (Docker
+# Compose 2.23.1 or later, for `content`).
 #   docker compose -f conf/deploy/compose.yaml up --build --wait
 #   docker compose -f conf/deploy/compose.yaml exec namesrv raftmq admin clusterList -n 127.0.0.1:9876
-# Clients are told the containers' own addresses: on Linux this machine reaches them (name server
-# 127.0.0.1:9876), elsewhere run clients in the network raftmq_default (name server namesrv:9876).
-# Clients that speak gRPC work from any machine: 127.0.0.1:8081, 8082 and 8083 are the three brokers.
+# Clients use the name server 127.0.0.1:9876, or 127.0.0.1:8081 if they speak gRPC. For clients on
+# other machines or in containers, set RAFTMQ_ADDRESS to an IPv4 address of this machine. Switch
+# accounts on first (docs/security.md): ports that Docker publishes bypass most firewall rules.
 
 name: raftmq
 
@@ -12,8 +12,9 @@ x-broker: &broker
   image: raftmq:0.1.0
   depends_on:
     namesrv: {condition: service_healthy}
-  # Some exit codes (2 to 8) are not cured by another start: it is not tried for ever.
-  restart: on-failure:5
+  # `on-failure` would not start it after a reboot. A container that ends again and again with exit
+  # code 2 to 8 needs an operator: its last line says what to do.
+  restart: unless-stopped
   # An orderly stop hands over leadership, and serves clients until they have a new route.
   stop_grace_period: 90s
   cap_drop: [ALL]
@@ -41,8 +42,8 @@ services:
     command: [namesrv, -c, /etc/raftmq/namesrv.conf]
     configs: [{source: namesrv, target: /etc/raftmq/namesrv.conf}]
     volumes: ["namesrv:/var/lib/raftmq"]
-    ports: ["9876:9876"]
-    restart: on-failure:5
+    ports: ["${RAFTMQ_ADDRESS:-127.0.0.1}:9876:9876"]
+    restart: unless-stopped
     stop_grace_period: 75s
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
@@ -61,7 +62,6 @@ services:
     command: [broker, -c, /etc/raftmq/broker.conf]
     configs: [{source: broker-0, target: /etc/raftmq/broker.conf}]
     volumes: ["broker-0:/var/lib/raftmq"]
-    ports: ["8081:8081"]
 
   broker-1:
     <<: *broker
@@ -69,7 +69,6 @@ services:
     command: [broker, -c, /etc/raftmq/broker.conf]
     configs: [{source: broker-1, target: /etc/raftmq/broker.conf}]
     volumes: ["broker-1:/var/lib/raftmq"]
-    ports: ["8082:8081"]
 
   broker-2:
     <<: *broker
@@ -77,7 +76,6 @@ services:
     command: [broker, -c, /etc/raftmq/broker.conf]
     configs: [{source: broker-2, target: /etc/raftmq/broker.conf}]
     volumes: ["broker-2:/var/lib/raftmq"]
-    ports: ["8083:8081"]
 
   # With `--profile five` these two start too, and wait for addMember (docs/members.md).
   broker-3:
@@ -87,7 +85,6 @@ services:
     command: [broker, -c, /etc/raftmq/broker.conf]
     configs: [{source: broker-3, target: /etc/raftmq/broker.conf}]
     volumes: ["broker-3:/var/lib/raftmq"]
-    ports: ["8084:8081"]
 
   broker-4:
     <<: *broker
@@ -96,7 +93,19 @@ services:
     command: [broker, -c, /etc/raftmq/broker.conf]
     configs: [{source: broker-4, target: /etc/raftmq/broker.conf}]
     volumes: ["broker-4:/var/lib/raftmq"]
-    ports: ["8085:8081"]
+
+  # The group's one address. It stays the same in a failover, so no client waits for a new route.
+  balancer:
+    image: docker.io/library/haproxy:3.2
+    configs: [{source: balancer, target: /usr/local/etc/haproxy/haproxy.cfg}]
+    ports:
+      - "${RAFTMQ_ADDRESS:-127.0.0.1}:10911:10911"
+      - "${RAFTMQ_ADDRESS:-127.0.0.1}:10909:10909"
+      - "${RAFTMQ_ADDRESS:-127.0.0.1}:8081:8081"
+    restart: unless-stopped
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    ulimits: {nofile: 65536}
 
 volumes:
   namesrv:
@@ -107,6 +116,51 @@ volumes:
   broker-4:
 
 configs:
+  balancer:
+    content: |
+      global
+          log stdout format short daemon notice
+      # A container may come back with another address, and has none while it is stopped.
+      resolvers docker
+          parse-resolv-conf
+      defaults
+          mode tcp
+          log global
+          default-server resolvers docker resolve-prefer ipv4 init-addr none
+          default-server inter 250ms fastinter 50ms downinter 250ms fall 3 rise 1
+          timeout check 1s
+          timeout connect 300ms
+          # Members close idle connections themselves.
+          timeout client 28h
+          timeout server 28h
+      backend leader
+          option httpchk GET /leader
+          server n0 broker-0 check port 5557
+          server n1 broker-1 check port 5557
+          server n2 broker-2 check port 5557
+          server n3 broker-3 check port 5557
+          server n4 broker-4 check port 5557
+      listen group
+          bind :10911
+          bind :10909
+          bind :8081
+          # A new connection goes to the leader, or else to any ready member, which forwards.
+          use-server n0 if { srv_is_up(leader/n0) }
+          use-server n1 if { srv_is_up(leader/n1) }
+          use-server n2 if { srv_is_up(leader/n2) }
+          use-server n3 if { srv_is_up(leader/n3) }
+          use-server n4 if { srv_is_up(leader/n4) }
+          balance roundrobin
+          option redispatch 1
+          option httpchk GET /ready
+          option nolinger
+          default-server on-marked-down shutdown-sessions
+          # Without a port, a connection goes to the one that the client used.
+          server n0 broker-0 check port 5557
+          server n1 broker-1 check port 5557
+          server n2 broker-2 check port 5557
+          server n3 broker-3 check port 5557
+          server n4 broker-4 check port 5557
   namesrv:
     content: |
       listenPort=9876
@@ -120,6 +174,8 @@ configs:
       dLegerSelfId=n0
       listenPort=10911
       grpcServerPort=8081
+      groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -133,6 +189,8 @@ configs:
       dLegerSelfId=n1
       listenPort=10911
       grpcServerPort=8081
+      groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -146,6 +204,8 @@ configs:
       dLegerSelfId=n2
       listenPort=10911
       grpcServerPort=8081
+      groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -160,6 +220,8 @@ configs:
       raftJoinsGroup=true
       listenPort=10911
       grpcServerPort=8081
+      groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -174,6 +236,8 @@ configs:
       raftJoinsGroup=true
       listenPort=10911
       grpcServerPort=8081
+      groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM

@@ -4,8 +4,8 @@
 #   kubectl apply -f conf/deploy/kubernetes.yaml
 #   kubectl -n raftmq rollout status statefulset/raftmq-broker
 # Clients within the cluster use namesrvAddr of the ConfigMap raftmq-broker; brokers tell them the
-# pods' addresses. Clients that speak gRPC use raftmq-broker.raftmq.svc.cluster.local:8081, which
-# stands for all brokers. After a change of a ConfigMap:
+# address of the Service raftmq-group. Clients that speak gRPC use
+# raftmq-group.raftmq.svc.cluster.local:8081. After a change of a ConfigMap:
 # kubectl -n raftmq rollout restart statefulset/NAME, which goes on to the next pod only when the one
 # before is ready. A pod that ends again and again with exit code 2 to 8 needs an operator: its last
 # line says what to do.
@@ -107,6 +107,7 @@ data:
     dLegerSelfId=n0
     listenPort=10911
     grpcServerPort=8081
+    groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
@@ -119,6 +120,7 @@ data:
     dLegerSelfId=n1
     listenPort=10911
     grpcServerPort=8081
+    groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
@@ -131,6 +133,7 @@ data:
     dLegerSelfId=n2
     listenPort=10911
     grpcServerPort=8081
+    groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
@@ -145,6 +148,7 @@ data:
     raftJoinsGroup=true
     listenPort=10911
     grpcServerPort=8081
+    groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
@@ -158,11 +162,24 @@ data:
     raftJoinsGroup=true
     listenPort=10911
     grpcServerPort=8081
+    groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
     metricsPromExporterPort=5557
 ---
+# The group's one address, for clients. It leads to ready members only, and each forwards to the leader.
+apiVersion: v1
+kind: Service
+metadata: {name: raftmq-group, namespace: raftmq}
+spec:
+  selector: {app: raftmq-broker}
+  ports:
+    - {name: remoting, port: 10911, targetPort: remoting}
+    - {name: vip, port: 10909, targetPort: vip}
+    - {name: grpc, port: 8081, targetPort: grpc}
+---
+# The members' own names, for each other and for Prometheus.
 apiVersion: v1
 kind: Service
 metadata: {name: raftmq-broker, namespace: raftmq}
@@ -172,9 +189,6 @@ spec:
   publishNotReadyAddresses: true
   selector: {app: raftmq-broker}
   ports:
-    - {name: remoting, port: 10911, targetPort: remoting}
-    - {name: vip, port: 10909, targetPort: vip}
-    - {name: grpc, port: 8081, targetPort: grpc}
     - {name: raft, port: 40911, targetPort: raft}
     - {name: metrics, port: 5557, targetPort: metrics}
 ---

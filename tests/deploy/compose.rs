@@ -1,15 +1,21 @@
-//! The compose file: a name server and a group whose configurations, ports, volumes and health checks fit
-//! together.
+//! The compose file: a name server, a group and its balancer, whose configurations, ports, volumes and health checks
+//! fit together.
 
 use std::collections::BTreeSet;
 
 use yaml_rust2::Yaml;
 
-use super::program::{self, InForce, check_group, raft_port, store};
+use super::program::{self, InForce, check_group, client_ports, raft_port, store};
 use super::yaml::{at, check_keys, documents, keys, list, number, text, texts};
 use super::{Problems, STOP_SECONDS_MIN, expect, root};
 
+/// The services that run the program.
 const SERVICES: [&str; 6] = ["namesrv", "broker-0", "broker-1", "broker-2", "broker-3", "broker-4"];
+const BALANCER: &str = "balancer";
+/// Where ports are published: on loopback, unless the user names an address.
+const ADDRESS_VARIABLE: &str = "${RAFTMQ_ADDRESS:-127.0.0.1}";
+/// Stands for the user's address, so that a place without the variable is noticed. Nothing connects to it.
+const ADDRESS: &str = "127.0.0.2";
 const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
 const TOP_KEYS: &str = "name x-broker services volumes configs";
 const SERVICE_KEYS: &str = "\
@@ -19,7 +25,7 @@ const SERVICE_KEYS: &str = "\
 
 pub fn check(file: &str) -> Problems {
     let mut problems = Problems::new();
-    let documents = documents(file, &mut problems);
+    let documents = documents(&file.replace(ADDRESS_VARIABLE, ADDRESS), &mut problems);
     let [document] = &documents[..] else {
         problems.push("not one document".to_owned());
         return problems;
@@ -30,12 +36,18 @@ pub fn check(file: &str) -> Problems {
         });
     }
     let services = keys(document, "services");
-    expect(&mut problems, services == SERVICES, || format!("the services are {services:?}"));
+    let expected = [&SERVICES[..], &[BALANCER]].concat();
+    expect(&mut problems, services == expected, || format!("the services are {services:?}"));
+    for name in expected {
+        let service = at(document, &format!("services/{name}"));
+        check_keys(service, SERVICE_KEYS, &mut problems);
+        let returns = text(service, "restart") == "unless-stopped";
+        expect(&mut problems, returns, || format!("{name} does not come back after a reboot"));
+    }
     let mut in_force = Vec::new();
     let mut volumes = BTreeSet::new();
     for name in SERVICES {
         let service = at(document, &format!("services/{name}"));
-        check_keys(service, SERVICE_KEYS, &mut problems);
         let mut own = Problems::new();
         in_force.extend(check_service(document, service, &mut volumes, &mut own));
         problems.extend(own.into_iter().map(|problem| format!("{name}: {problem}")));
@@ -44,7 +56,10 @@ pub fn check(file: &str) -> Problems {
     let Some((namesrv, brokers)) = in_force.split_first() else { return problems };
     let hosts = SERVICES[1..].iter().map(|host| host.to_string()).collect::<Vec<_>>();
     let address = format!("namesrv:{}", namesrv["listenPort"]);
-    check_group(&mut problems, brokers, &hosts, &[address]);
+    check_group(&mut problems, brokers, &hosts, &[address], ADDRESS);
+    if let Some(broker) = brokers.first() {
+        check_balancer(document, broker, &mut problems);
+    }
     check_ports(document, namesrv, brokers, &mut problems);
     let build = at(document, "services/namesrv/build");
     let context = root().join("conf/deploy").join(text(build, "context"));
@@ -63,8 +78,6 @@ fn check_service(
     problems: &mut Problems,
 ) -> Option<InForce> {
     expect(problems, text(service, "image") == IMAGE, || format!("the image is not {IMAGE}"));
-    let restart = text(service, "restart");
-    expect(problems, restart.starts_with("on-failure"), || format!("restart: {restart}"));
     let stop = text(service, "stop_grace_period").strip_suffix('s').map(str::parse::<i64>);
     let enough = matches!(stop, Some(Ok(seconds)) if seconds >= STOP_SECONDS_MIN);
     expect(problems, enough, || format!("stop_grace_period: {stop:?}"));
@@ -93,23 +106,24 @@ fn check_service(
 fn check_ports(document: &Yaml, namesrv: &InForce, brokers: &[InForce], problems: &mut Problems) {
     let port = &namesrv["listenPort"];
     let published = texts(document, "services/namesrv/ports");
-    expect(problems, published == [format!("{port}:{port}")], || format!("ports: {published:?}"));
+    expect(problems, published == [format!("{ADDRESS}:{port}:{port}")], || {
+        format!("ports: {published:?}")
+    });
     let asked = test_of(document, "namesrv").join(" ");
     expect(problems, asked.ends_with(&format!("127.0.0.1:{port}")), || format!("asks: {asked}"));
-    let mut published = BTreeSet::new();
     for (name, broker) in SERVICES[1..].iter().zip(brokers) {
-        let mapped = text(document, &format!("services/{name}/ports/0")).split_once(':');
-        let (own, grpc) = mapped.unwrap_or_default();
-        let leads = grpc == broker["grpcServerPort"] && published.insert(own);
-        expect(problems, leads, || format!("{name} publishes {mapped:?}"));
+        let published = list(document, &format!("services/{name}/ports"));
+        expect(problems, published.is_empty(), || format!("{name} publishes {published:?}"));
+        expect(problems, broker["groupAddressOnly"] == "true", || {
+            format!("{name} tells clients addresses that only containers reach")
+        });
         let asked = test_of(document, name).join(" ");
         let port = format!("/127.0.0.1/{} ", broker["metricsPromExporterPort"]);
         let right = asked.contains(&port) && asked.contains("GET /ready HTTP");
         expect(problems, right, || format!("{name} asks: {asked}"));
-        let client_ports = [broker["listenPort"].clone(), broker["grpcServerPort"].clone()];
         let distinct: BTreeSet<_> =
-            client_ports.into_iter().chain([raft_port(broker), port]).collect();
-        expect(problems, distinct.len() == 4, || format!("{name}: {distinct:?}"));
+            client_ports(broker).into_iter().chain([raft_port(broker), port]).collect();
+        expect(problems, distinct.len() == 5, || format!("{name}: {distinct:?}"));
         let awaited = text(document, &format!("services/{name}/depends_on/namesrv/condition"));
         expect(problems, awaited == "service_healthy", || format!("{name} awaits {awaited}"));
         let hostname = text(document, &format!("services/{name}/hostname"));
@@ -121,6 +135,33 @@ fn check_ports(document: &Yaml, namesrv: &InForce, brokers: &[InForce], problems
         });
         let retries = number(document, &format!("services/{name}/healthcheck/retries"));
         expect(problems, retries > 0, || format!("{name}: {retries} retries"));
+    }
+}
+
+/// The balancer takes the clients' ports, and asks every member whether it leads and whether it is ready.
+fn check_balancer(document: &Yaml, broker: &InForce, problems: &mut Problems) {
+    let service = at(document, &format!("services/{BALANCER}"));
+    let (ports, published) = (client_ports(broker), texts(service, "ports"));
+    let wanted = ports.each_ref().map(|port| format!("{ADDRESS}:{port}:{port}"));
+    expect(problems, published == wanted, || format!("{BALANCER} publishes {published:?}"));
+
+    let content = text(document, &format!("configs/{}/content", text(service, "configs/0/source")));
+    let (leader, group) = content.split_once("listen group").unwrap_or_default();
+    let mut has = |section: &str, wanted: &str| {
+        let found = section.lines().any(|line| line.trim() == wanted);
+        expect(problems, found, || format!("{BALANCER} lacks: {wanted}"));
+    };
+    has(leader, "option httpchk GET /leader");
+    has(group, "option httpchk GET /ready");
+    for port in ports {
+        has(group, &format!("bind :{port}"));
+    }
+    for (member, host) in SERVICES[1..].iter().enumerate() {
+        let server =
+            format!("server n{member} {host} check port {}", broker["metricsPromExporterPort"]);
+        has(leader, &server);
+        has(group, &server);
+        has(group, &format!("use-server n{member} if {{ srv_is_up(leader/n{member}) }}"));
     }
 }
 

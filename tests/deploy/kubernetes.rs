@@ -12,6 +12,8 @@ const NAMESPACE: &str = "raftmq";
 const IMAGE: &str = concat!("raftmq:", env!("CARGO_PKG_VERSION"));
 /// The StatefulSets. Their Services, ConfigMaps and PodDisruptionBudgets have the same names.
 const SETS: [&str; 2] = ["raftmq-namesrv", "raftmq-broker"];
+/// The Service that clients use.
+const GROUP: &str = "raftmq-group";
 /// The ConfigMap has files for so many more brokers than the manifest starts.
 const SPARE_BROKERS: i64 = 2;
 const KEYS: &str = "\
@@ -30,6 +32,7 @@ const OBJECTS: &[(&str, &str, &[&str])] = &[
     ("Namespace", "v1", &[NAMESPACE]),
     ("ConfigMap", "v1", &SETS),
     ("Service", "v1", &SETS),
+    ("Service", "v1", &[GROUP]),
     ("PodDisruptionBudget", "policy/v1", &SETS),
     ("StatefulSet", "apps/v1", &SETS),
 ];
@@ -72,9 +75,28 @@ pub fn check(file: &str) -> Problems {
         |(host, in_force): &(String, InForce)| format!("{host}:{}", in_force["listenPort"]);
     let addresses: Vec<String> = name_servers.iter().map(of_namesrv).collect();
     let (hosts, members): (Vec<_>, Vec<_>) = brokers.into_iter().unzip();
-    check_group(&mut problems, &members, &hosts, &addresses);
+    let group_host = format!("{GROUP}.{NAMESPACE}.svc.cluster.local");
+    check_group(&mut problems, &members, &hosts, &addresses, &group_host);
+    check_group_service(&objects, &mut problems);
     check_finding(&objects, &mut problems);
     problems
+}
+
+/// Clients have one address that never changes, and reach only ready members through it.
+fn check_group_service(objects: &Objects, problems: &mut Problems) {
+    let spec = |kind: &str, name: &str| at(&objects[&(kind.to_owned(), name.to_owned())], "spec");
+    let (service, set) = (spec("Service", GROUP), spec("StatefulSet", SETS[1]));
+    let ports = |name: &str| texts_at(list(spec("Service", name), "ports"), "targetPort");
+    for (holds, what) in [
+        (at(service, "publishNotReadyAddresses").is_badvalue(), "publishNotReadyAddresses"),
+        (at(service, "clusterIP").is_badvalue(), "clusterIP"),
+        (at(service, "selector") == at(set, "template/metadata/labels"), "selector"),
+        (ports(GROUP) == ["remoting", "vip", "grpc"], "ports"),
+        (ports(SETS[1]) == ["raft", "metrics"], "another Service has ports for clients"),
+    ] {
+        expect(problems, holds, || format!("{GROUP}: {what}"));
+    }
+    check_ports(GROUP, at(set, "template/spec/containers/0"), service, problems);
 }
 
 /// Members must resolve each other's names before any of them is ready.

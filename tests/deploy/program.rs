@@ -50,12 +50,14 @@ pub fn text_in_force(arguments: &[&str], text: &str) -> Result<InForce, String> 
     in_force(arguments, in_file(text).path())
 }
 
-/// Checks one group whose members run on `hosts` and register with `name_servers`.
+/// Checks one group whose members run on `hosts` and register with `name_servers`. Clients reach it at
+/// `group_host`.
 pub fn check_group(
     problems: &mut Problems,
     members: &[InForce],
     hosts: &[String],
     name_servers: &[String],
+    group_host: &str,
 ) {
     let Some(first) = members.first() else { return problems.push("no brokers".to_owned()) };
     let count = members.len();
@@ -67,6 +69,8 @@ pub fn check_group(
         ("namesrvAddr", name_servers.join(";")),
         ("brokerName", first["dLegerGroup"].clone()),
         ("metricsExporterType", "PROM".to_owned()),
+        ("groupAddress", format!("{group_host}:{}", first["listenPort"])),
+        ("routeAliasEnable", "false".to_owned()),
     ];
     for (number, member) in members.iter().enumerate() {
         let joins = number >= FOUNDERS;
@@ -86,6 +90,12 @@ pub fn check_group(
             expect(problems, same, || format!("member {number}: {key}={value} differs"));
         }
     }
+}
+
+/// The ports for remoting, for its VIP channel, and for gRPC.
+pub fn client_ports(member: &InForce) -> [String; 3] {
+    let remoting: u16 = member["listenPort"].parse().unwrap();
+    [remoting.to_string(), (remoting - 2).to_string(), member["grpcServerPort"].clone()]
 }
 
 /// The port of the group's Raft connections.

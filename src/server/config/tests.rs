@@ -465,7 +465,9 @@ fn files_below(directory: &Path) -> Vec<std::path::PathBuf> {
 fn every_sample_file_reads_without_a_remark() {
     let mut brokers = 0;
     for path in files_below(&conf()) {
-        if path.extension().is_none_or(|extension| extension != "conf") {
+        if path.extension().is_none_or(|extension| extension != "conf")
+            || path.ends_with("keepalived.conf")
+        {
             continue;
         }
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
@@ -481,7 +483,7 @@ fn every_sample_file_reads_without_a_remark() {
         };
         assert_eq!(found, [], "{}", path.display());
     }
-    assert_eq!(brokers, 3 + 9);
+    assert_eq!(brokers, 3 + 9 + 3);
 }
 
 #[test]

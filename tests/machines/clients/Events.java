@@ -1,0 +1,36 @@
+import java.nio.charset.StandardCharsets;
+import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
+
+/** Paces the sends of the Java clients, and prints the lines that flows.py reads. */
+final class Events {
+    private static final long SEND_PAUSE_MS = 200;
+
+    interface Sender {
+        void send(int number, byte[] body) throws Exception;
+    }
+
+    /** Sends 0, 1, 2 and so on, each once, whatever becomes of it. */
+    static void produce(String topic, Sender sender) {
+        var next = new AtomicInteger();
+        Executors.newSingleThreadScheduledExecutor().scheduleWithFixedDelay(() -> {
+            int number = next.getAndIncrement();
+            String body = Integer.toString(number);
+            try {
+                sender.send(number, body.getBytes(StandardCharsets.UTF_8));
+                print("acknowledged", topic, body);
+            } catch (Exception problem) {
+                print("failed", topic, body + " " + problem.toString().replace('\n', ' '));
+            }
+        }, 0, SEND_PAUSE_MS, TimeUnit.MILLISECONDS);
+    }
+
+    static void delivered(String topic, String body) {
+        print("delivered", topic, body);
+    }
+
+    private static void print(String event, String topic, String rest) {
+        System.out.println(event + " " + topic + " " + System.currentTimeMillis() + " " + rest);
+    }
+}

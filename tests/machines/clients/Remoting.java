@@ -1,0 +1,72 @@
+import java.nio.charset.StandardCharsets;
+import java.util.List;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.exception.MQClientException;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.SendResult;
+import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.client.producer.selector.SelectMessageQueueByHash;
+import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageExt;
+
+/** The classic Java clients with all their defaults: Remoting NAME_SERVERS TOPIC ORDERED_TOPIC KEYS. */
+public final class Remoting {
+    public static void main(String[] arguments) throws MQClientException {
+        startPlain(arguments[0], arguments[1]);
+        startOrdered(arguments[0], arguments[2], Integer.parseInt(arguments[3]));
+    }
+
+    private static void startPlain(String nameServers, String topic) throws MQClientException {
+        var consumer = subscribe(nameServers, topic);
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+            report(topic, messages);
+            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        });
+        consumer.start();
+        var producer = startProducer(nameServers, topic);
+        Events.produce(topic, (number, body) -> requireOk(producer.send(new Message(topic, body))));
+    }
+
+    private static void startOrdered(String nameServers, String topic, int keys) throws MQClientException {
+        var consumer = subscribe(nameServers, topic);
+        consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
+            report(topic, messages);
+            return ConsumeOrderlyStatus.SUCCESS;
+        });
+        consumer.start();
+        var producer = startProducer(nameServers, topic);
+        var byKey = new SelectMessageQueueByHash();
+        Events.produce(topic, (number, body) ->
+            requireOk(producer.send(new Message(topic, body), byKey, number % keys)));
+    }
+
+    private static DefaultMQPushConsumer subscribe(String nameServers, String topic) throws MQClientException {
+        var consumer = new DefaultMQPushConsumer(topic + "-consumer");
+        consumer.setNamesrvAddr(nameServers);
+        consumer.subscribe(topic, "*");
+        return consumer;
+    }
+
+    private static DefaultMQProducer startProducer(String nameServers, String topic) throws MQClientException {
+        var producer = new DefaultMQProducer(topic + "-producer");
+        producer.setNamesrvAddr(nameServers);
+        producer.start();
+        return producer;
+    }
+
+    private static void report(String topic, List<MessageExt> messages) {
+        for (MessageExt message : messages) {
+            Events.delivered(topic, new String(message.getBody(), StandardCharsets.UTF_8));
+        }
+    }
+
+    private static void requireOk(SendResult result) {
+        if (result.getSendStatus() != SendStatus.SEND_OK) {
+            throw new IllegalStateException(result.toString());
+        }
+    }
+}

@@ -1,0 +1,137 @@
+"""Runs the files of conf/three-machines on the three machines, and asks the servers how they are."""
+
+import http.client
+import re
+import subprocess
+from pathlib import Path
+
+from network import (
+    GROUP_ADDRESS,
+    METRICS_PORT,
+    NAME_SERVER_PORT,
+    REMOTING_PORT,
+    Machine,
+    Network,
+    at_all_members,
+    execute,
+)
+from plans import PROJECT, Plan
+from waiting import SiteError, require
+
+CONF = PROJECT / "conf/three-machines"
+BALANCER_KEYS = ("groupAddress", "proxyProtocolAddresses")
+QUEUES = 4
+HTTP_TIMEOUT_S = 3
+
+
+def metric(machine: Machine, name: str) -> int:
+    """0 if the member does not answer."""
+    found = re.search(rf"^{name}{{.*}} (\d+)", http_get(machine, "/metrics") or "", re.MULTILINE)
+    return int(found[1]) if found else 0
+
+
+def http_get(machine: Machine, path: str) -> str | None:
+    connection = http.client.HTTPConnection(machine.address, METRICS_PORT, timeout=HTTP_TIMEOUT_S)
+    try:
+        connection.request("GET", path)
+        response = connection.getresponse()
+        return response.read().decode() if response.status == http.client.OK else None
+    except (OSError, http.client.HTTPException):
+        return None
+    finally:
+        connection.close()
+
+
+def ask_haproxy(machine: Machine, command: str) -> str:
+    return machine.execute("socat", "-t5", "-", "UNIX-CONNECT:/run/haproxy/admin.sock", text=command + "\n")
+
+
+def servers_up(machine: Machine, backend: str) -> list[str]:
+    rows = ask_haproxy(machine, "show stat")
+    return re.findall(rf"^{backend},(n\d),.*,UP[ ,]", rows, re.MULTILINE)
+
+
+def start_balancer(machine: Machine) -> None:
+    # A copy, because keepalived runs only scripts that belong to root.
+    machine.execute("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/etc/keepalived")
+    machine.execute("install", *CONF.iterdir(), "/etc/keepalived")
+    machine.execute("chmod", "644", "/etc/keepalived/keepalived.conf")
+    machine.execute("mkdir", "/run/haproxy")
+    machine.start("haproxy", "env", f"RAFTMQ_MEMBER={machine.name}", "haproxy", "-db", "-f", CONF / "haproxy.cfg")
+    machine.start("watch-network", "nice", "-n", "-20", "/etc/keepalived/watch-network")
+    machine.start("keepalived", "keepalived", "--dont-fork", "--log-console", "--no-syslog")
+
+
+class Servers:
+    def __init__(self, plan: Plan, scratch: Path) -> None:
+        self.plan, self.stores = plan, scratch / "stores"
+        self.network = Network(plan.keep or scratch)
+        self.machines = self.network.members
+        self.brokers: dict[Machine, subprocess.Popen[bytes]] = {}
+        for machine in self.machines:
+            machine.start("namesrv", plan.program, "namesrv", "-c", CONF / "namesrv.conf")
+            self.start_member(machine)
+            if plan.balanced:
+                start_balancer(machine)
+        self.await_health()
+
+    def start_member(self, machine: Machine) -> None:
+        command: list[str | Path] = [self.plan.program, "broker", "-c", self.member_file(machine)]
+        self.brokers[machine] = machine.start("broker", *command, home=self.stores / machine.name)
+
+    def member_file(self, machine: Machine) -> Path:
+        shipped = CONF / f"{machine.name}.conf"
+        if self.plan.balanced and not self.plan.settings:
+            return shipped
+        lines = shipped.read_text().splitlines()
+        if not self.plan.balanced:
+            lines = [line for line in lines if not line.startswith(BALANCER_KEYS)] + ["routeAliasEnable=true"]
+        changed = machine.folder / shipped.name
+        changed.write_text("\n".join([*lines, *self.plan.settings, ""]))
+        return changed
+
+    def admin(self, line: str) -> str:
+        return execute(self.plan.program, "admin", *line.split(), "-n", at_all_members(NAME_SERVER_PORT))
+
+    def create_topic(self, topic: str, ordered: bool = False) -> None:
+        leader = f"{self.leader().address}:{REMOTING_PORT}"
+        self.admin(f"updateTopic -b {leader} -t {topic} -r {QUEUES} -w {QUEUES} -o {str(ordered).lower()}")
+
+    def others(self, machine: Machine) -> list[Machine]:
+        return [other for other in self.machines if other is not machine]
+
+    def term(self) -> int:
+        return max(metric(machine, "raftmq_raft_term") for machine in self.machines)
+
+    def leader(self) -> Machine:
+        return only("leader", [it for it in self.machines if metric(it, "raftmq_raft_serving")])
+
+    def holder(self) -> Machine:
+        holders = [it for it in self.machines if it.execute("ip", "address", "show", "to", GROUP_ADDRESS)]
+        return only("holder of the group's address", holders)
+
+    def hand_over(self, machine: Machine) -> None:
+        leader = self.leader()
+        if leader is not machine:
+            self.admin(f"transferLeader -b {leader.address}:{REMOTING_PORT} -m {machine.name}")
+            self.await_health()
+
+    def await_health(self) -> None:
+        require("all members are ready", lambda: all(http_get(it, "/ready") is not None for it in self.machines))
+        require("one member leads, and any balancers agree", self.agree)
+
+    def agree(self) -> bool:
+        try:
+            leader = self.leader()
+            if not self.plan.balanced:
+                return True
+            all_up = all(len(servers_up(it, "ready")) == len(self.machines) for it in self.machines)
+            return all_up and servers_up(self.holder(), "leader") == [leader.name]
+        except SiteError:
+            return False
+
+
+def only(role: str, machines: list[Machine]) -> Machine:
+    if len(machines) != 1:
+        raise SiteError(f"not one {role}, but {[machine.name for machine in machines]}")
+    return machines[0]

@@ -1,0 +1,73 @@
+"""Builds and starts the programs of clients/, and follows what they print."""
+
+import fcntl
+import re
+import subprocess
+from pathlib import Path
+
+from flows import FLOWS, GO, GRPC, JAVA_4, JAVA_4_ORDERED, JAVA_5, JAVA_5_ORDERED, KEYS, History
+from network import GROUP_ADDRESS, GRPC_PORT, NAME_SERVER_PORT, Machine, at_all_members, execute
+from plans import PROJECT
+from waiting import require
+
+SOURCES = Path(__file__).resolve().parent / "clients"
+OFFICIAL = PROJECT / "tests/official"
+BUILT = PROJECT / "target/machines"
+MAIN_CLASSES = {"java-5.5.0": "Remoting", "java-4.9.8": "Remoting", "v5-java": "Grpc"}
+LIGHT_JVM = ["-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
+EVENT = re.compile(rb"^(acknowledged|failed|delivered) (\S+) (\d+) (\d+)", re.MULTILINE)
+
+
+def build() -> None:
+    """With the libraries of tests/official, so that their versions are kept in one place."""
+    BUILT.mkdir(parents=True, exist_ok=True)
+    for suite, main in MAIN_CLASSES.items():
+        libraries = execute(OFFICIAL / "prepare", suite).strip() + "/lib/*"
+        sources = [SOURCES / "Events.java", SOURCES / f"{main}.java"]
+        execute("javac", "-proc:none", "-cp", libraries, "-d", BUILT / suite, *sources)
+        (BUILT / suite / "classpath").write_text(f"{BUILT / suite}:{libraries}")
+    go_build = ["go", "build", "-buildvcs=false", "-mod=readonly"]
+    subprocess.run([*go_build, "-o", BUILT / "go", SOURCES / "client.go"], cwd=OFFICIAL / "go", check=True)
+
+
+class Clients:
+    def __init__(self, machine: Machine, balanced: bool) -> None:
+        self.machine = machine
+        self.by_topic = {flow.topic: History() for flow in FLOWS}
+        self.read_bytes: dict[Path, int] = {}
+        name_servers = at_all_members(NAME_SERVER_PORT)
+        endpoints = f"{GROUP_ADDRESS}:{GRPC_PORT}" if balanced else at_all_members(GRPC_PORT)
+        # Sites take turns, because among many starting JVMs a client misses the deadline of its first call.
+        with open(__file__) as turn:
+            fcntl.flock(turn, fcntl.LOCK_EX)
+            self.start_java("v5-java", endpoints, GRPC.topic)
+            self.start_java("java-5.5.0", name_servers, JAVA_5.topic, JAVA_5_ORDERED.topic, str(KEYS))
+            self.start_java("java-4.9.8", name_servers, JAVA_4.topic, JAVA_4_ORDERED.topic, str(KEYS))
+            for role in ("consume", "produce"):
+                self.start(f"go-{role}", BUILT / "go", role, name_servers, GO.topic)
+            require("all producers send", lambda: all(it.acknowledged for it in self.histories().values()))
+
+    def start_java(self, suite: str, *arguments: str) -> None:
+        options = [f"-Duser.home={self.machine.folder / suite}", "-cp", (BUILT / suite / "classpath").read_text()]
+        self.start(suite, "java", *LIGHT_JVM, *options, MAIN_CLASSES[suite], *arguments)
+
+    def start(self, name: str, *command: str | Path) -> None:
+        self.machine.start(name, *command)
+        self.read_bytes[self.machine.log(name)] = 0
+
+    def histories(self) -> dict[str, History]:
+        """By topic, up to now."""
+        for path, position in self.read_bytes.items():
+            with path.open("rb") as log:
+                log.seek(position)
+                whole_lines = log.read().rpartition(b"\n")[0]
+            self.read_bytes[path] += len(whole_lines)
+            for event, topic, at_ms, number in EVENT.findall(whole_lines):
+                self.by_topic[topic.decode()].note(event.decode(), int(number), int(at_ms) / 1000)
+        return self.by_topic
+
+    def steady_since(self, moment: float) -> bool:
+        return all(history.steady_since(moment) for history in self.histories().values())
+
+    def have_delivered(self, began: float, ended: float) -> bool:
+        return not any(history.undelivered(began, ended) for history in self.histories().values())

@@ -1,0 +1,84 @@
+"""The limits, and the tables that show how the trials compare with them."""
+
+from collections.abc import Iterator
+
+from faults import ALL_CUT, FAULTS
+from flows import FLOWS, GO, Flow
+from plans import Mode
+from trials import Outcome, Trial
+
+BALANCED_LIMIT_S = 5
+BALANCED_GO_LIMIT_S = 12
+DIRECT_LIMIT_S = 35
+# Go's own time limits: it may send one more pull to the former leader just before it renews its route. It waits 30 s
+# for that pull whatever becomes of the connection, and 3 s before the next.
+DIRECT_GO_CONSUMER_LIMIT_S = DIRECT_LIMIT_S + 30 + 3
+HEALED_SEND_LIMIT_S = 3
+# One for the fault, and room for split votes. More is a loop.
+ELECTIONS_MAX = 4
+
+
+def limits_s(mode: Mode, trial: Trial, flow: Flow) -> tuple[float, float]:
+    """For the producer, and for the consumer."""
+    if trial.fault == ALL_CUT:
+        return HEALED_SEND_LIMIT_S, DIRECT_LIMIT_S
+    if mode == Mode.DIRECT:
+        return DIRECT_LIMIT_S, DIRECT_GO_CONSUMER_LIMIT_S if flow == GO else DIRECT_LIMIT_S
+    limit_s = BALANCED_GO_LIMIT_S if flow == GO else BALANCED_LIMIT_S
+    return limit_s, limit_s
+
+
+def excesses(mode: Mode, trial: Trial) -> Iterator[str]:
+    if trial.elections > ELECTIONS_MAX:
+        yield f"{trial.label}: {trial.elections} elections"
+    for flow, figures in trial.figures.items():
+        producer_s, consumer_s = limits_s(mode, trial, flow)
+        for what, took_s, limit_s in (
+            ("sends paused", figures.send_pause_s, producer_s),
+            ("deliveries paused", figures.delivery_pause_s, consumer_s),
+            ("a message waited", figures.wait_s, consumer_s),
+        ):
+            if took_s > limit_s:
+                yield f"{trial.label}: {flow.title}: {what} for {took_s:.1f} s, above {limit_s} s"
+
+
+def print_table(caption: str, head: list[str], rows: list[list[str]]) -> None:
+    print(f"{caption}\n")
+    for row in [head, ["---"] * len(head), *rows]:
+        print(f"| {' | '.join(row)} |")
+    print()
+
+
+def producer_cell(trials: list[Trial], flow: Flow) -> str:
+    runs = [trial.figures[flow] for trial in trials]
+    pause_s = max(it.send_pause_s for it in runs)
+    return f"{pause_s:.1f} / {max(it.failed for it in runs)} / {max(it.doubled for it in runs)}"
+
+
+def consumer_cell(trials: list[Trial], flow: Flow) -> str:
+    runs = [trial.figures[flow] for trial in trials]
+    return f"{max(it.delivery_pause_s for it in runs):.1f} / {max(it.wait_s for it in runs):.1f}"
+
+
+def report(mode: Mode, outcomes: list[Outcome]) -> bool:
+    """Whether all is within the limits."""
+    trials = [trial for outcome in outcomes for trial in outcome.trials]
+    producers, consumers = [], []
+    for fault in FAULTS.values():
+        if runs := [trial for trial in trials if trial.fault == fault]:
+            counts = [str(len(runs)), str(max(trial.elections for trial in runs))]
+            producers.append([fault.name, *(producer_cell(runs, flow) for flow in FLOWS), *counts])
+            consumers.append([fault.name, *(consumer_cell(runs, flow) for flow in FLOWS)])
+    head = ["fault", *(flow.title for flow in FLOWS)]
+    print(f"Mode: {mode}. Each figure is the worst of its runs. Times are seconds.\n")
+    print_table("Producers: longest pause / failed sends / stored twice", [*head, "runs", "elections"], producers)
+    print_table("Consumers: longest pause / longest wait of a message", head, consumers)
+    print(
+        f"Acknowledged: {sum(it.acknowledged for it in outcomes)}. Lost: {sum(it.lost for it in outcomes)}.",
+        f"Out of order: {sum(it.overtaken for it in outcomes)}.",
+    )
+    problems = [problem for outcome in outcomes for problem in outcome.problems]
+    problems += [excess for trial in trials for excess in excesses(mode, trial)]
+    for problem in problems:
+        print(f"FAILED: {problem}")
+    return not problems
