@@ -240,3 +240,27 @@ fn a_split_vote_costs_no_election_timeout() {
         });
     }
 }
+
+#[test]
+fn a_split_vote_after_a_silent_leader_costs_no_second_timeout() {
+    let election = |seed| {
+        with_group(seed, "raftElectionTimeoutMs=1000\n", move |cluster, _| async move {
+            cluster.network.set_latency_ms((40, 41));
+            let silent = cluster.leader(0).unwrap();
+            let others =
+                || [1, 2].map(|step| cluster.members[(silent + step) % MEMBERS].status(0).unwrap());
+            let term = others()[0].term.0;
+            cluster.network.isolate(cluster.members[silent].node);
+            while others().iter().all(|it| it.term.0 == term) {
+                sleep(PAUSE).await;
+            }
+            let began = Instant::now();
+            while others().iter().all(|it| it.leader != Some(it.member)) {
+                sleep(PAUSE).await;
+            }
+            assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
+            others()[0].term.0 - term
+        })
+    };
+    assert!((0..40).map(election).max() > Some(1), "no vote was split");
+}

@@ -30,17 +30,24 @@ pub(super) struct Hint {
     at: Instant,
     rank: u32,
     attempts: u32,
+    /// The leader that has gone silent. Its connection seems open, but its vote will not come.
+    pub silent: Option<u64>,
 }
 
 impl Hint {
     /// The leader's connection closed. `rank` is this member's place among the remaining members.
     pub fn leader_gone(now: Instant, rank: u32) -> Self {
-        Hint { at: now + FIRST_PAUSE + RANK_PAUSE * rank, rank, attempts: 0 }
+        Hint { at: now + FIRST_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: None }
     }
 
-    /// A majority is connected for the first time since the start.
+    /// This member stands already, because `leader` has gone silent. A split vote should not cost a second timeout.
+    pub fn leader_silent(now: Instant, rank: u32, leader: u64) -> Self {
+        Hint { at: now + RETRY_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: Some(leader) }
+    }
+
+    /// A majority is connected, after a start or a partition.
     pub fn group_assembled(now: Instant, rank: u32) -> Self {
-        Hint { at: now + START_PAUSE + RANK_PAUSE * rank, rank, attempts: 0 }
+        Hint { at: now + START_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: None }
     }
 
     /// When to call [`Hint::due`] again.

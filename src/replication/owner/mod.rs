@@ -431,7 +431,12 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let tick_ms = raftmq_base::hooks::buggify::tick_ms(tick_ms);
         self.timers.next_tick = now + Duration::from_millis(tick_ms);
         if self.memory.is_whole() && !self.would_lead_unsynced() && !self.lineage.is_fenced() {
+            let leader = self.raft.raft.leader_id;
             self.raft.tick();
+            if leader != raft::INVALID_ID && self.raft.raft.state == StateRole::PreCandidate {
+                self.election.hint =
+                    Some(Hint::leader_silent(now, self.rank_without(leader), leader));
+            }
         }
         self.pursue_standing();
         self.tell_claim(now);
@@ -528,14 +533,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if !hint.due(now) {
             return;
         }
-        let breaks_tie = hint.breaks_tie();
+        let (breaks_tie, silent) = (hint.breaks_tie(), hint.silent);
         if hint.exhausted() {
             self.election.hint = None;
         }
         // A new election would make a candidate's open vote requests void. With none open, the vote was split.
         let awaits_vote = self.peers.table().iter().any(|(id, peer)| {
             let is_asked = peer.connected() && self.members.current.votes(*id);
-            is_asked && !raft.prs().votes().contains_key(id)
+            is_asked && silent != Some(*id) && !raft.prs().votes().contains_key(id)
         });
         if raft.state != StateRole::Candidate || (breaks_tie && !awaits_vote) {
             self.campaign();
