@@ -281,6 +281,10 @@ impl Parameters {
             parameters.faults.retain(|kind| !kind.needs_fixed_members());
             parameters.faults.push(Kind::Members);
         }
+        if Dice::of(seed, "group address").one_in(4) {
+            // The members act as behind a balancer. The clients of a run get their own addresses nevertheless.
+            parameters.more_settings = "groupAddress=10.0.9.1:10911\n";
+        }
         parameters.flips = !is_kept && parameters.damages_logs();
         // A survivor's wrong state could not be found out.
         if groups == 1 && !ends_dark && !is_kept && !parameters.faults.contains(&Kind::FalseState) {
@@ -373,6 +377,7 @@ impl Parameters {
             flips: false,
             epilogue: None,
             apply_lag_ms: 0,
+            more_settings: "",
             ..Parameters::of(seed)
         }
     }

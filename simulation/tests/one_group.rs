@@ -264,3 +264,29 @@ fn a_split_vote_after_a_silent_leader_costs_no_second_timeout() {
     };
     assert!((0..40).map(election).max() > Some(1), "no vote was split");
 }
+
+#[test]
+fn a_leader_without_name_server_hands_over_once_and_stays_if_nobody_has_one() {
+    for seed in 0..3 {
+        with_group(seed, "preferredLeaderId=n0\n", move |cluster, mut producer| async move {
+            let term = || cluster.members[0].status(0).unwrap().term.0;
+            sleep(2 * ROUND).await;
+            assert_eq!(cluster.leader(0), Some(0));
+            let before = term();
+            cluster.kill_name_server();
+            sleep(4 * ROUND).await;
+            cluster.start_name_server_again();
+            sleep(ROUND).await;
+            assert_eq!(term(), before);
+
+            cluster.network.cut(cluster.members[0].node, cluster.name_server);
+            sleep(2 * ROUND).await;
+            assert_ne!(cluster.leader(0), Some(0));
+            assert_eq!(producer.send_for(4 * ROUND).await, 0);
+            assert_eq!(term(), before + 1, "the preferred member is not tried again and again");
+            cluster.network.heal();
+            sleep(5 * ROUND).await;
+            assert_eq!(cluster.leader(0), Some(0));
+        });
+    }
+}

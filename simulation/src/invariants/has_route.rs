@@ -84,8 +84,9 @@ async fn ask(
     group: usize,
     number: usize,
 ) -> Option<Result<(), String>> {
-    let command =
-        RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+    let command = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC)
+        .with_ext("topic", topic)
+        .with_ext(raftmq_protocol::alias::WITHOUT, true);
     let answer = client.invoke(NAME_SERVER, command, ASK_EVERY).await.ok()?;
     let route = (answer.code == response::SUCCESS).then(|| TopicRouteData::decode(&answer.body));
     let route = route.and_then(Result::ok).unwrap_or_default();
