@@ -30,6 +30,8 @@ struct Session {
     channel: Channel,
     leader: Wire,
     cluster: Cluster,
+    /// Whether the client receives as a push consumer.
+    auto_renew: bool,
 }
 
 fn named(name: &str) -> Option<Resource> {
@@ -47,7 +49,7 @@ impl Session {
         let runtime = Runtime::new().unwrap();
         let channel =
             runtime.block_on(Channel::connect(cluster.grpc_addresses()[(leader + 1) % 3]));
-        Session { runtime, channel, leader: cluster.connect(leader), cluster }
+        Session { runtime, channel, leader: cluster.connect(leader), cluster, auto_renew: false }
     }
 
     fn call<R: prost::Message + Default>(
@@ -56,6 +58,16 @@ impl Session {
         request: &impl prost::Message,
     ) -> Vec<R> {
         self.runtime.block_on(self.channel.call(method, request, LIMIT))
+    }
+
+    /// Goes on at another member. The former connection ends when the result is dropped.
+    fn move_to(&mut self, member: usize) -> (Runtime, Channel) {
+        let runtime = Runtime::new().unwrap();
+        let channel = runtime.block_on(Channel::connect(self.cluster.grpc_addresses()[member % 3]));
+        (
+            std::mem::replace(&mut self.runtime, runtime),
+            std::mem::replace(&mut self.channel, channel),
+        )
     }
 
     /// Sends a message whose body is its id.
@@ -89,6 +101,7 @@ impl Session {
                 expression: tags.to_owned(),
             }),
             batch_size: 32,
+            auto_renew: self.auto_renew,
             invisible_duration: seconds(INVISIBLE.as_secs()),
             long_polling_timeout: seconds(5),
             ..ReceiveMessageRequest::default()
@@ -228,4 +241,36 @@ fn a_message_in_order_becomes_a_dead_letter_after_its_attempts_and_the_next_one_
     let next = session.await_messages("*").into_iter().map(|message| message.message_id);
     assert_eq!(Vec::from_iter(next), ["good"]);
     assert_eq!(session.leader.max_offset(&format!("%DLQ%{GROUP}"), 0).unwrap(), 1);
+}
+
+#[test]
+fn a_push_consumers_message_is_leased_to_its_connection_and_acknowledged_anywhere() {
+    let mut session = Session { auto_renew: true, ..Session::start("", "NORMAL") };
+    let leader = session.cluster.await_leader(None).0;
+    session.send("leased", SystemProperties::default());
+    session.await_messages("*");
+    assert_eq!(session.receive("*"), [], "the first lease was renewed");
+
+    // The same client is back at the same front end, and may never have seen the message.
+    let ended_at = std::time::Instant::now();
+    drop(session.move_to(leader + 1));
+    let again = session.await_messages("*").remove(0);
+    assert!(ended_at.elapsed() < LIMIT / 2, "it was not released");
+    assert_eq!(session.receive("*"), []);
+
+    let _still_open = session.move_to(leader + 2);
+    assert_eq!(session.acknowledge(&again), OK);
+    assert_eq!(session.acknowledge(&again), INVALID_RECEIPT_HANDLE, "it is not in flight any more");
+}
+
+#[test]
+fn a_front_end_finds_the_new_leader_of_its_group_without_a_name_server() {
+    let mut session = Session::start("", "NORMAL");
+    let leader = session.cluster.await_leader(None).0;
+    session.send("before", SystemProperties::default());
+    session.cluster.name_server_mut().pause();
+    session.cluster.process_mut(leader).pause();
+    session.send("after", SystemProperties::default());
+    session.cluster.process_mut(leader).resume();
+    session.cluster.name_server_mut().resume();
 }

@@ -10,6 +10,7 @@ mod admin;
 mod admin_failover;
 mod bad_input;
 mod bad_start;
+mod balanced;
 mod bench;
 mod closed_output;
 mod console;

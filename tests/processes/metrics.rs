@@ -154,9 +154,10 @@ fn figures_are_those_of_what_was_sent_and_pulled() {
     let page = get(address, "/metrics").1;
     the_board_names_what_is_exported(&page);
     the_manual_lists_what_is_exported(&page);
-    for path in ["/live", "/ready"] {
+    for path in ["/live", "/ready", "/leader"] {
         assert_eq!(get(address, path).0, "HTTP/1.1 200 OK", "{path}");
     }
+    assert!(get(exporter(&cluster, (leader + 1) % 3), "/leader").0.contains("503"));
     let follower = Samples::of(exporter(&cluster, (leader + 1) % 3));
     assert_eq!(follower.one("raftmq_raft_role", &[r#"role="follower""#]), 1.0);
     assert!(!follower.0.iter().any(|(name, ..)| name == "rocketmq_consumer_lag_messages"));

@@ -132,6 +132,10 @@ impl Cluster {
         self.directory.path()
     }
 
+    pub fn name_server_mut(&mut self) -> &mut Process {
+        &mut self.name_server
+    }
+
     pub fn process(&self, member: usize) -> &Process {
         &self.brokers[member]
     }

@@ -25,6 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Wire {
     reader: BufReader<TcpStream>,
     opaque: i32,
+    /// The language that requests name.
+    pub language: &'static str,
 }
 
 #[derive(Debug)]
@@ -48,17 +50,20 @@ pub struct Record {
 
 impl Wire {
     pub fn connect(address: SocketAddr) -> io::Result<Wire> {
-        let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+        Wire::over(TcpStream::connect_timeout(&address, TIMEOUT)?)
+    }
+
+    pub fn over(stream: TcpStream) -> io::Result<Wire> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
-        Ok(Wire { reader: BufReader::with_capacity(1 << 16, stream), opaque: 0 })
+        Ok(Wire { reader: BufReader::with_capacity(1 << 16, stream), opaque: 0, language: "JAVA" })
     }
 
     /// Writes one request and returns its opaque. Read the answer with `receive`.
     pub fn request(&mut self, code: i32, ext: Value, body: &[u8]) -> io::Result<i32> {
         self.opaque += 1;
         let header = json!({
-            "code": code, "language": "JAVA", "version": 493, "opaque": self.opaque, "flag": 0,
+            "code": code, "language": self.language, "version": 493, "opaque": self.opaque, "flag": 0,
             "serializeTypeCurrentRPC": "JSON", "extFields": ext,
         });
         let header = serde_json::to_vec(&header)?;

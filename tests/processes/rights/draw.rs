@@ -279,7 +279,7 @@ impl Draw<'_> {
                     .concat();
             }
             25 | 318 | 1009 => return b"brokerPermission=4\norderMessageEnable=true".to_vec(),
-            34 => json!({
+            34 | 9042 => json!({
                 "clientID": client, "producerDataSet": [{"groupName": self.value("producerGroup")}],
                 "consumerDataSet": if self.dice.one_in(2) { json!([]) } else {
                     json!([{"groupName": group, "subscriptionDataSet": Vec::from_iter(self.dice.one_in(2).then_some(subscription))}])
