@@ -51,12 +51,17 @@ fn grpc_send(front: &mut Grpc, signer: Signer<'_>, client: &str) -> i64 {
 
 #[test]
 fn a_member_that_is_cut_off_stops_trusting_its_accounts() {
-    let mut site = site(3, &["-r Topic:Pay,Group:g -a Sub", "-r Cluster:RaftCluster -a Get"]);
+    let mut site = site(3, &["-r Topic:Pay,Group:g -a Sub,Get", "-r Cluster:RaftCluster -a Get"]);
     site.order("sendMessage -t Pay -p secret");
     let mut follower = Remoting::to(site.broker(2));
     poll::until("the follower serves ann", LIMIT, || {
         (pull(&mut follower, ANN, "Pay").code == 0).then_some(())
     });
+    // That pull may have been forwarded. Before this answer the follower has the group itself.
+    assert_eq!(
+        follower.call(ANN, request::GET_SUBSCRIPTIONGROUP_CONFIG, json!({"group": "g"}), b"").code,
+        0
+    );
     site.order(&format!("raftStatus -b {}", site.broker(2)));
     // The name server and the members 0 and 1 come first.
     site.processes[1..3].iter_mut().for_each(|member| member.pause());
