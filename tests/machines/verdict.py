@@ -10,9 +10,11 @@ from trials import Outcome, Trial
 BALANCED_LIMIT_S = 5
 BALANCED_GO_LIMIT_S = 12
 DIRECT_LIMIT_S = 35
-# Go's own time limits: it may send one more pull to the former leader just before it renews its route. It waits 30 s
-# for that pull whatever becomes of the connection, and 3 s before the next.
-DIRECT_GO_CONSUMER_LIMIT_S = DIRECT_LIMIT_S + 30 + 3
+# The clients' own time limits, which no server can shorten. A pull may go to the former leader just before the route is
+# renewed. The client waits 30 s for it, and 3 s before the next: Java if the machine is silent, Go in any case.
+LOST_PULL_S = 30 + 3
+# If a Java client's name server is on the silent machine, its lookup times out, and the next comes a period later.
+LOST_LOOKUP_S = 30
 HEALED_SEND_LIMIT_S = 3
 # One for the fault, and room for split votes. More is a loop.
 ELECTIONS_MAX = 4
@@ -23,7 +25,9 @@ def limits_s(mode: Mode, trial: Trial, flow: Flow) -> tuple[float, float]:
     if trial.fault == ALL_CUT:
         return HEALED_SEND_LIMIT_S, DIRECT_LIMIT_S
     if mode == Mode.DIRECT:
-        return DIRECT_LIMIT_S, DIRECT_GO_CONSUMER_LIMIT_S if flow == GO else DIRECT_LIMIT_S
+        is_silent = trial.fault.cuts_clients
+        route_s = DIRECT_LIMIT_S + (LOST_LOOKUP_S if is_silent else 0)
+        return route_s, route_s + (LOST_PULL_S if is_silent or flow == GO else 0)
     limit_s = BALANCED_GO_LIMIT_S if flow == GO else BALANCED_LIMIT_S
     return limit_s, limit_s
 
