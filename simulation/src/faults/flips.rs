@@ -219,6 +219,11 @@ impl Cluster {
         self.unrepaired().iter().any(|flip| flip.member == number && self.holders(flip).is_empty())
     }
 
+    /// Flips all bits back that are still wrong.
+    pub fn flip_back_all(&self) {
+        self.unrepaired().iter().for_each(|flip| self.flip_back(flip));
+    }
+
     /// Flips the bits back that no member can repair, before the checks read the disks.
     pub fn flip_back_hopeless(&self) {
         for flip in self.unrepaired().iter().filter(|flip| self.holders(flip).is_empty()) {

@@ -231,6 +231,10 @@ impl Inspector {
         for member in &world.cluster.members {
             member.machine.disk.restart(Loss::All);
         }
+        if world.counts.has_struck(crate::faults::Kind::SyncError) {
+            // A repair whose sync failed was only in the page cache. No process runs now that could repeat it.
+            world.cluster.flip_back_all();
+        }
         for (number, group) in seen.groups.iter_mut().enumerate() {
             group.is_kept(number, world);
         }
