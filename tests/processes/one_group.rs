@@ -1,7 +1,7 @@
 //! One group of three and clients that renew their routes every 30 s: no send fails when the leader stops or dies.
 //! The producer waits longer than by default, except in the `stock_` tests, which run alone.
 //!
-//! With `RAFTMQ_ONE_GROUP_ROUNDS` the first two tests make the figures of docs/performance.md, with stock clients.
+//! With `RAFTMQ_ONE_GROUP_ROUNDS` the first two tests repeat their fault, with more clients that are stock.
 
 use std::io::ErrorKind;
 use std::process::Command;
