@@ -158,8 +158,9 @@ fn members_of_the_last_release_and_of_this_version_work_in_one_group() {
     for program in [built(), &last] {
         upgrade.replace_all(program);
         upgrade.cluster.replace_name_server(program);
+        let of_all = || upgrade.levels().filter(|levels| levels.len() == MEMBERS);
+        assert_eq!(poll::until("all members register again", LIMIT, of_all), [LEVEL; MEMBERS]);
     }
-    assert_eq!(upgrade.levels().unwrap(), [LEVEL; MEMBERS]);
     upgrade.finish();
 }
 
