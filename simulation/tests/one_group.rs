@@ -190,6 +190,24 @@ fn no_send_fails_with_a_drain_and_aliases_and_some_do_without() {
 }
 
 #[test]
+fn the_route_has_a_master_throughout_a_planned_stop() {
+    for seed in 0..4 {
+        with_group(seed, DRAIN, move |cluster, mut producer| async move {
+            let leader = cluster.leader(0).unwrap();
+            let began = Instant::now();
+            let watch = async {
+                while began.elapsed() < ROUND {
+                    producer.renew().await;
+                    assert_eq!(producer.route.len(), 1, "after {:?}", began.elapsed());
+                }
+            };
+            tokio::join!(cluster.stop(leader), watch);
+            assert_ne!(producer.route[0].1, client_address(0, leader));
+        });
+    }
+}
+
+#[test]
 fn a_retired_group_stays_closed_through_a_failover_and_a_loss_of_power() {
     let set = |is_retired: bool| {
         RemotingCommand::request(request::SET_RETIRED).with_ext("retired", is_retired)

@@ -22,7 +22,7 @@ use raftmq_protocol::liveness::{NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::route::{MASTER_ID, QueueData, TopicRouteData};
 use raftmq_protocol::{alias, group_address};
-use tokio::time::{Duration, Instant};
+use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::history;
 use crate::broker::aliases;
@@ -35,6 +35,9 @@ const LISTED_MAX: usize = 256;
 const PLAIN_MAX: usize = 20_000;
 /// The whole list is sent again after this time, because operators may have removed topics from a name server.
 const WHOLE_LIST_PERIOD: Duration = Duration::from_secs(600);
+/// How long a former leader stays in the routes as master, if no successor registers.
+const SUCCESSOR_WAIT: Duration = Duration::from_secs(1);
+const SUCCESSOR_POLL: Duration = Duration::from_millis(20);
 
 /// The data that a name server received over its present connection.
 #[derive(Debug, Default)]
@@ -47,6 +50,8 @@ pub struct Told {
     leader: Option<String>,
     /// When the last registration was sent.
     registered: Option<Instant>,
+    /// Whether that registration claimed id 0.
+    as_master: bool,
     /// The name server had no topics of this broker after a registration without them.
     needs_lists: bool,
 }
@@ -109,6 +114,10 @@ async fn send_changes(
     told: &mut Told,
     change: u64,
 ) -> Result<Option<String>, Untold> {
+    if told.as_master && !core.serving() {
+        // Without a successor in time, the routes rightly show that the group has no leader.
+        let _ = timeout(SUCCESSOR_WAIT, successor_is_listed(core, address)).await;
+    }
     let count = core.view.topic_count();
     let is_short = count <= threshold!(ListedTopics, LISTED_MAX);
     let serving = core.serving();
@@ -123,6 +132,7 @@ async fn send_changes(
         return Ok(told.leader.clone());
     }
     told.registered = Some(Instant::now());
+    told.as_master = serving;
     if is_short {
         return register(core, address, Topics::All).await;
     }
@@ -149,18 +159,33 @@ async fn send_changes(
     Ok(leader)
 }
 
-/// Whether the name server still has this broker's topics, judged by one that every broker has. It has lost them if
-/// the group was silent for too long. With `deleteTopicWithBrokerRegistration`, RocketMQ's name server removes them
-/// at every registration that does not list them.
+/// Waits until another member has id 0. A client that got a route without a master would keep it for 30 s, whereas a
+/// former leader forwards its requests.
+async fn successor_is_listed(core: &Core, address: &str) {
+    let is_own = |route: TopicRouteData| {
+        route.broker_datas.iter().any(|group| group.master() == Some(&core.identity.told_address))
+    };
+    while !core.serving() && common_route(core, address).await.is_ok_and(is_own) {
+        sleep(SUCCESSOR_POLL).await;
+    }
+}
+
+/// Whether the name server still has this broker's topics. It has lost them if the group was silent for too long. With
+/// `deleteTopicWithBrokerRegistration`, RocketMQ's name server removes them at every registration that does not list
+/// them.
 async fn has_topics(core: &Core, address: &str) -> Result<bool, String> {
+    let route = common_route(core, address).await?;
+    Ok(route.queue_datas.iter().any(|queues| queues.broker_name == core.config.broker_name))
+}
+
+/// The route of a topic that every broker has; empty if the name server has none.
+async fn common_route(core: &Core, address: &str) -> Result<TopicRouteData, String> {
     let mut command = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC);
     command.ext_fields.insert("topic", SCHEDULE_TOPIC);
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
     let answer = core.client.invoke(address, command, limit).await.map_err(|e| e.to_string())?;
-    let is_own = |queues: &QueueData| queues.broker_name == core.config.broker_name;
-    Ok(answer.code == response::SUCCESS
-        && TopicRouteData::decode(&answer.body)
-            .is_ok_and(|route| route.queue_datas.iter().any(is_own)))
+    let route = TopicRouteData::decode(&answer.body).ok();
+    Ok(route.filter(|_| answer.code == response::SUCCESS).unwrap_or_default())
 }
 
 /// The topics with settings that a compressed list does not contain.
