@@ -64,8 +64,10 @@ fn rocketmqs_own_file_starts_a_group_of_one_that_its_tools_can_read() {
     assert!(route.contains(&format!("\"localhost:{client}\"")), "a name stays a name: {route}");
 
     let reply_topic = "DefaultCluster_REPLY_TOPIC";
-    let system = body(&mut wire, GET_SYSTEM_TOPIC_LIST_FROM_BROKER);
-    assert!(system["topicList"].as_array().unwrap().contains(&json!(reply_topic)), "{system}");
+    poll::until("the first leader has created the system topics", LIMIT, || {
+        let system = body(&mut wire, GET_SYSTEM_TOPIC_LIST_FROM_BROKER);
+        system["topicList"].as_array().unwrap().contains(&json!(reply_topic)).then_some(())
+    });
     let refused = wire.call(DELETE_TOPIC_IN_BROKER, json!({"topic": reply_topic}), b"").unwrap();
     assert!(refused.remark.contains("conflict with system topic"), "{refused:?}");
 
