@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from faults import ALL_CUT, FAULTS
-from flows import FLOWS, GO, Flow
+from flows import FLOWS, GO, GRPC, Flow
 from plans import Mode
 from trials import Outcome, Trial
 
@@ -25,9 +25,9 @@ def limits_s(mode: Mode, trial: Trial, flow: Flow) -> tuple[float, float]:
     if trial.fault == ALL_CUT:
         return HEALED_SEND_LIMIT_S, DIRECT_LIMIT_S
     if mode == Mode.DIRECT:
-        is_silent = trial.fault.cuts_clients
-        route_s = DIRECT_LIMIT_S + (LOST_LOOKUP_S if is_silent else 0)
-        return route_s, route_s + (LOST_PULL_S if is_silent or flow == GO else 0)
+        java_meets_silence = trial.fault.cuts_clients and flow not in (GO, GRPC)
+        route_s = DIRECT_LIMIT_S + (LOST_LOOKUP_S if java_meets_silence else 0)
+        return route_s, route_s + (LOST_PULL_S if java_meets_silence or flow == GO else 0)
     limit_s = BALANCED_GO_LIMIT_S if flow == GO else BALANCED_LIMIT_S
     return limit_s, limit_s
 

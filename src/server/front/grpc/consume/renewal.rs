@@ -247,6 +247,7 @@ mod tests {
         lease.lock().await.as_mut().unwrap().handle = second.clone();
         assert_eq!(renewals.take("other", "T", &first.to_string()).await.unwrap(), first);
         assert_eq!(renewals.take("g", "T", &first.to_string()).await.unwrap(), second);
+        assert!(lease.lock().await.is_none(), "a renewal that was due does nothing now");
         assert_eq!(renewals.take("g", "T", &first.to_string()).await.unwrap(), first);
         assert!(renewals.take("g", "T", "x").await.is_err());
     }
