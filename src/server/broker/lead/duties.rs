@@ -1,7 +1,6 @@
 //! Periodic tasks of a broker, and its reactions to a change of role.
 //!
-//! Invariant: only this file reacts to a change of role. It releases waiting clients, drops commits that are still
-//! collected, and informs the name servers.
+//! A change of role releases waiting clients, drops commits that are still collected, and informs the name servers.
 
 use std::sync::Arc;
 

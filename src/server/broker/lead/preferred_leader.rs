@@ -3,7 +3,7 @@
 //!
 //! Invariant: only a serving leader hands over, and only to a member that has been connected and up to date for a
 //! while. A member that reconnects repeatedly, or is stopping, does not get leadership. The two reasons never undo
-//! each other, and nothing moves while no member reaches a name server.
+//! each other, and name servers that no member reaches move nothing.
 
 use std::sync::Arc;
 
@@ -11,8 +11,7 @@ use futures_util::future::join_all;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use raftmq_protocol::liveness::NAME_SERVERS_REACHED;
-use raftmq_replication::MemberName;
-use raftmq_replication::ReplicaStatus;
+use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus};
 use tokio::time::{Duration, sleep};
 
 use crate::broker::core::Core;
@@ -58,7 +57,7 @@ async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
     if !is_hard_to_find(own, all) && better_leader(&status, preferred).is_none() {
         return None;
     }
-    let fit = status.peers.iter().filter(|peer| better_leader(&status, &[peer.id]).is_some());
+    let fit = status.peers.iter().filter(|peer| can_take_over(&status, peer));
     let asked = fit.map(|peer| async move {
         let question = RemotingCommand::request(request::RAFT_STATUS);
         let answer = core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await;
@@ -89,23 +88,21 @@ fn ranked(preferred: &[u64], own: (u64, usize), others: &[(u64, usize)], all: us
 /// The member that should lead instead of this one: the first fit member of `preferred`, unless this member comes
 /// before it.
 fn better_leader(status: &ReplicaStatus, preferred: &[u64]) -> Option<u64> {
-    let before = preferred.iter().take_while(|id| **id != status.member);
-    let fit = |id: &&u64| {
-        status.peers.iter().any(|peer| {
-            peer.id == **id
-                && peer.may_lead
-                && status.reaches(peer)
-                && peer.matched.0 + LAG_ENTRIES_MAX >= status.last_index.0
-        })
-    };
-    let found = before.copied().find(|id| fit(&id));
-    found.filter(|_| status.serving)
+    let mut before = preferred.iter().copied().take_while(|id| *id != status.member);
+    before.find(|id| status.peers.iter().any(|peer| peer.id == *id && can_take_over(status, peer)))
+}
+
+fn can_take_over(status: &ReplicaStatus, peer: &PeerStatus) -> bool {
+    status.serving
+        && peer.may_lead
+        && status.reaches(peer)
+        && peer.matched.0 + LAG_ENTRIES_MAX >= status.last_index.0
 }
 
 #[cfg(test)]
 mod tests {
     use raft_log::LogIndex;
-    use raftmq_replication::{PeerState, PeerStatus};
+    use raftmq_replication::PeerState;
 
     use super::*;
 
