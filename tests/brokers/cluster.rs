@@ -105,6 +105,13 @@ impl Cluster {
         cluster
     }
 
+    /// Adds lines to a member's file, and restarts it.
+    pub async fn restart_with(&mut self, n: usize, lines: &str) {
+        self.stop(n).await;
+        self.configs[n].push_str(lines);
+        self.restart(n).await;
+    }
+
     /// The directory of a member's log.
     pub fn log_directory(&self, n: usize) -> std::path::PathBuf {
         BrokerSettings::from_text(&self.configs[n]).unwrap().directories().first

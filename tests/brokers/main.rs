@@ -15,6 +15,7 @@ mod full_disks;
 #[path = "../support/gateways.rs"]
 mod gateways;
 mod group_of_three;
+mod group_settings;
 mod kept_topics;
 mod long_names;
 mod machine;

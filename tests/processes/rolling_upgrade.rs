@@ -29,8 +29,9 @@ const LAST: &str = "last";
 const EARLIER: &str = "level-6";
 /// The highest feature level of the earlier release.
 const EARLIER_LEVEL: u64 = 6;
-/// The highest feature level of the last release and of this version.
-const LEVEL: u64 = 12;
+/// The highest feature level of the last release, and that of this version.
+const LAST_LEVEL: u64 = 12;
+const LEVEL: u64 = 13;
 /// Acknowledged messages between two steps.
 const SENDS: u64 = 300;
 /// Small segments: every member keeps a snapshot of its state where a segment ends, and these must be equal.
@@ -119,6 +120,13 @@ impl Upgrade {
         self.replace(2, program);
     }
 
+    fn raise_level(&self) {
+        self.cluster.admin(&["raiseFeatureLevel", "-c", "RaftCluster"]);
+        let raised = || self.levels().filter(|levels| *levels == [LEVEL; MEMBERS]);
+        poll::until("all members have the new level", LIMIT, raised);
+        self.sends_go_on();
+    }
+
     /// The group's feature level, as each member reports it.
     fn levels(&self) -> Option<Vec<u64>> {
         let members = self.cluster.raft_status()?;
@@ -153,14 +161,16 @@ impl Upgrade {
 #[test]
 fn members_of_the_last_release_and_of_this_version_work_in_one_group() {
     let last = released(LAST);
-    let mut upgrade = Upgrade::start(&last, LEVEL);
+    let mut upgrade = Upgrade::start(&last, LAST_LEVEL);
     // The name server comes last, so that each version's members register with the other's.
     for program in [built(), &last] {
         upgrade.replace_all(program);
         upgrade.cluster.replace_name_server(program);
         let of_all = || upgrade.levels().filter(|levels| levels.len() == MEMBERS);
-        assert_eq!(poll::until("all members register again", LIMIT, of_all), [LEVEL; MEMBERS]);
+        assert_eq!(poll::until("all members register again", LIMIT, of_all), [LAST_LEVEL; MEMBERS]);
     }
+    upgrade.replace_all(built());
+    upgrade.raise_level();
     upgrade.finish();
 }
 
@@ -184,10 +194,7 @@ fn a_group_is_upgraded_under_load_and_goes_back_until_its_level_is_raised() {
 
     upgrade.replace_all(&earlier);
     upgrade.replace_all(built());
-    upgrade.cluster.admin(&["raiseFeatureLevel", "-c", "RaftCluster"]);
-    let raised = || upgrade.levels().filter(|levels| *levels == [LEVEL; MEMBERS]);
-    poll::until("all members have the new level", LIMIT, raised);
-    upgrade.sends_go_on();
+    upgrade.raise_level();
 
     // After the feature level was raised, a member of the earlier version cannot take part. It says so, and the
     // group goes on without it.

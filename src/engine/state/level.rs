@@ -19,12 +19,13 @@
 //! | 10 | entries can be encrypted; a part of the log can be only in the archive; a restore is marked |
 //! | 11 | outputs name their inputs; applications name copies; retention by topic; compacted and static topics |
 //! | 12 | the state holds the sessions, queues and routes of MQTT and AMQP |
+//! | 13 | the state holds the group's settings |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 12;
+pub const LEVEL: u32 = 13;
 
 /// From this level on, a topic that is created again goes on with its queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
@@ -96,3 +97,6 @@ pub const TOPIC_RULES: u32 = 11;
 
 /// From this level on, the gateways for MQTT and AMQP have rows in the state, and light queues of their own.
 pub const GATEWAYS: u32 = 12;
+
+/// From this level on, the state holds the settings that decide what the group keeps and accepts.
+pub const GROUP_SETTINGS: u32 = 13;

@@ -28,6 +28,7 @@ mod queues;
 mod request_modes;
 mod retirement;
 mod schedule;
+mod settings;
 mod snapshot;
 mod storage;
 mod subscriptions;
@@ -75,6 +76,7 @@ pub use self::popped_in_order::PoppedInOrder;
 pub use self::queues::QueueOffsets;
 pub use self::request_modes::RequestModes;
 pub use self::schedule::Schedule;
+pub use self::settings::{SetSettings, StoredSetting, StoredSettings};
 pub use self::snapshot::{Change, SnapshotError};
 pub use self::storage::{MarkRestored, Restore, Tier};
 pub use self::subscriptions::{KeptSubscription, Subscriptions};
@@ -126,6 +128,7 @@ pub struct State {
     kept_queues: KeptQueues,
     gateways: [Rows; 2],
     accounts: Arc<Accounts>,
+    settings: Arc<StoredSettings>,
     audit: Audit,
     min_position: Position,
     last_store_timestamp_ms: i64,
@@ -294,6 +297,7 @@ impl State {
             Some(Kind::Expire(expire)) => self.expire(expire),
             Some(Kind::Carry(carry)) => self.carry(carry),
             Some(Kind::ChangeRows(change)) => self.change_rows(change),
+            Some(Kind::SetSettings(set)) => self.set_settings(set),
             Some(Kind::SetAccount(command)) => self.set_account(command),
             Some(Kind::NoteChange(record)) => self.note_change(record),
             None => panic!("{}", Misfit::Unknown),

@@ -16,6 +16,7 @@ use super::done_inputs::Pipeline;
 use super::level::LEVEL;
 use super::locks::QueueLock;
 use super::popped::GroupQueue;
+use super::settings::StoredSettings;
 use super::storage::Storage;
 use super::topic_rules::GivenRules;
 use super::topics::{Ended, Topic};
@@ -118,6 +119,8 @@ struct MetaValue {
     retired_at_ms: Option<i64>,
     #[prost(message, optional, tag = "15")]
     storage: Option<Storage>,
+    #[prost(btree_map = "string, message", tag = "16")]
+    settings: StoredSettings,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -390,6 +393,7 @@ impl State {
             account_changes: self.accounts.changes(),
             retired_at_ms: self.retired_at_ms,
             storage: self.storage.if_used(),
+            settings: (*self.settings).clone(),
         }
     }
 
@@ -404,6 +408,7 @@ impl State {
         let indexes = meta.void_indexes.iter().copied().map(LogIndex);
         self.voids = indexes.zip(meta.void_positions.iter().copied().map(Position)).collect();
         self.min_position = Position(meta.min_position);
+        self.settings = Arc::new(meta.settings.clone());
         self.retired_at_ms = meta.retired_at_ms;
         self.storage = meta.storage.clone().unwrap_or_default();
         self.last_store_timestamp_ms = meta.last_store_timestamp_ms;

@@ -5,7 +5,7 @@
 use raftmq_engine::GroupView;
 use raftmq_engine::access::{Account, account};
 use raftmq_engine::state::audit::AuditRecord;
-use raftmq_engine::state::{Command, CommittedOffset, Kind, level};
+use raftmq_engine::state::{Command, CommittedOffset, Kind, StoredSettings, level};
 use serde::Serialize;
 
 /// The most bytes of a description of the state before or after a change.
@@ -113,6 +113,11 @@ fn change(view: &GroupView, command: &Command) -> Option<Change> {
                 after: Some(name(mode.pops_sharing)),
             }
         }
+        Kind::SetSettings(set) => Change {
+            resource: "settings".to_owned(),
+            before: Some(view.with_state(|state| values(&set.settings, state.settings()))),
+            after: Some(values(&set.settings, &set.settings)),
+        },
         Kind::SetRetired(set) => Change {
             resource: "retired".to_owned(),
             before: Some(view.with_state(|state| state.retired_at_ms().is_some()).to_string()),
@@ -134,6 +139,12 @@ fn change(view: &GroupView, command: &Command) -> Option<Change> {
         }
         _ => return None,
     })
+}
+
+/// `key=value` for the keys of `named`, separated by blanks.
+fn values(named: &StoredSettings, all: &StoredSettings) -> String {
+    let pairs = named.keys().filter_map(|key| Some(format!("{key}={}", all.get(key)?.value)));
+    Vec::from_iter(pairs).join(" ")
 }
 
 fn json(value: &impl Serialize) -> String {

@@ -34,10 +34,10 @@ use super::disk::LogDisk;
 use super::drain::Drain;
 use super::failover::Failover;
 use super::gateways::Gateways;
+use super::group_settings::LiveSettings;
 use super::lead::agreement::Agreement;
 use super::lead::kept_topics::KeptTopics;
 use super::lead::registrar::Registrar;
-use super::live::LiveSettings;
 use super::produce::Producing;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
@@ -65,7 +65,7 @@ pub struct Core {
     pub config: BrokerConfig,
     /// What that file says beside them.
     pub extras: Extras,
-    /// The present values of the settings that can be changed at run time.
+    /// See [`Core::settings`].
     pub live: LiveSettings,
     /// Checks who sends requests.
     pub guard: Guard,
@@ -230,7 +230,7 @@ impl Core {
 
     /// Refuses a message if the settings forbid sends to this broker, it was just restored, or its disk is full.
     pub fn check_accepts_messages(&self) -> Result<(), Failure> {
-        if !permission::is_writable(self.live.broker_permission()) {
+        if !permission::is_writable(self.settings().broker_permission) {
             let remark =
                 format!("the broker[{}] sending message is forbidden", self.identity.told_address);
             return Err(Failure::new(response::NO_PERMISSION, remark));
@@ -266,7 +266,8 @@ impl Core {
     pub fn accepts_group(&self, group: &str) -> bool {
         self.view.group(group).is_some()
             || (names::validate_group(group).is_ok()
-                && (self.live.auto_create_subscription_group() || names::is_system_group(group)))
+                && (self.settings().auto_create_subscription_group
+                    || names::is_system_group(group)))
     }
 
     /// The settings of a consumer group. Creates the group if that is allowed and this member leads.

@@ -443,7 +443,9 @@ async fn carry_out(
         request::SET_RETIRED => operate::retirement::set(core, command).await,
         request::GET_REMAINS => operate::retirement::remains(core).await,
         request::GET_BROKER_CONFIG => broker::config(core),
-        request::UPDATE_BROKER_CONFIG => settings::update(core, &command.body).await,
+        request::UPDATE_BROKER_CONFIG => {
+            settings::update(core, command, connection.peer_addr()).await
+        }
         request::AUTH_CREATE_USER
         | request::AUTH_UPDATE_USER
         | request::AUTH_DELETE_USER

@@ -44,18 +44,19 @@ use super::dispatch::Dispatcher;
 use super::drain::Drain;
 use super::error::BrokerError;
 use super::failover::{self, Failover};
+use super::group_settings::LiveSettings;
 use super::lead::agreement::{Agreement, Distrust};
 use super::lead::duties::{self, Effects};
 use super::lead::kept_topics::KeptTopics;
 use super::lead::registrar::Registrar;
 use super::lead::{comparison, feature_level, history, name_servers, preferred_leader, retention};
-use super::live::LiveSettings;
 use super::produce::{Producing, forwarding};
 use super::secured::Secured;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
 use super::{aliases, auth, disk_reserve, gateways, storage};
+use crate::config::group::GroupSettings;
 use crate::config::{BrokerConfig, BrokerSettings, Extras};
 
 #[cfg(not(madsim))]
@@ -210,6 +211,7 @@ impl Broker {
         let open::Store { mut log, group, storage, key_file } =
             open::open(host, &settings, &effects, &mut options, distrust).await?;
         let gateway_ports = gateways::listen(&settings, secured.clients.clone()).await?;
+        let live = LiveSettings::new(GroupSettings::of(&settings));
         let BrokerSettings { config, extras } = settings;
         let root = &config.store_path_root_dir;
         // Removed entries are deleted before anything else is written, because the disk may be full.
@@ -255,7 +257,7 @@ impl Broker {
             quotas: auth::quotas(&config),
             seen_users: SeenUsers::default(),
             denied_log: DeniedLog::default(),
-            live: LiveSettings::new(&config),
+            live,
             disks: replica.disks(),
             identity,
             view,

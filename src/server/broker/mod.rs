@@ -38,6 +38,7 @@ mod fields;
 mod follower_read;
 mod forward;
 mod gateways;
+mod group_settings;
 mod static_topics;
 mod stats;
 mod storage;
@@ -50,7 +51,6 @@ mod keep;
 mod last_words;
 mod lead;
 mod lifecycle;
-mod live;
 mod long_names;
 // The simulated machines have no resolver.
 #[cfg(not(madsim))]

@@ -21,6 +21,7 @@ mod delay_levels;
 mod environment;
 mod error;
 mod finding;
+pub(crate) mod group;
 mod ignored;
 mod namesrv;
 mod properties;

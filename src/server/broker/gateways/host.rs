@@ -142,7 +142,7 @@ impl Host for BrokerHost {
     }
 
     fn may_grow(&self) -> Result<(), String> {
-        let bytes_max = self.core.extras.added.gateway_state_bytes_max;
+        let bytes_max = self.core.settings().gateway_state_bytes_max;
         if self.core.view.with_state(|state| state.rows(self.gateway).bytes()) < bytes_max {
             return Ok(());
         }

@@ -25,6 +25,7 @@ use crate::broker::consume::pop::waiting::WaitingPops;
 use crate::broker::consume::stuck;
 use crate::broker::core::Core;
 use crate::broker::gateways::{self, Gateways};
+use crate::broker::group_settings;
 
 /// A waiting pull may exceed its deadline by this time.
 const SWEEP_PERIOD: Duration = Duration::from_millis(50);
@@ -139,6 +140,7 @@ pub async fn follow_role(core: Arc<Core>) {
             if serving && (!served || term != before.2) {
                 tokio::spawn(feature_level::begin(core.clone(), term));
                 tokio::spawn(bootstrap(core.clone(), term));
+                tokio::spawn(group_settings::adopt_files(core.clone(), term));
                 tokio::spawn(kept_topics::follow_keys(core.clone(), term));
                 tokio::spawn(after_quiet(core.clone(), term, kept_topics::expire));
                 tokio::spawn(after_quiet(core.clone(), term, schedule::deliver));
@@ -181,7 +183,7 @@ async fn bootstrap(core: Arc<Core>, term: raft_log::Term) {
         let mut topics = default_topics(&DefaultTopics {
             cluster_name: &core.config.broker_cluster_name,
             broker_name: &core.config.broker_name,
-            auto_create_topic_enable: core.live.auto_create_topic_enable(),
+            auto_create_topic_enable: core.settings().auto_create_topic_enable,
             default_topic_queue_nums: core.config.default_topic_queue_nums,
         });
         topics.extend(core.trace_topic().map(trace_topic));

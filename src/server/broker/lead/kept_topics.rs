@@ -114,7 +114,7 @@ impl KeptTopics {
 }
 
 fn is_full(core: &Core, table: &KeyTable) -> bool {
-    table.live_bytes() >= core.extras.added.compaction_live_bytes_max
+    table.live_bytes() >= core.settings().compaction_live_bytes_max
 }
 
 /// The ids of the queues of a topic that have had messages.
@@ -212,7 +212,7 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
 
 /// The topics with messages that outlive the log.
 fn outliving(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
-    let log_ms = reserved_ms(core.live.file_reserved_time_hours());
+    let log_ms = reserved_ms(core.settings().file_reserved_time_hours);
     let mut topics = core.view.all_rules();
     topics.retain(|_, rules| rules.is_compacted || rules.reserve_ms.is_some_and(|ms| ms > log_ms));
     topics
@@ -287,7 +287,7 @@ async fn carry_queue(
     below: Position,
 ) -> Result<u64, Failure> {
     let deleted_before_ms =
-        core.replica.now_ms().saturating_sub(core.extras.added.compaction_deletion_reserved_ms);
+        core.replica.now_ms().saturating_sub(core.settings().compaction_deletion_reserved_ms);
     let read = |offset| {
         let next =
             |keeps: Keeps<'_>| core.view.next_carried((topic, queue_id), offset, below, keeps);

@@ -1,8 +1,9 @@
 //! Hands leadership to the member that `preferredLeaderId` names, so that the leaders of several groups stay spread
-//! over the nodes. A leader that misses half of its name servers hands over to a member that reaches more.
+//! over the nodes. A leader that misses half of its name servers hands over to a member that reaches more, and
+//! one whose file lacks the group's archive to a member that has it.
 //!
 //! Invariant: only a serving leader hands over, and only to a member that has been connected and up to date for a
-//! while. A member that reconnects repeatedly, or is stopping, does not get leadership. The two reasons never undo
+//! while. A member that reconnects repeatedly, or is stopping, does not get leadership. The reasons never undo
 //! each other, and name servers that no member reaches move nothing.
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus};
 use tokio::time::{Duration, sleep};
 
 use crate::broker::core::Core;
+use crate::broker::group_settings::LACKS_ARCHIVE;
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,39 +52,52 @@ pub async fn keep_preferred(core: Arc<Core>) {
     }
 }
 
-/// The member that should lead instead of this one, for either reason.
+/// The member that should lead instead of this one, for any of the reasons.
 async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
     let status = core.status.borrow().clone();
     let (own, all) = (core.registrar.reached(), core.config.namesrv_addr.len());
-    if !is_hard_to_find(own, all) && better_leader(&status, preferred).is_none() {
+    let lacks_archive = core.lacks_archive();
+    if !lacks_archive && !is_hard_to_find(own, all) && better_leader(&status, preferred).is_none() {
         return None;
     }
     let fit = status.peers.iter().filter(|peer| can_take_over(&status, peer));
     let asked = fit.map(|peer| async move {
         let question = RemotingCommand::request(request::RAFT_STATUS);
         let answer = core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await;
+        let fields = answer.ok()?.ext_fields;
+        // Earlier releases say neither.
         let reached =
-            answer.ok()?.ext_fields.get(NAME_SERVERS_REACHED).and_then(|it| it.parse().ok());
-        // Earlier releases do not say it.
-        Some((peer.id, reached.unwrap_or(own)))
+            fields.get(NAME_SERVERS_REACHED).and_then(|it| it.parse().ok()).unwrap_or(own);
+        Some(Candidate {
+            id: peer.id,
+            reached,
+            lacks_archive: fields.get(LACKS_ARCHIVE) == Some("true"),
+        })
     });
-    let others = Vec::from_iter(join_all(asked).await.into_iter().flatten());
-    better_leader(&status, &ranked(preferred, (status.member, own), &others, all))
+    let mut members = vec![Candidate { id: status.member, reached: own, lacks_archive }];
+    members.extend(join_all(asked).await.into_iter().flatten());
+    better_leader(&status, &ranked(preferred, members, all))
+}
+
+struct Candidate {
+    id: u64,
+    /// The number of name servers that it reaches.
+    reached: usize,
+    lacks_archive: bool,
 }
 
 fn is_hard_to_find(reached: usize, name_servers: usize) -> bool {
     reached < name_servers && reached * 2 <= name_servers
 }
 
-/// The members in the order in which they should lead. Each comes with the number of name servers that it reaches.
-fn ranked(preferred: &[u64], own: (u64, usize), others: &[(u64, usize)], all: usize) -> Vec<u64> {
-    let mut members = [&[own], others].concat();
+/// The members in the order in which they should lead. The present leader is given first.
+fn ranked(preferred: &[u64], mut members: Vec<Candidate>, all: usize) -> Vec<u64> {
     // The sort is stable, so among equals the leader stays.
-    members.sort_by_key(|(id, reached)| {
+    members.sort_by_key(|Candidate { id, reached, lacks_archive }| {
         let missed = if is_hard_to_find(*reached, all) { all - reached } else { 0 };
-        (missed, preferred.iter().position(|it| it == id).unwrap_or(usize::MAX))
+        (missed, *lacks_archive, preferred.iter().position(|it| it == id).unwrap_or(usize::MAX))
     });
-    members.into_iter().map(|(id, _)| id).collect()
+    members.into_iter().map(|member| member.id).collect()
 }
 
 /// The member that should lead instead of this one: the first fit member of `preferred`, unless this member comes
@@ -127,8 +142,9 @@ mod tests {
 
     #[test]
     fn name_servers_count_before_preference_and_equals_change_nothing() {
-        let first = |preferred: &[u64], [one, two, three]: [usize; 3]| {
-            ranked(preferred, (1, one), &[(2, two), (3, three)], 3)[0]
+        let first = |preferred: &[u64], reached: [usize; 3]| {
+            let member = |(id, reached)| Candidate { id, reached, lacks_archive: false };
+            ranked(preferred, (1..).zip(reached).map(member).collect(), 3)[0]
         };
         assert_eq!(first(&[1], [0, 3, 3]), 2);
         assert_eq!(first(&[1, 3], [1, 2, 2]), 3);

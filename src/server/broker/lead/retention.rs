@@ -286,7 +286,7 @@ async fn has_no_flights(core: &Core, position: Position) -> bool {
 
 /// From this use of a disk on, messages are removed whatever their age.
 fn forced_percent(core: &Core) -> u8 {
-    match core.extras.added.clean_file_forcibly_enable {
+    match core.settings().clean_file_forcibly_enable {
         true => core.config.disk_space_clean_forcibly_ratio,
         false => NEVER_PERCENT,
     }
@@ -305,7 +305,7 @@ fn choose<D: Disk>(
     let now_ms = core.replica.now_ms();
     let disk = DiskUse { used_percent, is_time };
     let settings = RetentionSettings {
-        reserved_ms: reserved_ms(core.live.file_reserved_time_hours()),
+        reserved_ms: reserved_ms(core.settings().file_reserved_time_hours),
         max_used_percent: core.config.disk_max_used_space_ratio,
         forced_percent: forced_percent(core),
         segments_max: segments_at_once(&core.config, used_percent, disk_bytes),
@@ -327,7 +327,7 @@ pub(super) fn reserved_ms(hours: u64) -> i64 {
 /// Lowers a position to what the archive has. An archive that is down must not stop sends, so on a disk that is too
 /// full the segments go all the same, and the archive gets a gap.
 fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position {
-    if !core.storage.has_archive() {
+    if !core.settings().has_archive {
         return position;
     }
     let written = core.storage.status.lock().written.clone();

@@ -17,6 +17,7 @@ use raftmq_replication::{MemberName, ReplicaStatus};
 
 use crate::broker::answer::{Failure, Outcome, success, success_with};
 use crate::broker::core::Core;
+use crate::broker::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::broker::produce::delayed::queue_of_level;
 use crate::broker::stats::counters::{Mornings, shown_rates};
 use crate::broker::stats::store;
@@ -31,8 +32,9 @@ const IGNORED_ATTRIBUTES_MAX: usize = 10;
 /// The settings in effect, one per line.
 pub fn config(core: &Core) -> Outcome {
     let mut values = [core.config.effective(), core.extras.added.effective()].concat();
+    let mut of_group = core.settings().texts();
     for (spec, value) in &mut values {
-        if let Some(now) = core.live.value(spec.key) {
+        if let Some(now) = of_group.remove(spec.key) {
             *value = now;
         }
     }
@@ -103,6 +105,8 @@ pub fn raft_status(core: &Core) -> Outcome {
     let mut answer = success_with(body.encode());
     answer.ext_fields.insert("members", members.encode().as_str());
     answer.ext_fields.insert(NAME_SERVERS_REACHED, core.registrar.reached() as u64);
+    answer.ext_fields.insert(FILE_SETTINGS, file_settings(core).as_str());
+    answer.ext_fields.insert(LACKS_ARCHIVE, core.lacks_archive());
     Ok(answer)
 }
 
@@ -178,6 +182,8 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     schedule_stats(core, &mut put);
     timer_stats(core, &mut put);
     log_stats(core, &mut put);
+    put(FILE_SETTINGS, file_settings(core));
+    put(LACKS_ARCHIVE, core.lacks_archive().to_string());
     put("retired", core.is_retired().to_string());
     put("costlyIgnoredKeys", core.extras.costly_keys.join(","));
     put("ignoredTopicAttributes", ignored_attributes(core));
@@ -188,6 +194,10 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     };
     put("usersNeverSeen", unseen);
     Ok(success_with(KvTable { table }.encode()))
+}
+
+fn file_settings(core: &Core) -> String {
+    serde_json::json!(core.live.own().texts()).to_string()
 }
 
 /// The first attributes without effect that topics got from an earlier release or an import, as `topic:key`.

@@ -1,29 +1,138 @@
-//! Changing settings of a broker while it runs (25).
+//! Changes the group's settings while it runs (25).
+//!
+//! Invariant: a request changes all its settings or none, and only to values that a file may have.
+
+use std::net::SocketAddr;
+
+use raftmq_engine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
+use raftmq_net::remoting::RemotingCommand;
+use tokio::time::Instant;
 
 use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::audit;
 use crate::broker::core::Core;
+use crate::broker::forward::lead_or_forward;
+use crate::broker::group_settings::effective;
+use crate::config::group::GroupSettings;
+use crate::config::{BrokerSettings, Configuration as _, Properties};
 
 /// The largest body of a change, in bytes.
 const CHANGE_BYTES_MAX: usize = 64 << 10;
 
-/// Changes settings of this member only.
-pub async fn update(core: &Core, change: &[u8]) -> Outcome {
+/// Changes settings of the group. Below the feature level for that, it changes those of this member.
+pub async fn update(core: &Core, command: &RemotingCommand, peer: SocketAddr) -> Outcome {
+    let before = core.live.own();
+    let (after, keys) = changed(before, &command.body)?;
+    if core.view.level() >= level::GROUP_SETTINGS {
+        return lead_or_forward(core, command, peer, Instant::now(), || store(core, after, &keys))
+            .await;
+    }
+    core.live.set_own(after);
+    let text = |settings: GroupSettings| {
+        Vec::from_iter(keys.iter().map(|key| format!("{key}={}", settings.texts()[key]))).join(" ")
+    };
+    tracing::warn!(
+        broker = core.config.broker_name,
+        change = text(after),
+        "an operator changed settings of this member; they last until it ends, and its file is unchanged"
+    );
+    let member = format!("settings of member {}", core.config.member_id());
+    audit::note(core, member, Some(text(before)), Some(text(after))).await;
+    Ok(success())
+}
+
+async fn store(core: &Core, wanted: GroupSettings, keys: &[&'static str]) -> Outcome {
+    let _turn = core.live.turn.lock().await;
+    let (own, stored, wanted) = (core.live.own(), core.stored_settings(), wanted.texts());
+    let setting = |key: &&'static str| {
+        let file_value =
+            stored.get(*key).map_or_else(|| own.texts()[key].clone(), |it| it.file_value.clone());
+        ((*key).to_owned(), StoredSetting { value: wanted[key].clone(), file_value })
+    };
+    let settings = StoredSettings::from_iter(keys.iter().map(setting));
+    let in_effect = effective(own, &settings, false).texts();
+    if let Some(key) = keys.iter().find(|key| in_effect[*key] != wanted[*key]) {
+        return Err(Failure::invalid(format!(
+            "the members' files differ in {key}, so the value that keeps more holds: make them equal first"
+        )));
+    }
+    core.propose(Kind::SetSettings(SetSettings { settings }).into()).await?;
+    tracing::warn!(
+        ?keys,
+        "an operator changed settings of the group; the members' files are unchanged"
+    );
+    Ok(success())
+}
+
+/// The settings after a change in the form of a properties file, and the keys that it names.
+fn changed(
+    mut settings: GroupSettings,
+    change: &[u8],
+) -> Result<(GroupSettings, Vec<&'static str>), Failure> {
     if change.len() > CHANGE_BYTES_MAX {
         let remark = format!("the change is longer than {CHANGE_BYTES_MAX} bytes");
         return Err(Failure::invalid(remark));
     }
     let text = std::str::from_utf8(change)
         .map_err(|error| Failure::invalid(format!("the change is not UTF-8 text: {error}")))?;
-    let before = core.live.text();
-    core.live.update(text)?;
-    tracing::warn!(
-        broker = core.config.broker_name,
-        change = text.trim(),
-        "an operator changed settings of this member; they last until it ends, and its file is \
-         unchanged"
-    );
-    let member = format!("settings of member {}", core.config.member_id());
-    audit::note(core, member, Some(before), Some(core.live.text())).await;
-    Ok(success())
+    let properties =
+        Properties::parse(text).map_err(|error| Failure::invalid(error.to_string()))?;
+    let mut keys = Vec::new();
+    for (key, _) in properties.iter() {
+        let spec = BrokerSettings::keys().iter().find(|spec| spec.names().any(|name| name == key));
+        let spec =
+            spec.ok_or_else(|| Failure::invalid(format!("{key} is not a key of this broker")))?;
+        if !settings
+            .read(spec, &properties)
+            .map_err(|problem| Failure::invalid(problem.to_string()))?
+        {
+            return Err(Failure::invalid(format!(
+                "{key} cannot be changed while the broker runs; change it in its file and restart it"
+            )));
+        }
+        keys.push(spec.key);
+    }
+    if keys.is_empty() {
+        return Err(Failure::invalid("the request names no key"));
+    }
+    Ok((settings, keys))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::config::group::HAS_ARCHIVE;
+
+    fn file(lines: &str) -> GroupSettings {
+        GroupSettings::of(&BrokerSettings::from_text(lines).unwrap())
+    }
+
+    #[test]
+    fn every_key_of_the_group_changes_as_in_a_file() {
+        for (key, value) in file("").texts().into_iter().filter(|(key, _)| *key != HAS_ARCHIVE) {
+            let other = match &*value {
+                "true" => "false",
+                "" => "DISABLE",
+                _ => "4",
+            };
+            let line = format!("{key}={other}");
+            assert_eq!(changed(file(""), line.as_bytes()).unwrap(), (file(&line), vec![key]));
+            assert_eq!(file(&line).texts()[key], other);
+        }
+    }
+
+    #[test]
+    fn one_wrong_line_refuses_the_whole_change() {
+        for (text, named) in [
+            ("brokerPermission=4\nlistenPort=1", "listenPort cannot be changed"),
+            ("brokerPermission=4\nhasArchive=false", "hasArchive is not a key"),
+            ("autoCreateTopicEnable=false\nbrokerPermission=9", "brokerPermission"),
+            ("fileReservedTime=soon", "fileReservedTime"),
+            ("", "names no key"),
+        ] {
+            let failure = changed(file(""), text.as_bytes()).unwrap_err();
+            assert!(failure.remark.contains(named), "{}", failure.remark);
+        }
+    }
 }

@@ -214,6 +214,7 @@ fn first_place<'a>(core: &'a Core, stored: &'a Bytes) -> Result<FirstPlace<'a>, 
 /// Checks that the state can tell whether an input is done, and has room for its mark.
 fn check_known(core: &Core, Input { pipeline, offset, position }: &Input) -> Result<(), Failure> {
     let Pipeline { group, topic, queue_id, .. } = pipeline;
+    let bytes_max = core.settings().exactly_once_bytes_max;
     core.view.with_state(|state| {
         if state.groups().get(group).is_none() {
             return Err(refused(format!("there is no consumer group {group}")));
@@ -229,7 +230,7 @@ fn check_known(core: &Core, Input { pipeline, offset, position }: &Input) -> Res
                  send without the property"
             )));
         }
-        if done.bytes() >= core.extras.added.exactly_once_bytes_max && done.would_grow(pipeline, *offset) {
+        if done.bytes() >= bytes_max && done.would_grow(pipeline, *offset) {
             return Err(refused(
                 "the marks of inputs have reached exactlyOnceBytesMax: raise it, or delete groups that are not used",
             ));

@@ -78,7 +78,7 @@ fn check(core: &Core, header: &RecallHeader) -> Result<RecallHandle, Failure> {
         return Err(Failure::new(response::NO_PERMISSION, remark));
     }
     if !core.config.allow_recall_when_broker_not_writeable
-        && !permission::is_writable(core.live.broker_permission())
+        && !permission::is_writable(core.settings().broker_permission)
     {
         return Err(Failure::unavailable("recall failed, broker service not available"));
     }

@@ -494,7 +494,7 @@ fn topic_or_template(
 /// The settings for a topic that this send creates; none if it may not create the topic.
 fn template(core: &Core, header: &SendHeader<'_>) -> Option<Arc<TopicConfig>> {
     let automatic = header.default_topic == names::AUTO_CREATE_TOPIC;
-    if automatic && !core.live.auto_create_topic_enable() {
+    if automatic && !core.settings().auto_create_topic_enable {
         return None;
     }
     match core.view.topic(header.default_topic) {

@@ -337,7 +337,7 @@ fn broker(core: &Core, page: &mut Page) {
     let help = "Sends that wait to become part of a log entry.";
     gauge("rocketmq_processor_watermark", help, &[("processor", "send")], waiting);
     let help = "The broker's permission: 2 write, 4 read, 6 both.";
-    gauge("rocketmq_broker_permission", help, &[], core.live.broker_permission().into());
+    gauge("rocketmq_broker_permission", help, &[], core.settings().broker_permission.into());
     let (topics, groups) = core
         .view
         .with_state(|state| (state.topics().iter().count(), state.groups().iter().count()));

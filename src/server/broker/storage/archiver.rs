@@ -206,7 +206,7 @@ impl<D: Disk> Archiver<'_, D> {
 
 /// Has the leader give up the moments that are older than `archiveReservedTime`.
 pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
-    let reserved_ms = core.extras.added.archive_reserved_time_hours.saturating_mul(HOUR_MS);
+    let reserved_ms = core.settings().archive_reserved_time_hours.saturating_mul(HOUR_MS);
     if reserved_ms == 0 {
         return;
     }

@@ -425,8 +425,14 @@ impl<'a> Group<'a> {
 
     /// Whatever does not belong to one member should be the same for all: anybody may lead.
     fn configurations(&self, findings: &mut Vec<Finding>) {
-        let keys: BTreeSet<&String> =
-            self.said.values().flat_map(|(_, said)| said.config.keys()).collect();
+        // For the group's settings, `config` has the values in effect and not those of the file.
+        let files = Vec::from_iter(self.said.iter().map(|(member, (_, said))| {
+            let own = said.runtime.get("fileSettings").and_then(|it| serde_json::from_str(it).ok());
+            let mut file = BTreeMap::from_iter(said.config.clone());
+            file.append(&mut own.unwrap_or_default());
+            (member, file)
+        }));
+        let keys: BTreeSet<&String> = files.iter().flat_map(|(_, file)| file.keys()).collect();
         let own = |key: &&String| {
             MEMBER_KEYS.contains(&key.as_str())
                 || ROLE_FACTS.contains(&key.as_str())
@@ -434,10 +440,10 @@ impl<'a> Group<'a> {
         };
         for key in keys.into_iter().filter(|key| !own(key)) {
             let mut members: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-            for (member, (_, said)) in &self.said {
+            for (member, file) in &files {
                 // A program of an earlier version does not have the key.
-                let Some(value) = said.config.get(key) else { continue };
-                members.entry(value).or_default().push(MemberName(*member).to_string());
+                let Some(value) = file.get(key) else { continue };
+                members.entry(value).or_default().push(MemberName(**member).to_string());
             }
             if members.len() > 1 {
                 let each: Vec<String> = members
@@ -445,8 +451,7 @@ impl<'a> Group<'a> {
                     .map(|(value, members)| format!("{key}={value} on {}", members.join(", ")))
                     .collect();
                 let what = format!("members are configured differently: {}", each.join("; "));
-                let advice = "make their files equal and restart the members one after the other: \
-                              each leader uses its own file";
+                let advice = "make their files equal and restart the members one after the other";
                 findings.push(warning(self.name, what, advice));
             }
         }

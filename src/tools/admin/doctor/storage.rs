@@ -17,6 +17,12 @@ impl Group<'_> {
                 let advice = "mount the disk or correct its permissions, and restart the member";
                 findings.push(warning(place(), what, advice));
             }
+            if fact("lacksArchive").is_some_and(|it| it == "true") {
+                let what =
+                    "its file names no archive, so the backup stops while it leads".to_owned();
+                let advice = "give it the tieredStoreFilePath or objectStoreBucket of the others, and restart it";
+                findings.push(warning(place(), what, advice));
+            }
             let usual_s = BEHIND_INTERVALS * number("archiveIntervalMs").unwrap_or(0) / 1_000;
             let behind_s = number("archiveBehindSeconds");
             if let Some(failure) = fact("archiveFailure") {

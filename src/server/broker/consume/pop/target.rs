@@ -47,7 +47,7 @@ impl<'a> Target<'a> {
         check_level(core)?;
         let Target { group, topic, queue_id, .. } = self;
         let forbidden = |remark| Failure::new(response::NO_PERMISSION, remark);
-        if !permission::is_readable(core.live.broker_permission()) {
+        if !permission::is_readable(core.settings().broker_permission) {
             let address = &core.identity.told_address;
             return Err(forbidden(format!("the broker[{address}] pop message is forbidden")));
         }

@@ -18,7 +18,7 @@ use crate::config::TieredStorageLevel;
 
 /// Whether this member, as leader, keeps messages in the archive.
 pub(super) fn is_on(core: &Core) -> bool {
-    match core.extras.added.tiered_storage_level {
+    match core.settings().tiered_storage_level {
         TieredStorageLevel::NotInDisk => true,
         TieredStorageLevel::Disable => false,
         TieredStorageLevel::AsSoFar => core.view.with_state(|state| !state.tiers().is_empty()),
@@ -52,7 +52,7 @@ fn due<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_time: bool
     // No message is lost, so a disk that fills does not wait for their age.
     let percent = core.config.disk_max_used_space_ratio;
     let settings = RetentionSettings {
-        reserved_ms: reserved_ms(core.live.file_reserved_time_hours()),
+        reserved_ms: reserved_ms(core.settings().file_reserved_time_hours),
         max_used_percent: percent,
         forced_percent: percent,
         segments_max: SEGMENTS_AT_ONCE,
@@ -105,11 +105,11 @@ async fn offload<D: Disk>(core: &Core, log: &LogReader<D>, due: Position) -> Res
 
 /// Gives up archived segments whose time is over. Their objects stay until the archive is pruned.
 async fn expire<D: Disk>(core: &Core, log: &LogReader<D>) {
-    let Ok(hours @ 1..) = u64::try_from(core.extras.added.tiered_store_file_reserved_time_hours)
+    let Ok(hours @ 1..) = u64::try_from(core.settings().tiered_store_file_reserved_time_hours)
     else {
         return;
     };
-    let reserved_ms = reserved_ms(hours.max(core.live.file_reserved_time_hours()));
+    let reserved_ms = reserved_ms(hours.max(core.settings().file_reserved_time_hours));
     let oldest_ms = core.replica.now_ms().saturating_sub(reserved_ms);
     let (first, local) =
         core.view.with_state(|state| (state.min_position(), state.local_position()));

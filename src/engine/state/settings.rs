@@ -1,0 +1,39 @@
+//! The settings that belong to the whole group, by their keys in a broker's file. The state does not interpret them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::State;
+
+/// One setting.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct StoredSetting {
+    /// The value in effect.
+    #[prost(string, tag = "1")]
+    pub value: String,
+    /// The value that was last adopted from the members' files. It differs after an operator's change.
+    #[prost(string, tag = "2")]
+    pub file_value: String,
+}
+
+/// See the module.
+pub type StoredSettings = BTreeMap<String, StoredSetting>;
+
+/// See [`super::Kind::SetSettings`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SetSettings {
+    /// The settings that change.
+    #[prost(btree_map = "string, message", tag = "1")]
+    pub settings: StoredSettings,
+}
+
+impl State {
+    /// The group's settings. Whoever keeps a clone can detect a change with [`Arc::ptr_eq`].
+    pub fn settings(&self) -> &Arc<StoredSettings> {
+        &self.settings
+    }
+
+    pub(super) fn set_settings(&mut self, set: &SetSettings) {
+        Arc::make_mut(&mut self.settings).extend(set.settings.clone());
+    }
+}

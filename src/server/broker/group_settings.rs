@@ -1,0 +1,194 @@
+//! The [`GroupSettings`] in effect, and how the members' files get into the log.
+//!
+//! A value is adopted when the files of all voters newly agree on it. So editing the files and restarting one member
+//! after the other changes it, and one wrong file does not. Until the log has a value, the member's own counts.
+//!
+//! Invariant: while files differ, no leader keeps fewer messages than the log's values say.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use parking_lot::RwLock;
+use raft_log::Term;
+use raftmq_engine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
+use tokio::time::{Duration, sleep};
+
+use super::core::Core;
+use crate::config::group::GroupSettings;
+
+/// In the answer to `RAFT_STATUS`: the values in the member's file, as a JSON object.
+pub const FILE_SETTINGS: &str = "fileSettings";
+/// In the same answer: the group has an archive, and the member's file names none.
+pub const LACKS_ARCHIVE: &str = "lacksArchive";
+
+const POLL_PERIOD: Duration = Duration::from_millis(250);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// This member's own values, and a cache of those in effect.
+pub struct LiveSettings {
+    cache: RwLock<Cache>,
+    /// Held from reading the stored settings until their change is applied.
+    pub turn: tokio::sync::Mutex<()>,
+}
+
+struct Cache {
+    own: GroupSettings,
+    /// What `effective` was computed from.
+    stored: Arc<StoredSettings>,
+    effective: GroupSettings,
+}
+
+impl Cache {
+    fn new(own: GroupSettings) -> Cache {
+        Cache { own, stored: Arc::default(), effective: own }
+    }
+}
+
+impl LiveSettings {
+    /// Begins with the values of this member's file.
+    pub fn new(own: GroupSettings) -> LiveSettings {
+        LiveSettings { cache: RwLock::new(Cache::new(own)), turn: tokio::sync::Mutex::default() }
+    }
+
+    /// This member's own values.
+    pub fn own(&self) -> GroupSettings {
+        self.cache.read().own
+    }
+
+    /// Replaces them until the process ends.
+    pub fn set_own(&self, own: GroupSettings) {
+        *self.cache.write() = Cache::new(own);
+    }
+}
+
+impl Core {
+    /// The settings in effect. This reads the state, so it must not be called from a query of the state.
+    pub fn settings(&self) -> GroupSettings {
+        let cached = self.view.with_state(|state| {
+            let cache = self.live.cache.read();
+            Arc::ptr_eq(&cache.stored, state.settings()).then_some(cache.effective)
+        });
+        cached.unwrap_or_else(|| {
+            let (stored, is_alone) = (self.stored_settings(), self.is_only_voter());
+            let mut cache = self.live.cache.write();
+            (cache.effective, cache.stored) = (effective(cache.own, &stored, is_alone), stored);
+            cache.effective
+        })
+    }
+
+    /// The settings that the log has.
+    pub fn stored_settings(&self) -> Arc<StoredSettings> {
+        self.view.with_state(|state| Arc::clone(state.settings()))
+    }
+
+    /// Whether the backup stops while this member leads.
+    pub fn lacks_archive(&self) -> bool {
+        self.settings().has_archive && !self.storage.has_archive()
+    }
+
+    fn is_only_voter(&self) -> bool {
+        self.members().voters.iter().eq([&self.config.raft_id()])
+    }
+}
+
+/// A value of the own file that is not adopted yet counts already if it keeps more, or if no other file has to agree.
+pub fn effective(
+    own: GroupSettings,
+    stored: &StoredSettings,
+    is_only_voter: bool,
+) -> GroupSettings {
+    let of_group = own.with(|key| Some(&stored.get(key)?.value));
+    let pending = pending(own, stored);
+    let wanted = of_group.with(|key| pending.get(key).map(String::as_str));
+    if is_only_voter { wanted } else { of_group.keeping_more(wanted) }
+}
+
+/// The values of a file that are not adopted.
+fn pending(file: GroupSettings, stored: &StoredSettings) -> BTreeMap<&'static str, String> {
+    let mut texts = file.texts();
+    texts.retain(|key, text| stored.get(*key).is_none_or(|known| known.file_value != *text));
+    texts
+}
+
+/// What the files of all voters change. A key's first value needs no agreement.
+fn adopted(
+    own: GroupSettings,
+    others: &[GroupSettings],
+    stored: &StoredSettings,
+) -> StoredSettings {
+    let chosen = others.iter().copied().fold(own, GroupSettings::keeping_more);
+    let files = Vec::from_iter(others.iter().chain([&own]).map(GroupSettings::texts));
+    let mut changes = pending(chosen, stored);
+    changes.retain(|key, text| {
+        !stored.contains_key(*key) || files.iter().all(|file| file[key] == *text)
+    });
+    let setting = |(key, value): (&str, String)| {
+        (key.to_owned(), StoredSetting { file_value: value.clone(), value })
+    };
+    changes.into_iter().map(setting).collect()
+}
+
+/// Runs while this member leads in that term, and its file has a value that is not adopted.
+pub async fn adopt_files(core: Arc<Core>, term: Term) {
+    while core.leads_in(term) && !pending(core.live.own(), &core.stored_settings()).is_empty() {
+        if core.view.level() >= level::GROUP_SETTINGS
+            && let Some(others) = files_of_other_voters(&core).await
+        {
+            let _turn = core.live.turn.lock().await;
+            let settings = adopted(core.live.own(), &others, &core.stored_settings());
+            let keys = Vec::from_iter(settings.keys().cloned());
+            if !keys.is_empty()
+                && core.propose(Kind::SetSettings(SetSettings { settings }).into()).await.is_ok()
+            {
+                tracing::info!(?keys, "the group has adopted settings from its members' files");
+            }
+        }
+        sleep(POLL_PERIOD).await;
+    }
+}
+
+/// None unless all of them answer.
+async fn files_of_other_voters(core: &Core) -> Option<Vec<GroupSettings>> {
+    let (status, members) = (&core.status.borrow().clone(), core.members());
+    let ask = |id: u64| async move {
+        let address = status.peers.iter().find(|peer| peer.id == id)?.client_addr.as_ref()?;
+        let question = RemotingCommand::request(request::RAFT_STATUS);
+        let answer = core.client.invoke(address, question, STATUS_TIMEOUT).await.ok()?;
+        let texts: BTreeMap<String, String> =
+            serde_json::from_str(answer.ext_fields.get(FILE_SETTINGS)?).ok()?;
+        Some(core.live.own().with(|key| texts.get(key).map(String::as_str)))
+    };
+    let asked =
+        Vec::from_iter(members.voters.iter().copied().filter(|id| *id != status.member).map(ask));
+    join_all(asked).await.into_iter().collect()
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::config::{BrokerSettings, Configuration as _};
+
+    const YEAR: &str = "tieredStoreFilePath=/a\ntieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime=8760\n\
+                        cleanFileForciblyEnable=false\nfileReservedTime=100";
+
+    fn file(lines: &str) -> GroupSettings {
+        GroupSettings::of(&BrokerSettings::from_text(lines).unwrap())
+    }
+
+    #[test]
+    fn one_file_shortens_nothing_and_all_files_do() {
+        let (year, bare) = (file(YEAR), file("archiveReservedTime=5"));
+        let mut stored = adopted(bare, &[year, year], &StoredSettings::new());
+        assert_eq!(effective(bare, &stored, false), year);
+        assert!(adopted(bare, &[bare, year], &stored).is_empty());
+        assert_eq!(effective(bare, &stored, true), bare);
+        stored.extend(adopted(bare, &[bare, bare], &stored));
+        assert_eq!(effective(bare, &stored, false), bare);
+        assert_eq!(effective(year, &stored, false), year, "a longer time counts at once");
+        assert!(adopted(bare, &[year, year], &stored).is_empty());
+    }
+}
