@@ -13,6 +13,7 @@ use raft_log::{LogIndex, Position, Term};
 use raftmq_base::hash::FastMap;
 use raftmq_encryption::ENVELOPE_BYTES;
 use raftmq_protocol::record;
+use raftmq_protocol::retention::is_deletion;
 use raftmq_protocol::topic::TopicConfig;
 use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
 
@@ -448,6 +449,11 @@ impl Sequencer for GroupSequencer {
 
     fn urgency(proposal: &Proposal) -> Urgency {
         match proposal {
+            Proposal::Messages(send)
+                if send.messages.iter().all(|it| is_deletion(&it.body, &it.properties)) =>
+            {
+                Urgency::Small
+            }
             Proposal::Messages(_) | Proposal::Copies(_) | Proposal::Outputs(_) => Urgency::Ordinary,
             Proposal::Carry(_) => Urgency::MakesRoom,
             Proposal::Delivery(delivery) => delivery.urgency(),

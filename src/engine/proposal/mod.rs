@@ -135,6 +135,21 @@ impl Proposal {
         }
     }
 
+    /// Whether the proposal stores messages.
+    pub fn has_records(&self) -> bool {
+        match self {
+            Proposal::Messages(_)
+            | Proposal::Copies(_)
+            | Proposal::Outputs(_)
+            | Proposal::Carry(_) => true,
+            Proposal::Delivery(delivery) => !delivery.messages.is_empty(),
+            Proposal::Transaction(transaction) => transaction.message.is_some(),
+            Proposal::Keyed(keyed) => keyed.proposal.has_records(),
+            Proposal::Gateway(step) => !step.messages.is_empty(),
+            Proposal::Noted(_) | Proposal::Command { .. } => false,
+        }
+    }
+
     /// Answers the caller with a refusal.
     pub fn refused(self, refusal: Refusal) {
         match self {

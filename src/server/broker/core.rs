@@ -13,10 +13,8 @@ use raftmq_engine::access::quota::Quotas;
 use raftmq_engine::state::Command;
 use raftmq_engine::{CommandOutcome, GroupView, NotedProposal, Proposal};
 use raftmq_net::remoting::{Admission, RemotingClient};
-use raftmq_protocol::code::response;
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
-use raftmq_protocol::topic::permission;
 use raftmq_replication::machine::Refusal;
 use raftmq_replication::{GroupDisks, ReplicaHandle, ReplicaStatus};
 use tokio::sync::{oneshot, watch};
@@ -39,6 +37,7 @@ use super::lead::agreement::Agreement;
 use super::lead::kept_topics::KeptTopics;
 use super::lead::registrar::Registrar;
 use super::produce::Producing;
+use super::produce::admission::WritePermit;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
@@ -182,9 +181,18 @@ impl Core {
         status.peers.iter().filter_map(|peer| peer.client_addr.clone()).collect()
     }
 
-    /// Proposes at once and returns a future of the outcome. `refused` turns a refusal into an outcome.
+    /// Proposes at once. A proposal with records needs a permit.
+    pub fn submit(&self, permit: Option<WritePermit>, proposal: Proposal) {
+        debug_assert!(permit.is_some() || !proposal.has_records(), "records are admitted first");
+        if let Err((proposal, refusal)) = self.replica.propose(proposal) {
+            proposal.refused(refusal);
+        }
+    }
+
+    /// As [`Core::submit`], but returns a future of the outcome. `refused` turns a refusal into an outcome.
     pub fn ask<O, F>(
         &self,
+        permit: Option<WritePermit>,
         proposal: F,
         refused: fn(Refusal) -> O,
     ) -> impl Future<Output = O> + use<O, F>
@@ -197,14 +205,9 @@ impl Core {
             // The send fails if the caller no longer waits.
             let _ = tell.send(outcome);
         });
-        let rejected = self.replica.propose(proposal(reply)).err();
-        async move {
-            match rejected {
-                Some((_, refusal)) => refused(refusal),
-                // The sender is dropped without an outcome only when the replica ends.
-                None => told.await.unwrap_or_else(|_| refused(Refusal::Unknown)),
-            }
-        }
+        self.submit(permit, proposal(reply));
+        // The sender is dropped without an outcome only when the replica ends.
+        async move { told.await.unwrap_or_else(|_| refused(Refusal::Unknown)) }
     }
 
     /// Proposes a command and waits until it is applied.
@@ -214,7 +217,7 @@ impl Core {
             Some(note) => Proposal::Noted(Box::new(NotedProposal { command, note, reply })),
             None => Proposal::Command { command, reply },
         };
-        let asked = self.ask(proposal, CommandOutcome::Refused);
+        let asked = self.ask(None, proposal, CommandOutcome::Refused);
         async move {
             match asked.await {
                 CommandOutcome::Applied { .. } => Ok(()),
@@ -226,17 +229,6 @@ impl Core {
     /// Waits until this member's state contains everything that was acknowledged before the call.
     pub async fn read_barrier(&self) -> Result<(), Failure> {
         self.replica.read_index().await.map(|_| ()).map_err(Failure::from)
-    }
-
-    /// Refuses a message if the settings forbid sends to this broker, it was just restored, or its disk is full.
-    pub fn check_accepts_messages(&self) -> Result<(), Failure> {
-        if !permission::is_writable(self.settings().broker_permission) {
-            let remark =
-                format!("the broker[{}] sending message is forbidden", self.identity.told_address);
-            return Err(Failure::new(response::NO_PERMISSION, remark));
-        }
-        self.check_not_quiet()?;
-        self.check_disk_space()
     }
 
     /// Refuses a message if the disks are full that the group needs to store it.

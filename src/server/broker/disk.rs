@@ -40,10 +40,9 @@ impl LogDisk {
         self.is_full.load(Ordering::Acquire)
     }
 
-    /// Whether delayed and popped messages stay where they are although they are due. A full disk takes their copies
-    /// only if retention cannot make room without that.
-    pub fn holds_up_deliveries(&self) -> bool {
-        self.is_full() && !self.retention_waits.load(Ordering::Acquire)
+    /// Whether messages pin the oldest segment.
+    pub fn retention_waits(&self) -> bool {
+        self.retention_waits.load(Ordering::Acquire)
     }
 
     /// Notes whether retention waits for delayed messages or messages in flight.

@@ -27,6 +27,7 @@ use super::host::BrokerHost;
 use super::link::{Event, Pipe};
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
+use crate::broker::produce::admission::Origin;
 
 const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());
 /// The pause before a step is proposed again that found the queue of proposals full.
@@ -88,7 +89,10 @@ async fn store(
             let messages = step.messages.iter().map(|it| completed(core, it, now_ms)).collect();
             Proposal::Gateway(Box::new(GatewayProposal { gateway, term, rows, messages, reply }))
         };
-        match core.ask(proposal, CommandOutcome::Refused).await {
+        match core
+            .ask(core.admit(Origin::Accepted, None).ok(), proposal, CommandOutcome::Refused)
+            .await
+        {
             CommandOutcome::Applied { .. } => return Ok(step.outputs),
             CommandOutcome::Refused(Refusal::Overloaded) if began.elapsed() < RETRY_LIMIT => {
                 sleep(RETRY_PAUSE).await

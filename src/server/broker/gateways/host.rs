@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
+use crate::broker::produce::admission::Origin;
 use crate::broker::produce::send::check_body;
 use crate::front::grpc::message::plain_body;
 
@@ -47,11 +48,6 @@ impl BrokerHost {
 
     fn check_topic(&self, topic: &str) -> Result<(), Refusal> {
         let view = &self.core.view;
-        if view.topic(topic).is_some_and(|it| !permission::is_writable(it.config.perm)) {
-            return Err(Refusal::Denied(format!(
-                "the topic[{topic}] sending message is forbidden"
-            )));
-        }
         if view.rules(topic).is_some_and(|rules| rules.is_compacted || rules.mapping.is_some()) {
             return Err(Refusal::Invalid(format!(
                 "{topic} is compacted or static: publish under another name"
@@ -109,14 +105,16 @@ impl Host for BrokerHost {
             self.note_denied(user, &reason);
             Refusal::Denied(reason)
         })?;
+        self.check_topic(topic)?;
+        let config = core.view.topic(topic).map(|known| Arc::clone(&known.config));
+        let is_closed = config.as_ref().is_some_and(|it| !permission::is_writable(it.perm));
         let checked = check_body(core, body_bytes)
-            .and_then(|()| core.check_accepts_messages())
-            .and_then(|()| core.check_not_retired(topic));
+            .and_then(|()| core.admit(Origin::Producer, config.as_deref()));
         checked.map_err(|Failure { code, remark, .. }| match code {
             response::MESSAGE_ILLEGAL => Refusal::Invalid(remark),
+            _ if is_closed => Refusal::Denied(remark),
             _ => Refusal::Busy(remark),
         })?;
-        self.check_topic(topic)?;
         if core.quotas.are_limited() {
             let client = if user.name.is_empty() {
                 user.address.ip().to_string()
@@ -134,11 +132,7 @@ impl Host for BrokerHost {
     }
 
     fn takes_copies(&self) -> bool {
-        // A message that waits to become a dead letter may be what keeps retention from making room.
-        let core = &self.core;
-        let has_room = core.check_disk_space().is_ok()
-            || (core.disk.is_full() && !core.disk.holds_up_deliveries());
-        has_room && core.check_not_quiet().is_ok()
+        self.core.admit(Origin::Redelivery, None).is_ok()
     }
 
     fn may_grow(&self) -> Result<(), String> {

@@ -15,6 +15,7 @@ use raftmq_replication::machine::Refusal;
 use tokio::time::Duration;
 
 use crate::broker::core::Core;
+use crate::broker::produce::admission::WritePermit;
 
 /// The pause before a refused delivery is repeated.
 const PAUSE_REFUSED: Duration = Duration::from_millis(20);
@@ -71,6 +72,7 @@ pub(crate) fn remaining_queue(config: &TopicConfig, queue_id: i32) -> i32 {
 /// before the next attempt.
 pub fn deliver(
     core: &Core,
+    permit: WritePermit,
     messages: Vec<DueMessages>,
     advance: Advance,
     due_ms: i64,
@@ -78,7 +80,7 @@ pub fn deliver(
     let waited = advance.to_string();
     let delivery =
         move |reply| Proposal::Delivery(DeliveryProposal { advance, due_ms, messages, reply });
-    let asked = core.ask(delivery, DeliveryOutcome::Refused);
+    let asked = core.ask(Some(permit), delivery, DeliveryOutcome::Refused);
     async move { outcome_of(asked.await, &waited) }
 }
 

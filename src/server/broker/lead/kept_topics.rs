@@ -21,6 +21,7 @@ use crate::broker::answer::Failure;
 use crate::broker::consume::catch_up::CatchUp;
 use crate::broker::core::Core;
 use crate::broker::forward::no_leader;
+use crate::broker::produce::admission::Origin;
 use crate::broker::{repair_wait, static_topics};
 
 /// The interval at which new keys of compacted topics are read.
@@ -61,6 +62,11 @@ impl KeptTopics {
         let tables = self.tables.lock();
         let table = tables.1.get(topic).filter(|table| is_full(core, table))?;
         Some(table.body_bytes(queue_id, properties))
+    }
+
+    /// The length of a key's value, as far as the leader has read the topic.
+    pub fn value_bytes(&self, topic: &str, queue_id: i32, properties: &[u8]) -> Option<usize> {
+        self.tables.lock().1.get(topic)?.body_bytes(queue_id, properties)
     }
 
     /// The number of keys and the live bytes of each compacted topic, while this member leads.
@@ -303,7 +309,9 @@ async fn carry_queue(
     while let Some(carried) = repair_wait::carry_out(|| ready(read(offset))).await? {
         let Carried { part, until, read_bytes, bytes, deleted } = carried;
         let proposal = |reply| Proposal::Carry(Box::new(CarryProposal { part, reply }));
-        if let CommandOutcome::Refused(refusal) = core.ask(proposal, CommandOutcome::Refused).await
+        if let CommandOutcome::Refused(refusal) = core
+            .ask(core.admit(Origin::Accepted, None).ok(), proposal, CommandOutcome::Refused)
+            .await
         {
             return Err(core.why_refused(refusal));
         }

@@ -15,6 +15,7 @@ use raftmq_protocol::record::RecordView;
 
 use super::timers::{fetch, may_wait, recalled_until};
 use crate::broker::core::Core;
+use crate::broker::produce::admission::Origin;
 
 /// The most timers that are looked up at once. They take about 10 MB.
 const LOOKED_UP_MAX: usize = 1 << 17;
@@ -90,7 +91,10 @@ async fn store_again(core: &Core, position: Position, old: OldTimers) -> Result<
             let advance = Advance::Timers(advance);
             Proposal::Delivery(DeliveryProposal { advance, due_ms: 0, messages, reply })
         };
-        match core.ask(delivery, DeliveryOutcome::Refused).await {
+        match core
+            .ask(core.admit(Origin::Accepted, None).ok(), delivery, DeliveryOutcome::Refused)
+            .await
+        {
             DeliveryOutcome::Delivered { .. } => read.progress = advance.until,
             DeliveryOutcome::Void => return Err("some of them were recalled just now".to_owned()),
             DeliveryOutcome::Refused(refusal) => return Err(refusal.to_string()),

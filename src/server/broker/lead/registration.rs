@@ -210,11 +210,10 @@ async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Re
         return Ok(false);
     }
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
+    let routed = routed_permission(core);
     let asked = known.iter().map(|topic| {
         let mut queues = QueueData::of(&topic.config, &core.config.broker_name);
-        if core.is_retired() {
-            queues.perm = routed_permission(&topic.name, queues.perm);
-        }
+        queues.perm = routed(&topic.name, queues.perm);
         let route = TopicRouteData { queue_datas: vec![queues], ..TopicRouteData::default() };
         let mut command = RemotingCommand::request(request::REGISTER_TOPIC_IN_NAMESRV);
         command.ext_fields.insert("topic", core.whole_topic(&topic.name).as_ref());
@@ -295,10 +294,9 @@ async fn list(core: &Arc<Core>, compressed: bool) -> Result<Bytes, String> {
     let encode = move || {
         let mut topic_config_serialize_wrapper = core.topic_table();
         // After the table, so that its version is never newer than the permissions.
-        if core.is_retired() {
-            for (name, config) in &mut topic_config_serialize_wrapper.topic_config_table {
-                config.perm = routed_permission(name, config.perm);
-            }
+        let routed = routed_permission(&core);
+        for (name, config) in &mut topic_config_serialize_wrapper.topic_config_table {
+            config.perm = routed(name, config.perm);
         }
         let body =
             RegisterBrokerBody { topic_config_serialize_wrapper, ..RegisterBrokerBody::default() };

@@ -24,6 +24,7 @@ use tokio::time::{Duration, sleep};
 use super::due::{self, PAUSE_STUCK, is_intact};
 use crate::broker::consume::retry_owner;
 use crate::broker::core::Core;
+use crate::broker::produce::admission::{Origin, WritePermit};
 use crate::broker::produce::send_back;
 use crate::broker::repair_wait::pause_after;
 
@@ -65,9 +66,7 @@ async fn poll(core: &Core) -> Duration {
         let left_ms = next_ms.map_or(i64::MAX, |next_ms| next_ms.saturating_sub(now_ms).max(1));
         return POLL_PERIOD.min(Duration::from_millis(left_ms.cast_unsigned()));
     }
-    if core.disk.holds_up_deliveries() {
-        return POLL_PERIOD;
-    }
+    let Ok(permit) = core.admit(Origin::Redelivery, None) else { return POLL_PERIOD };
     let mut revived = Revived::default();
     for batch in visible {
         if !revived.add_batch(core, batch) {
@@ -77,7 +76,7 @@ async fn poll(core: &Core) -> Duration {
     let pause = revived.stuck.as_ref().map(|error| pause_after(error, "popped messages"));
     match revived.batches.is_empty() {
         true => pause.unwrap_or(PAUSE_STUCK),
-        false => propose(core, revived, now_ms).await,
+        false => propose(core, permit, revived, now_ms).await,
     }
 }
 
@@ -165,7 +164,7 @@ fn fetch(core: &Core, batch: &AckedBatch, offset: i64) -> Result<Option<Bytes>, 
     Err(StoreError::Damaged { position: Position(position) })
 }
 
-async fn propose(core: &Core, revived: Revived, due_ms: i64) -> Duration {
+async fn propose(core: &Core, permit: WritePermit, revived: Revived, due_ms: i64) -> Duration {
     let Revived { batches, copies, lost, .. } = revived;
     let config = |topic: &String| TopicConfig::new(topic, QUEUES, permission::READ_WRITE);
     let create_topics = copies.keys().map(|topic| Arc::new(config(topic))).collect();
@@ -176,7 +175,7 @@ async fn propose(core: &Core, revived: Revived, due_ms: i64) -> Duration {
     };
     let messages: Vec<DueMessages> = copies.into_iter().map(due).collect();
     let advance = Advance::Revival(Revival { batches, create_topics });
-    if let Err(pause) = due::deliver(core, messages, advance, due_ms).await {
+    if let Err(pause) = due::deliver(core, permit, messages, advance, due_ms).await {
         return pause;
     }
     if lost > 0 {

@@ -20,6 +20,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::due::{self, DueBatch, destination, is_intact};
 use crate::broker::core::Core;
+use crate::broker::produce::admission::{Origin, WritePermit};
 use crate::broker::produce::delayed::level_of_queue;
 use crate::broker::repair_wait::pause_after;
 
@@ -104,11 +105,9 @@ async fn poll(core: &Core, level: &mut Level) -> Polled {
     {
         return Polled::Wait(Some(due_ms));
     }
-    if core.disk.holds_up_deliveries() {
-        return Polled::Rest(POLL_PERIOD);
-    }
+    let Ok(permit) = core.admit(Origin::Redelivery, None) else { return Polled::Rest(POLL_PERIOD) };
     match due(core, level, next) {
-        Ok(Some(batch)) => deliver_batch(core, level.queue_id, next, batch).await,
+        Ok(Some(batch)) => deliver_batch(core, permit, level.queue_id, next, batch).await,
         Ok(None) => Polled::Wait(level.head.map(|(_, due_ms)| due_ms)),
         Err(error) => {
             let delay_level = level_of_queue(level.queue_id);
@@ -203,9 +202,17 @@ fn batch(
     Ok((batch.until > next).then_some(batch))
 }
 
-async fn deliver_batch(core: &Core, queue_id: i32, from: i64, batch: Batch) -> Polled {
+async fn deliver_batch(
+    core: &Core,
+    permit: WritePermit,
+    queue_id: i32,
+    from: i64,
+    batch: Batch,
+) -> Polled {
     let Batch { due, until, due_ms } = batch;
-    match due::deliver(core, due.messages, Advance::Level { queue_id, from, until }, due_ms).await {
+    match due::deliver(core, permit, due.messages, Advance::Level { queue_id, from, until }, due_ms)
+        .await
+    {
         Ok(()) => {
             tracing::debug!(
                 level = level_of_queue(queue_id),

@@ -23,6 +23,7 @@ use tokio::time::{Duration, sleep, timeout};
 
 use super::due::{self, DueBatch, PAUSE_STUCK, destination, is_intact};
 use crate::broker::core::Core;
+use crate::broker::produce::admission::{Origin, WritePermit};
 use crate::broker::repair_wait::pause_after;
 
 /// The most timers in one entry.
@@ -96,13 +97,14 @@ async fn poll(
     timeline: &mut Timeline,
     progress: Option<TimerProgress>,
 ) -> Result<Due, Duration> {
-    if !may_wait(core) || core.disk.is_full() {
+    if !may_wait(core) {
         return Err(POLL_PERIOD);
     }
+    let permit = core.admit(Origin::Timer, None).map_err(|_| POLL_PERIOD)?;
     let now_ms = core.replica.wall_clock_ms();
     let due = timeline.read(&core.view, now_ms).await.and_then(|read| {
         let progress = progress.unwrap_or(read.progress);
-        due(core, timeline, &TimersRead { progress, ..read }, now_ms)
+        due(core, permit, timeline, &TimersRead { progress, ..read }, now_ms)
     });
     match due {
         Ok(Next::Due(due)) => Ok(due),
@@ -123,6 +125,7 @@ enum Next {
 
 /// Timers that are due.
 struct Due {
+    permit: WritePermit,
     batch: DueBatch,
     advance: TimersAdvance,
 }
@@ -131,6 +134,7 @@ struct Due {
 /// applied yet.
 fn due(
     core: &Core,
+    permit: WritePermit,
     timeline: &Timeline,
     read: &TimersRead,
     now_ms: i64,
@@ -146,6 +150,7 @@ fn due(
     }
     let recalled = recalled_until(core, until_ms);
     let mut due = Due {
+        permit,
         batch: DueBatch::default(),
         advance: TimersAdvance { read: *read, until: read.progress, left: 0, recalled: 0 },
     };
@@ -211,14 +216,14 @@ pub fn fetch(core: &Core, timer: &WaitingTimer) -> Result<Bytes, StoreError> {
 /// Proposes a delivery at once. The future returns the pause before the next attempt if it was refused.
 fn deliver_due(
     core: &Core,
-    Due { batch, advance }: Due,
+    Due { permit, batch, advance }: Due,
 ) -> impl Future<Output = Result<(), Duration>> + '_ {
     let due_ms = advance.until.delivered.due_ms;
     let count = advance.left - advance.recalled as u64;
     mistake!(DeliversTimersEarly => let due_ms = 0);
     let by_queue = batch.messages.iter().map(|due| (Arc::clone(&due.topic), due.messages.len()));
     let by_queue: Vec<_> = by_queue.collect();
-    let delivered = due::deliver(core, batch.messages, Advance::Timers(advance), due_ms);
+    let delivered = due::deliver(core, permit, batch.messages, Advance::Timers(advance), due_ms);
     async move {
         delivered.await?;
         core.stats.timers_delivered.count(count, 0);

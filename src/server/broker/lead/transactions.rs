@@ -89,7 +89,7 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     };
     let proposal =
         |reply| Proposal::Transaction(TransactionProposal { change, message: None, reply });
-    match core.ask(proposal, TransactionOutcome::Refused).await {
+    match core.ask(None, proposal, TransactionOutcome::Refused).await {
         TransactionOutcome::Done(_) => {}
         // All of these transactions have ended meanwhile.
         TransactionOutcome::NotOpen => return pause,

@@ -50,9 +50,18 @@ fn stays_open(topic: &str) -> bool {
     names::is_retry_topic(topic) || names::is_dead_letter_topic(topic)
 }
 
-/// The permission with which a retired group registers a topic.
-pub fn routed_permission(topic: &str, perm: i32) -> i32 {
-    if stays_open(topic) { perm } else { perm & !permission::WRITE }
+/// Gives the permission with which this group registers a topic. A stage needs the route to send its last outputs.
+pub fn routed_permission(core: &Core) -> impl Fn(&str, i32) -> i32 + use<> {
+    let outputs = core.view.with_state(|state| {
+        state.retired_at_ms()?;
+        Some(BTreeSet::from_iter(state.done_inputs().pipelines().map(|it| it.output_topic.clone())))
+    });
+    move |topic, perm| match &outputs {
+        Some(outputs) if !stays_open(topic) && !outputs.contains(topic) => {
+            perm & !permission::WRITE
+        }
+        _ => perm,
+    }
 }
 
 /// Retires this group, or takes that back.

@@ -14,6 +14,7 @@ use raftmq_protocol::mirror::{COPIES_MAX, progress_name};
 use raftmq_protocol::{names, record};
 use smallvec::SmallVec;
 
+use super::admission::Origin;
 use super::light_queues;
 use super::send::check_body;
 use crate::broker::answer::{Failure, Outcome, success};
@@ -42,16 +43,14 @@ pub(crate) async fn progress(core: &Core, command: &RemotingCommand) -> Outcome 
 /// Stores copies, if the mirror's progress stands where they begin.
 pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
     let Destination { topic, queue_id, origin } = destination(core, command)?;
-    core.check_disk_space()?;
-    core.check_not_retired(&topic.name)?;
-    core.check_not_quiet()?;
+    let permit = core.admit(Origin::Mirror, Some(&topic.config))?;
     let messages = messages(core, &topic, &command.body)?;
     let count = messages.len() as i64;
     let span = span(command, count)?;
     let due = DueMessages { topic: Arc::clone(&topic.name), queue_id, messages };
     let end_before = core.view.max_offset(&topic.name, queue_id);
     let copies = |reply| Copies { origin, span, due, reply }.into();
-    match core.ask(copies, DeliveryOutcome::Refused).await {
+    match core.ask(Some(permit), copies, DeliveryOutcome::Refused).await {
         DeliveryOutcome::Delivered { .. } => {
             let first = end_before.max(core.view.first_offset(&topic.name, queue_id));
             let are_alone = core.view.max_offset(&topic.name, queue_id) == first + count;

@@ -1,5 +1,6 @@
 //! Stores messages that producers send or that consumers send back.
 
+pub mod admission;
 pub mod delayed;
 pub mod ended_transaction;
 pub mod forwarding;

@@ -35,6 +35,11 @@ fn refused(why: impl Display) -> Failure {
     Failure::new(response::MESSAGE_ILLEGAL, format!("{OUTPUT_OF}: {why}"))
 }
 
+/// Whether a message names an input.
+pub fn is_output(message: &NewMessage) -> bool {
+    properties::get(&message.properties, OUTPUT_OF).is_some()
+}
+
 /// Acts on raftmq's own properties of messages for a topic, and removes those that only a send has. Returns the input
 /// of each message, or nothing if none is an output.
 pub fn take(

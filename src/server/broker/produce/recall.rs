@@ -63,7 +63,7 @@ pub async fn recall(core: &Core, header: &RecallHeader) -> Result<String, Failur
             let (advance, messages) = (Advance::Recall(waiting), Vec::new());
             Proposal::Delivery(DeliveryProposal { advance, due_ms: 0, messages, reply })
         };
-        match core.ask(recall, DeliveryOutcome::Refused).await {
+        match core.ask(None, recall, DeliveryOutcome::Refused).await {
             DeliveryOutcome::Delivered { .. } => return Ok(handle.unique_key),
             // One of them has been delivered or stored again meanwhile.
             DeliveryOutcome::Void => core.read_barrier().await?,

@@ -31,6 +31,7 @@ use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::admission::{Origin, WritePermit};
 use super::delayed::{self, Place};
 use super::forwarding;
 use super::light_queues;
@@ -89,6 +90,7 @@ type Messages = SmallVec<[NewMessage; 1]>;
 
 /// A send that has passed all checks.
 pub struct Checked {
+    permit: WritePermit,
     topic: Arc<str>,
     create_topics: Vec<Arc<TopicConfig>>,
     messages: Messages,
@@ -254,7 +256,7 @@ async fn send_and_wait(
 
 /// Proposes a checked send. `reply` is called after the messages are committed and applied.
 pub fn propose(core: &Core, checked: Checked, reply: SendReply) {
-    let Checked { topic, create_topics, messages, queue_id, keyed, opens, inputs, told: _ } =
+    let Checked { permit, topic, create_topics, messages, queue_id, keyed, opens, inputs, told: _ } =
         checked;
     // An output is known by its input, and each attempt gives it another unique key.
     let keyed = keyed.filter(|_| inputs.is_empty());
@@ -278,9 +280,7 @@ pub fn propose(core: &Core, checked: Checked, reply: SendReply) {
         None => proposal,
         Some(Keyed { topic, keys }) => KeyedProposal::wrap(&topic, keys, proposal),
     };
-    if let Err((proposal, refusal)) = core.replica.propose(proposal) {
-        proposal.refused(refusal);
-    }
+    core.submit(Some(permit), proposal);
 }
 
 fn failure_of(core: &Core, outcome: SendOutcome, command: &RemotingCommand) -> Failure {
@@ -354,8 +354,6 @@ pub fn check(
     asker: impl Fn() -> Asker,
 ) -> Result<Checked, Failure> {
     let header = &sending.header;
-    core.check_accepts_messages()?;
-    core.check_not_retired(header.topic)?;
     names::validate_topic(header.topic).map_err(|error| Failure::invalid(error.to_string()))?;
     if names::is_closed_to_clients(header.topic) {
         let remark = format!("Sending message to topic[{}] is forbidden.", header.topic);
@@ -365,10 +363,6 @@ pub fn check(
     let exhausted = out_of_retries(core, header)?;
     let topic = exhausted.as_deref().unwrap_or(header.topic);
     let (topic, config, mut create_topics) = topic_or_template(core, topic, header)?;
-    if !permission::is_writable(config.perm) {
-        let remark = format!("the topic[{topic}] sending message is forbidden");
-        return Err(Failure::new(response::NO_PERMISSION, remark));
-    }
     let mut queue_id = if exhausted.is_some() { 0 } else { header.queue_id };
     let rules = core.view.rules(&topic);
     if let Some(mapping) = rules.as_ref().and_then(|rules| rules.mapping.as_ref()) {
@@ -379,13 +373,21 @@ pub fn check(
     } else if config.write_queue_nums == 0 {
         return Err(Failure::invalid(format!("the topic[{topic}] has no queue to write to")));
     }
+    let is_compacted = rules.as_ref().is_some_and(|it| it.is_compacted);
     // Earlier releases stored messages without a body, and a consumer may give one back.
-    let may_be_empty =
-        names::is_retry_topic(header.topic) || rules.as_ref().is_some_and(|it| it.is_compacted);
+    let may_be_empty = names::is_retry_topic(header.topic) || is_compacted;
     let (mut messages, Features { half, delay_level, due_ms, has_own, .. }) = match header.batch {
         true => batch_messages(core, sending)?,
         false => single_message(core, sending, exhausted.is_some())?,
     };
+    let origin = if has_own && messages.iter().all(outputs::is_output) {
+        Origin::Output
+    } else if is_compacted && topic_rules::free_space(core, (&topic, queue_id), &messages) {
+        Origin::Tombstone
+    } else {
+        Origin::Producer
+    };
+    let permit = core.admit(origin, Some(&config))?;
     if !may_be_empty && messages.iter().any(|message| message.body.is_empty()) {
         // Java consumers would get such a message with a body that is null.
         return Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body"));
@@ -403,6 +405,7 @@ pub fn check(
         }
         let told = Told::of(header.properties.as_bytes(), sending.logical);
         return Ok(Checked {
+            permit,
             topic,
             create_topics,
             messages,
@@ -425,6 +428,7 @@ pub fn check(
         light_queues::prepare(core, &topic, &config, &mut message.properties)?;
         let queue_id = priority::queue(&config, &message.properties).unwrap_or(queue_id);
         return Ok(Checked {
+            permit,
             topic,
             create_topics,
             messages,
@@ -457,7 +461,7 @@ pub fn check(
     // A message that waits has no fewer properties than when it is delivered.
     light_queues::prepare(core, &destination.topic, &config, &mut message.properties)?;
     let Place { topic, queue_id } = place;
-    Ok(Checked { topic, create_topics, messages, queue_id, keyed, opens, inputs, told })
+    Ok(Checked { permit, topic, create_topics, messages, queue_id, keyed, opens, inputs, told })
 }
 
 /// The keys of messages, if their topic deduplicates.

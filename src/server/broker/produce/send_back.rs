@@ -27,6 +27,7 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use smallvec::smallvec;
 
+use super::admission::{Origin, WritePermit};
 use super::delayed::{self, Place};
 use crate::broker::answer::Failure;
 use crate::broker::consume::retry_owner;
@@ -49,7 +50,6 @@ pub async fn take(
     asker: &Asker,
 ) -> Result<(), Failure> {
     let group = core.group_or_create(&header.group).await?;
-    core.check_accepts_messages()?;
     let position = u64::try_from(header.offset).map_err(|_| not_there(header.offset))?;
     let bytes = core.view.read_message_at(Position(position))?;
     let bytes = bytes.ok_or_else(|| not_there(header.offset))?;
@@ -80,7 +80,8 @@ pub async fn take(
         true => (names::dead_letter_topic(&header.group), DEAD_LETTER_QUEUES),
         false => (names::retry_topic(&header.group), group.retry_queue_nums),
     };
-    let (destination, mut create_topics) = destination(core, &names::kept_topic(topic), queues)?;
+    let (permit, destination, mut create_topics) =
+        destination(core, &names::kept_topic(topic), queues)?;
     let mut message = again(core, &bytes, &record, origin_topic, dead);
     retry_owner::mark(&mut message.properties, &destination.topic, &header.group);
     let place = if dead {
@@ -96,7 +97,7 @@ pub async fn take(
         let remark = format!("its properties would exceed {PROPERTIES_BYTES_MAX} bytes");
         return Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
     }
-    store(core, place, create_topics, message).await?;
+    store(core, permit, place, create_topics, message).await?;
     core.view
         .traffic()
         .of_group(&header.group, origin_topic)
@@ -123,7 +124,7 @@ fn destination(
     core: &Core,
     topic: &str,
     queues: i32,
-) -> Result<(Place, Vec<Arc<TopicConfig>>), Failure> {
+) -> Result<(WritePermit, Place, Vec<Arc<TopicConfig>>), Failure> {
     let (name, config, create) = match core.view.topic(topic) {
         Some(known) => (known.name.clone(), known.config.clone(), false),
         None => {
@@ -131,13 +132,10 @@ fn destination(
             (Arc::from(topic), Arc::new(config), true)
         }
     };
-    if !permission::is_writable(config.perm) {
-        let remark = format!("the topic[{topic}] sending message is forbidden");
-        return Err(Failure::new(response::NO_PERMISSION, remark));
-    }
+    let permit = core.admit(Origin::Retry, Some(&config))?;
     let queue_id = delayed::any_queue(core, queues.min(config.write_queue_nums));
     let create_topics = if create { vec![config] } else { Vec::new() };
-    Ok((Place { topic: name, queue_id }, create_topics))
+    Ok((permit, Place { topic: name, queue_id }, create_topics))
 }
 
 /// The copy of the message for the next attempt, without its delay. `stored` holds the record.
@@ -192,6 +190,7 @@ pub fn again(
 
 async fn store(
     core: &Core,
+    permit: WritePermit,
     place: Place,
     create_topics: Vec<Arc<TopicConfig>>,
     message: NewMessage,
@@ -201,7 +200,7 @@ async fn store(
     let proposal = |reply| {
         Proposal::Messages(MessagesProposal { topic, create_topics, messages, queue_id, reply })
     };
-    match core.ask(proposal, SendOutcome::Refused).await {
+    match core.ask(Some(permit), proposal, SendOutcome::Refused).await {
         SendOutcome::Stored(_) => Ok(()),
         SendOutcome::Refused(refusal) => {
             mistake!(TakesBackUnknown => return Ok(()));

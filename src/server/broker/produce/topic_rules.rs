@@ -36,6 +36,14 @@ pub fn led_queue(mapping: &Mapping, queue_id: i32, is_logical: bool) -> Result<i
     })
 }
 
+/// Whether all messages for a compacted topic are tombstones of keys that have a value, and no longer than it.
+pub fn free_space(core: &Core, (topic, queue_id): (&str, i32), messages: &[NewMessage]) -> bool {
+    messages.iter().all(|NewMessage { body, properties, .. }| {
+        is_deletion(body, properties)
+            && core.kept_topics.value_bytes(topic, queue_id, properties) >= Some(body.len().max(1))
+    })
+}
+
 /// Checks messages for a queue. `waits` says that they are delayed, timed or in a transaction.
 pub fn check(
     core: &Core,

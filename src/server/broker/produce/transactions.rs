@@ -30,6 +30,7 @@ use raftmq_protocol::sysflag;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use tokio::time::{Duration, sleep};
 
+use super::admission::Origin;
 use super::delayed::{self, Place};
 use super::timers;
 use crate::broker::answer::Failure;
@@ -124,7 +125,7 @@ pub async fn end(core: &Core, header: &EndTransactionHeader, asker: &Asker) -> R
     asker.may_send(&destination(core, &record))?;
     let message = if commits { Some(committed(core, &half, &record)?) } else { None };
     mistake!(CommitsBeforeEnding => let message = commit_apart(core, message).await?);
-    match propose(core, TransactionChange::End { transaction }, message).await? {
+    match propose(core, Origin::Commit, TransactionChange::End { transaction }, message).await? {
         true => {
             let counted = if commits { &core.stats.committed } else { &core.stats.rolled_back };
             counted.count(1, 0);
@@ -196,7 +197,9 @@ pub async fn resume(
         prepared_transaction_offset: 0,
         ..NewMessage::like(&record, &stored, core.identity.address)
     };
-    match propose(core, change, Some(placed(core, TRANSACTION_HALF_TOPIC, message))).await? {
+    match propose(core, Origin::Commit, change, Some(placed(core, TRANSACTION_HALF_TOPIC, message)))
+        .await?
+    {
         true => Ok(()),
         false => Err(Failure::new(
             response::ILLEGAL_OPERATION,
@@ -234,7 +237,7 @@ pub async fn give_up(core: &Core, half: &Half) -> Result<(), Failure> {
     };
     let message = placed(core, TRANSACTION_GIVEN_UP_TOPIC, message);
     let change = TransactionChange::End { transaction: half.transaction };
-    propose(core, change, Some(message)).await.map(drop)
+    propose(core, Origin::Accepted, change, Some(message)).await.map(drop)
 }
 
 /// Stores a half message again, because its part of the log is about to be removed. Its transaction stays open.
@@ -249,7 +252,7 @@ pub async fn keep(core: &Core, half: &Half) -> Result<(), Failure> {
     };
     let message = placed(core, TRANSACTION_HALF_TOPIC, message);
     let change = TransactionChange::Keep { transaction: half.transaction };
-    propose(core, change, Some(message)).await.map(drop)
+    propose(core, Origin::Accepted, change, Some(message)).await.map(drop)
 }
 
 impl Half {
@@ -285,7 +288,6 @@ pub fn first_position(record: &RecordView<'_>) -> i64 {
 /// The message in the form for consumers. As in RocketMQ, it keeps all properties: clients read the transaction's id
 /// only if the message still has the mark of a half message.
 fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<PlacedMessage, Failure> {
-    core.check_disk_space()?;
     let (topic, queue_id) =
         properties::destination(record.properties).ok_or_else(|| unreadable(half.transaction))?;
     let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
@@ -329,7 +331,7 @@ async fn commit_apart(
     let proposal = |reply| {
         Proposal::Messages(MessagesProposal { topic, create_topics, messages, queue_id, reply })
     };
-    match core.ask(proposal, SendOutcome::Refused).await {
+    match core.ask(Some(core.admit(Origin::Commit, None)?), proposal, SendOutcome::Refused).await {
         SendOutcome::Stored(_) => Ok(None),
         outcome => Err(Failure::unavailable(format!("{outcome:?}"))),
     }
@@ -338,9 +340,11 @@ async fn commit_apart(
 /// Proposes a change to a transaction. False if the transaction was no longer open for it.
 async fn propose(
     core: &Core,
+    origin: Origin,
     change: TransactionChange,
     message: Option<PlacedMessage>,
 ) -> Result<bool, Failure> {
+    let permit = message.is_some().then(|| core.admit(origin, None)).transpose()?;
     let topic = message.as_ref().map(|placed| placed.topic.clone());
     let keyed = message.as_ref().and_then(|placed| committed_key(core, placed));
     let proposal = |reply| {
@@ -350,7 +354,7 @@ async fn propose(
             None => proposal,
         }
     };
-    match core.ask(proposal, TransactionOutcome::Refused).await {
+    match core.ask(permit, proposal, TransactionOutcome::Refused).await {
         TransactionOutcome::Done(_) => Ok(true),
         TransactionOutcome::NotOpen => Ok(false),
         TransactionOutcome::TopicNotFound => Err(Failure::no_topic(&topic.unwrap_or_default())),

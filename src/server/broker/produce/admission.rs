@@ -1,0 +1,119 @@
+//! Decides whether the group takes a write now. Every [`Origin`] meets every rule here, without a wildcard.
+//!
+//! Invariant: records are proposed only with a [`WritePermit`], and only [`Core::admit`] makes one.
+
+use raftmq_protocol::code::response;
+use raftmq_protocol::topic::{TopicConfig, permission};
+
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+
+/// Where the records of a write come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// A client of any protocol sends or publishes.
+    Producer,
+    /// An exactly-once stage sends the outputs of its inputs.
+    Output,
+    /// A producer deletes keys of a compacted topic.
+    Tombstone,
+    /// A consumer gives a message back, for a retry or as a dead letter.
+    Retry,
+    /// A mirror copies from another cluster.
+    Mirror,
+    /// A transaction is committed, or resumed by an operator.
+    Commit,
+    /// Timers are due.
+    Timer,
+    /// Messages leave a place where they can pin the log: a delay level, a pop, or a queue of AMQP.
+    Redelivery,
+    /// Messages that were admitted before: a gateway's batch, or those that are stored again to keep them.
+    Accepted,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Rule {
+    /// The broker's and the topic's permission to write.
+    Permission,
+    /// Nothing enters a queue during `restoreQuietMs`.
+    RestoreFence,
+    /// Disk usage is below `diskSpaceWarningLevelRatio`.
+    DiskWatermark,
+    Retirement,
+}
+
+impl Rule {
+    const ALL: [Rule; 4] =
+        [Rule::Permission, Rule::RestoreFence, Rule::DiskWatermark, Rule::Retirement];
+
+    /// `retention_waits` says that messages pin the oldest segment.
+    fn binds(self, origin: Origin, retention_waits: bool) -> bool {
+        use Origin::{
+            Accepted, Commit, Mirror, Output, Producer, Redelivery, Retry, Timer, Tombstone,
+        };
+        match self {
+            Rule::Permission => match origin {
+                Producer | Output | Tombstone | Retry => true,
+                // A second site refuses producers, and takes copies. The others have had their SEND_OK.
+                Mirror | Commit | Timer | Redelivery | Accepted => false,
+            },
+            Rule::RestoreFence => match origin {
+                Producer | Output | Tombstone | Retry | Mirror | Commit | Timer | Redelivery => {
+                    true
+                }
+                Accepted => false,
+            },
+            Rule::DiskWatermark => match origin {
+                Producer | Output | Retry | Mirror | Commit | Timer => true,
+                // These are the ways to make room.
+                Redelivery => !retention_waits,
+                Tombstone | Accepted => false,
+            },
+            Rule::Retirement => match origin {
+                Producer | Tombstone | Mirror => true,
+                // These finish what the group still holds.
+                Output | Retry | Commit | Timer | Redelivery | Accepted => false,
+            },
+        }
+    }
+}
+
+/// Shows that a write was admitted.
+#[derive(Debug, Clone, Copy)]
+pub struct WritePermit(());
+
+impl Core {
+    /// Checks a write against all rules. `topic` is the one that a client names, if it exists.
+    pub fn admit(
+        &self,
+        origin: Origin,
+        topic: Option<&TopicConfig>,
+    ) -> Result<WritePermit, Failure> {
+        let retention_waits = self.disk.is_full() && self.disk.retention_waits();
+        for rule in Rule::ALL.into_iter().filter(|rule| rule.binds(origin, retention_waits)) {
+            match rule {
+                Rule::Permission => self.check_writable(topic),
+                Rule::RestoreFence => self.check_not_quiet(),
+                Rule::DiskWatermark => self.check_disk_space(),
+                Rule::Retirement => self.check_not_retired(topic.map_or("", |it| &it.topic_name)),
+            }?;
+        }
+        Ok(WritePermit(()))
+    }
+
+    fn check_writable(&self, topic: Option<&TopicConfig>) -> Result<(), Failure> {
+        let closed = match topic {
+            _ if !permission::is_writable(self.settings().broker_permission) => {
+                format!("broker[{}]", self.identity.told_address)
+            }
+            Some(topic) if !permission::is_writable(topic.perm) => {
+                format!("topic[{}]", topic.topic_name)
+            }
+            _ => return Ok(()),
+        };
+        Err(Failure::new(
+            response::NO_PERMISSION,
+            format!("the {closed} sending message is forbidden"),
+        ))
+    }
+}
