@@ -8,7 +8,7 @@
 use raft_log::Position;
 use raftmq_base::hash::FastMap;
 use raftmq_protocol::record::{RecordView, records};
-use raftmq_protocol::retention::compaction_key;
+use raftmq_protocol::retention::{compaction_key, is_deletion};
 
 use super::dedup::MessageKey;
 use super::fetch::FetchLimits;
@@ -22,7 +22,14 @@ const STEP: FetchLimits = FetchLimits { messages: 1_024, bytes: 256 << 10, scann
 struct Newest {
     offset: i64,
     bytes: u32,
+    /// Zero for a tombstone.
     body_bytes: u32,
+}
+
+impl Newest {
+    fn value_bytes(self) -> u64 {
+        if self.body_bytes == 0 { 0 } else { self.bytes.into() }
+    }
 }
 
 #[derive(Default)]
@@ -38,6 +45,7 @@ pub struct KeyTable {
     /// By queue id.
     queues: Vec<QueueKeys>,
     live_bytes: u64,
+    value_bytes: u64,
 }
 
 pub(super) fn key_of(properties: &[u8]) -> Option<MessageKey> {
@@ -47,7 +55,7 @@ pub(super) fn key_of(properties: &[u8]) -> Option<MessageKey> {
 impl KeyTable {
     /// An empty table for the topic that was created at this position.
     pub fn new(created_position: Position) -> KeyTable {
-        KeyTable { created_position, queues: Vec::new(), live_bytes: 0 }
+        KeyTable { created_position, queues: Vec::new(), live_bytes: 0, value_bytes: 0 }
     }
 
     /// The position at which its topic was created.
@@ -63,6 +71,11 @@ impl KeyTable {
     /// The bytes of the newest records of all keys.
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes
+    }
+
+    /// The same without tombstones.
+    pub fn value_bytes(&self) -> u64 {
+        self.value_bytes
     }
 
     /// The length of the newest body with the key that these properties have.
@@ -104,10 +117,19 @@ impl KeyTable {
         }
         for record in records(&fetched.records).map_while(Result::ok) {
             let Some(key) = key_of(record.properties) else { continue };
-            let (bytes, body_bytes) = (record.bytes.len() as u32, record.body.len() as u32);
-            let newest = Newest { offset: record.queue_offset, bytes, body_bytes };
+            let is_tombstone = is_deletion(record.body, record.properties);
+            let body_bytes = if is_tombstone { 0 } else { record.body.len() as u32 };
+            let newest = Newest {
+                offset: record.queue_offset,
+                bytes: record.bytes.len() as u32,
+                body_bytes,
+            };
             self.live_bytes += u64::from(newest.bytes);
-            self.live_bytes -= queue.newest.insert(key, newest).map_or(0, |it| u64::from(it.bytes));
+            self.value_bytes += newest.value_bytes();
+            if let Some(older) = queue.newest.insert(key, newest) {
+                self.live_bytes -= u64::from(older.bytes);
+                self.value_bytes -= older.value_bytes();
+            }
         }
         queue.next_offset = fetched.next_begin_offset;
         Ok(Some(fetched.records.len()))

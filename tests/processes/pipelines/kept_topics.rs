@@ -57,3 +57,25 @@ fn a_full_compacted_topic_takes_only_updates_and_deletions() {
     ]);
     assert!(both.problem.contains("remove reserve.time"), "{both:?}");
 }
+
+#[test]
+fn a_tombstone_that_is_longer_than_its_value_makes_room() {
+    let cluster = start("compactionLiveBytesMax=2000\n");
+    order(&cluster, "updateTopic -t State -r 1 -w 1 -a +cleanup.policy=COMPACTION");
+    let mut wire = leader(&cluster);
+    let mut put = |key: usize, is_deleted: &str, body: &str| {
+        let properties = [("KEYS", &*key.to_string()), ("RAFTMQ_DELETED", is_deleted)];
+        send(&mut wire, "State", &properties, body).code == 0
+    };
+    // Together they are above the limit. The leader may refuse the last ones.
+    let stored = Vec::from_iter((0..15).filter(|key| put(*key, "no", "1")));
+    let mut lengths = 2..;
+    poll::until("the topic is full", LIMIT, || {
+        let longer = "1".repeat(lengths.next()?);
+        (!put(0, "no", &longer)).then_some(())
+    });
+    for key in stored {
+        poll::until("the key is deleted", LIMIT, || put(key, "true", "1").then_some(()));
+    }
+    poll::until("there is room again", LIMIT, || put(15, "no", "1").then_some(()));
+}

@@ -33,6 +33,8 @@ const PACED_BYTES_MIN: usize = 64 << 10;
 const CARRY_BYTES_PER_SECOND: u64 = 16 << 20;
 /// If carried messages take more than so many eighths of the log, its removal makes no room.
 const EIGHTHS_MAX: u64 = 7;
+/// Tombstones take memory too, so values and tombstones together have a limit: so many times that of the values.
+const WITH_TOMBSTONES_FACTOR: u64 = 4;
 
 /// What the leader knows of these topics.
 #[derive(Default)]
@@ -62,6 +64,15 @@ impl KeptTopics {
         let tables = self.tables.lock();
         let table = tables.1.get(topic).filter(|table| is_full(core, table))?;
         Some(table.body_bytes(queue_id, properties))
+    }
+
+    /// What makes room in a topic that has reached its limit.
+    pub fn remedy(&self, core: &Core, topic: &str) -> &'static str {
+        let value_bytes = self.tables.lock().1.get(topic).map_or(0, KeyTable::value_bytes);
+        match value_bytes >= core.settings().compaction_live_bytes_max {
+            true => "delete keys",
+            false => "wait until retention has removed the tombstones",
+        }
     }
 
     /// The length of a key's value, as far as the leader has read the topic.
@@ -120,7 +131,9 @@ impl KeptTopics {
 }
 
 fn is_full(core: &Core, table: &KeyTable) -> bool {
-    table.live_bytes() >= core.settings().compaction_live_bytes_max
+    let bytes_max = core.settings().compaction_live_bytes_max;
+    table.value_bytes() >= bytes_max
+        || table.live_bytes() >= bytes_max.saturating_mul(WITH_TOMBSTONES_FACTOR)
 }
 
 /// The ids of the queues of a topic that have had messages.

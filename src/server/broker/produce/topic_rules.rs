@@ -74,7 +74,8 @@ pub fn check(
         if !is_taken {
             return illegal(format!(
                 "the newest messages of the keys of {topic} have reached compactionLiveBytesMax, so no key can be added \
-                 or grow: delete keys, or raise the limit"
+                 or grow: {}, or raise the limit",
+                core.kept_topics.remedy(core, topic)
             ));
         }
     }
