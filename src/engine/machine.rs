@@ -27,7 +27,7 @@ use super::marks::{Mark, is_marked};
 use super::proposal::GroupPending;
 use super::shared::Shared;
 use crate::state::payload::{self, Payload, PayloadError};
-use crate::state::{CommandBatch, LEVEL, LIGHT_QUEUE_ID, Misfit, QueueRun, State};
+use crate::state::{CommandBatch, Kind, LEVEL, LIGHT_QUEUE_ID, Misfit, QueueRun, State};
 use crate::store::StoreError;
 use crate::store::decrypting::{decrypt_payload, decrypt_snapshot};
 use crate::store::extent::{RecordFacts, RecordSink};
@@ -157,6 +157,12 @@ impl GroupMachine {
         if let Some(position) = compact_to {
             // A start finds the keys again in the local log.
             self.shared.dedup.update(|window| window.forget_below(position));
+        }
+        for command in &payload.batch.commands {
+            if let Some(Kind::RecallTimers(recall)) = &command.kind {
+                let positions = recall.positions.iter().copied().map(Position);
+                self.shared.dedup.update(|window| positions.for_each(|at| window.forget(at)));
+            }
         }
         self.keys.hand_over(&self.shared);
         for run in &self.runs.runs {

@@ -81,7 +81,8 @@ impl KeyCollector {
             sent_to = destination;
         }
         let Some((topic, _)) = self.topics.get_key_value(sent_to.0) else { return };
-        let Some(key) = MessageKey::of(topic, record.properties) else { return };
+        let key_of = if is_half { MessageKey::of_half } else { MessageKey::of };
+        let Some(key) = key_of(topic, record.properties) else { return };
         let part = match is_half {
             true => Part::Half,
             // Committed messages keep the mark of their half message.

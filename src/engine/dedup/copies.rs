@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raft_log::{LogIndex, Position};
+use raftmq_protocol::exactly_once::DEDUP_KEY;
+use raftmq_protocol::properties;
 use raftmq_replication::machine::{Refusal, Slot};
 
 use super::super::proposal::Proposal;
@@ -46,7 +48,7 @@ impl GroupSequencer {
         self.keys_in_flight.forget_applied(applied);
         let keyed = match keyed.is_sent() {
             true => self.without_copies(keyed, slot),
-            false => Some(keyed),
+            false => Some(self.commit_once(keyed, slot)),
         };
         let Some(KeyedProposal { topic, keys, proposal }) = keyed else { return Taken::Yes };
         let before = plan.send_count();
@@ -62,6 +64,17 @@ impl GroupSequencer {
                 Taken::Yes
             }
         }
+    }
+
+    /// Lets a commit end its transaction without a message, if one with the application's key is stored before it.
+    fn commit_once(&self, mut keyed: KeyedProposal, slot: &Slot<'_>) -> KeyedProposal {
+        let is_known = !matches!(self.known(&keyed, slot)[..], [Known::New]);
+        if let Proposal::Transaction(commit) = &mut *keyed.proposal {
+            commit.message.take_if(|it| {
+                is_known && properties::get(&it.message.properties, DEDUP_KEY).is_some()
+            });
+        }
+        keyed
     }
 
     /// Removes the copies from a send. Returns `None` if nothing is left to store: then the send is answered, or will
@@ -105,10 +118,13 @@ impl GroupSequencer {
             Some(_) => None,
             None => self.shared.topics.read().get(&keyed.topic).map(|topic| topic.created_position),
         };
+        // A half message may be rolled back, so it stands for no ordinary send.
+        let is_transaction = matches!(*keyed.proposal, Proposal::Transaction(_));
         let lasts = |place: &Place| {
             created.is_some_and(|created: Position| place.position >= created)
                 && (place.part != Part::Half
-                    || self.overlay.is_open(place.queue_offset, &self.shared.state.read()))
+                    || (is_transaction
+                        && self.overlay.is_open(place.queue_offset, &self.shared.state.read())))
         };
         let of_key = |window: &super::window::KeyWindow, (at, key): (usize, &MessageKey)| {
             let in_flight = self.keys_in_flight.entries.get(key).copied();

@@ -27,6 +27,17 @@ impl MessageKey {
         Some(MessageKey::of_text(topic, own_key.is_some(), own_key.or(unique_key)?))
     }
 
+    /// The key of a half message. Until its commit it stands only for its own retries: another attempt with the
+    /// application's key is another transaction, and may have another outcome.
+    pub fn of_half(topic: &str, properties: &[u8]) -> Option<MessageKey> {
+        let Some(own_key) = properties::get(properties, DEDUP_KEY) else {
+            return MessageKey::of(topic, properties);
+        };
+        // No property's value has this separator.
+        let both = [own_key, properties::get(properties, UNIQ_KEY)?].join("\u{2}");
+        Some(MessageKey::of_text(topic, true, both.as_bytes()))
+    }
+
     pub(crate) fn of_text(topic: &str, is_applications: bool, key: &[u8]) -> MessageKey {
         let mut hash = Sha256::new();
         // The length separates the topic from the key.

@@ -6,11 +6,13 @@
 use std::sync::Arc;
 
 use raft_log::{LogIndex, Position};
+use raftmq_protocol::{names, timer};
 
 use super::super::lookup::Boundary;
 use super::super::view::GroupView;
 use super::WAITING_TOPICS;
 use super::collect::KeyCollector;
+use crate::state::TimerPlace;
 use crate::store::StoreError;
 use crate::store::extent::{RecordFacts, Unit};
 use crate::store::log::{CommittedLog, LogEntry, entry_at_or_below};
@@ -45,13 +47,24 @@ fn read(view: &GroupView) -> Result<(), StoreError> {
         for unit in step {
             let entry = entries.with(unit.position)?;
             let at = (unit.position.0 - entry.payload_position.0) as usize;
-            keys.record(&RecordFacts::parse(&entry.payload[at..], unit.position)?);
+            let record = RecordFacts::parse(&entry.payload[at..], unit.position)?;
+            if record.topic != names::TIMER_TOPIC || still_waits(view, &record) {
+                keys.record(&record);
+            }
         }
         keys.hand_over(&view.shared);
     }
     let known = view.shared.dedup.figures();
     tracing::info!(messages = units.len(), keys = known.keys, "keys of deduplication are read");
     Ok(())
+}
+
+/// A timer that has left may have been recalled. If it was delivered, the record in its topic has the key.
+fn still_waits(view: &GroupView, record: &RecordFacts<'_>) -> bool {
+    let place = TimerPlace { due_ms: timer::due_of(record.properties), position: record.position };
+    view.with_state(|state| {
+        !state.timers().progress().has_left(place) && !state.timers().recalled().contains(&place)
+    })
 }
 
 /// The messages that may have a key, as many as the window may hold, in no order.

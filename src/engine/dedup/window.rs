@@ -171,6 +171,13 @@ impl KeyWindow {
         }
     }
 
+    /// Removes the key of the message at a position, because that message will not be delivered.
+    pub fn forget(&mut self, position: Position) {
+        if let Ok(at) = self.slots.binary_search_by_key(&position, |slot| slot.place.position) {
+            self.unlink(at);
+        }
+    }
+
     pub fn clear(&mut self) {
         *self = KeyWindow::new(self.limits);
     }
@@ -203,14 +210,20 @@ impl KeyWindow {
         }
     }
 
-    fn pop(&mut self) {
-        let Some(slot) = self.slots.front() else { return };
-        // The key may have a newer slot by now.
-        let oldest = Numbered { number: self.first, part: slot.key.part() };
-        let is_oldest = |known: &Numbered| known.number == oldest.number;
-        if let Ok(entry) = self.numbers.find_entry(oldest.hash(), is_oldest) {
+    /// Makes a slot unreachable. Its key may have a newer slot by now.
+    fn unlink(&mut self, at: usize) {
+        let slot = Numbered {
+            number: self.first.wrapping_add(at as u32),
+            part: self.slots[at].key.part(),
+        };
+        if let Ok(entry) = self.numbers.find_entry(slot.hash(), |known| known.number == slot.number)
+        {
             entry.remove();
         }
+    }
+
+    fn pop(&mut self) {
+        self.unlink(0);
         self.slots.pop_front();
         self.first = self.first.wrapping_add(1);
     }

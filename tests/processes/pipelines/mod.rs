@@ -1,6 +1,7 @@
 //! Outputs that are stored once, topics with a retention of their own, static topics and stream jobs.
 
 mod database;
+mod dedup_keys;
 mod kept_topics;
 mod outputs;
 mod stages;
@@ -60,4 +61,8 @@ fn await_no_lag(cluster: &Cluster, group: &str, topic: &str) {
         let printed = cluster.ask_admin(&["consumerProgress", "-g", group]).printed;
         (printed.contains(topic) && printed.contains("Diff Total: 0\n")).then_some(())
     });
+}
+
+fn position_of(sent: &Answer) -> u64 {
+    u64::from_str_radix(&sent.ext["msgId"][16..], 16).unwrap()
 }

@@ -398,7 +398,7 @@ pub fn check(
     }
     let inputs =
         if has_own { outputs::take(core, &asker(), &config, &mut messages)? } else { Vec::new() };
-    let keyed = keyed(&topic, &config, &messages);
+    let keyed = keyed(&topic, &config, &messages, half);
     if header.batch {
         for message in &mut messages {
             light_queues::prepare(core, &topic, &config, &mut message.properties)?;
@@ -465,11 +465,17 @@ pub fn check(
 }
 
 /// The keys of messages, if their topic deduplicates.
-fn keyed(topic: &Arc<str>, config: &TopicConfig, messages: &[NewMessage]) -> Option<Keyed> {
+fn keyed(
+    topic: &Arc<str>,
+    config: &TopicConfig,
+    messages: &[NewMessage],
+    is_half: bool,
+) -> Option<Keyed> {
     if !deduplicates(topic, config) {
         return None;
     }
-    let keys = messages.iter().map(|message| MessageKey::of(topic, &message.properties));
+    let key_of = if is_half { MessageKey::of_half } else { MessageKey::of };
+    let keys = messages.iter().map(|message| key_of(topic, &message.properties));
     Some(Keyed { topic: topic.clone(), keys: keys.collect::<Option<_>>()? })
 }
 
