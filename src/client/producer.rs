@@ -193,6 +193,19 @@ impl Producer {
         self.inner.send(payload, None).await.map(|sent| sent.result)
     }
 
+    /// As [`Producer::send_again`], to a particular queue.
+    ///
+    /// # Errors
+    /// As [`Producer::send`].
+    pub async fn send_again_to(
+        &self,
+        stored: &StoredMessage,
+        queue: &MessageQueue,
+    ) -> Result<SendResult, ClientError> {
+        let payload = self.inner.stored_payload(stored)?;
+        self.inner.send(payload, Some(queue.clone())).await.map(|sent| sent.result)
+    }
+
     /// Sends a message to a particular queue.
     ///
     /// # Errors

@@ -73,3 +73,24 @@ fn a_recalled_timer_gives_its_key_up_also_after_a_restart() {
     }
     assert_eq!(bodies(wire, "Pay", 1), ["a", "b"]);
 }
+
+#[test]
+fn a_message_that_an_operator_sends_again_comes_again() {
+    let cluster = with_topic();
+    let wire = &mut leader(&cluster);
+    let sent = ["a", "b"].map(|key| send(wire, "Pay", &[(KEY, key)], key));
+    for sent in &sent {
+        let fields =
+            json!({"group": "g", "offset": position_of(sent).to_string(), "delayLevel": "-1"});
+        wire.call(request::CONSUMER_SEND_MSG_BACK, fields, b"").unwrap().succeeded().unwrap();
+    }
+    poll::until("the dead letters have a route", LIMIT, || {
+        cluster
+            .ask_admin(&["consumeMessage", "-t", "%DLQ%g", "--resendTo", "topic"])
+            .success()
+            .then_some(())
+    });
+    assert_eq!(bodies(wire, "Pay", 1), ["a", "b", "a", "b"], "all are in their former queue");
+    cluster.admin(&["queryMsgById", "-t", "Pay", "-i", &sent[0].ext["msgId"], "-s", "true"]);
+    assert_eq!(bodies(wire, "Pay", 4), ["a", "b", "a", "b", "a"]);
+}

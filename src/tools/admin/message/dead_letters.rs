@@ -4,6 +4,7 @@
 //! that the next attempt sends no letter twice that was acknowledged.
 
 use raftmq_client::{Admin, ClientError, Producer, StoredMessage, StretchStatus};
+use raftmq_protocol::exactly_once::{FIRST_PLACE, FirstPlace};
 use raftmq_protocol::heartbeat::ConsumeType;
 use raftmq_protocol::{names, properties};
 use serde::Serialize;
@@ -120,10 +121,14 @@ impl Sender<'_> {
         };
         letter.message.remove_properties(OF_THE_FIRST_WAY);
         if self.to == ResendTo::Topic {
-            // Under its old id, a topic with deduplication would drop it.
-            letter.message.remove_properties(&[properties::UNIQ_KEY, properties::RETRY_TOPIC]);
+            letter
+                .message
+                .remove_properties(&[resend::DEDUP_KEYS, &[properties::RETRY_TOPIC]].concat());
         }
-        let sent = self.producer.send_again(&letter).await?;
+        let first = letter.message.property(FIRST_PLACE).and_then(FirstPlace::parse);
+        let former =
+            first.filter(|it| it.topic == letter.topic).map(|it| (it.broker_name, it.queue_id));
+        let sent = resend::to_former_queue(&self.producer, &letter, former).await?;
         if self.to == ResendTo::Group {
             // A broker answers with success although it makes a dead letter of each retry of a group in order.
             let topic = names::dead_letter_topic(self.group);
