@@ -43,6 +43,7 @@ use self::connect::Connection;
 use self::session::{Feed, Session, Share};
 
 pub use self::load::load;
+pub use self::rows::{RETAINED, SESSIONS};
 
 /// How long a new connection may take for its CONNECT.
 const CONNECT_LIMIT_MS: i64 = 10_000;

@@ -27,6 +27,10 @@ pub struct Remains {
     pub waiting: i64,
     /// Transactions without an outcome.
     pub open_transactions: i64,
+    /// What stays although it is consumed: topics that outlive the log, logical queues, and the state of MQTT.
+    pub kept: i64,
+    /// The same, each with a description.
+    pub kept_by: Vec<(String, i64)>,
 }
 
 impl JsonBody for Remains {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use raft_log::Position;
 use raftmq_engine::host::DiskSpace;
 use tokio::sync::Notify;
@@ -18,6 +19,7 @@ pub struct LogDisk {
     space: SpaceGauge,
     retention_asked: Notify,
     retention_waits: AtomicBool,
+    held_by: Mutex<Option<&'static str>>,
     leaving_below: AtomicU64,
 }
 
@@ -31,6 +33,7 @@ impl LogDisk {
             space: Box::new(space),
             retention_asked: Notify::new(),
             retention_waits: AtomicBool::new(false),
+            held_by: Mutex::default(),
             leaving_below: AtomicU64::new(0),
         }
     }
@@ -45,9 +48,15 @@ impl LogDisk {
         self.retention_waits.load(Ordering::Acquire)
     }
 
-    /// Notes whether retention waits for delayed messages or messages in flight.
-    pub fn note_retention_waits(&self, waits: bool) {
+    /// What has kept retention from removing anything at its last attempt.
+    pub fn held_by(&self) -> Option<&'static str> {
+        *self.held_by.lock()
+    }
+
+    /// Sets [`LogDisk::retention_waits`] and [`LogDisk::held_by`].
+    pub fn note_retention(&self, waits: bool, held_by: Option<&'static str>) {
         self.retention_waits.store(waits, Ordering::Release);
+        *self.held_by.lock() = held_by;
     }
 
     /// Messages below this position are about to be removed, so no pop hands them out.

@@ -157,3 +157,31 @@ async fn the_rust_client_stores_two_outputs_once_although_its_listener_fails() {
     }
     assert_eq!(bodies(&mut leader(&cluster), "Out", 1), ["output"; 2]);
 }
+
+#[test]
+fn a_retired_group_finishes_its_stage_and_names_what_only_it_has() {
+    let cluster = with_topics("drainTimeoutMs=0\n");
+    let wire = &mut leader(&cluster);
+    for (topic, attribute) in
+        [("State", "+cleanup.policy=COMPACTION"), ("Audit", "+reserve.time=365d")]
+    {
+        order(&cluster, &format!("updateTopic -t {topic} -a {attribute}"));
+        send(wire, topic, &[("KEYS", "k")], "x").succeeded().unwrap();
+    }
+    let [done, waiting] = [input(wire), input(wire)];
+    assert_eq!(offset_of_output(wire, &done), 0);
+    let retire = ["retireBrokerGroup", "-g", BROKER_NAME, "--force", "--ignoreUnread"];
+    cluster.admin(&[&retire[..], &["--wait", "--ignoreKept"]].concat());
+    assert_eq!(offset_of_output(wire, &waiting), 1);
+    assert!(send(wire, "Out", &[], "plain").remark.contains("is retired"));
+    for (topic, perm) in [("In", 4), ("Out", 6)] {
+        let route: serde_json::Value =
+            serde_json::from_str(&cluster.admin(&["topicRoute", "-t", topic])).unwrap();
+        assert_eq!(route["queueDatas"][0]["perm"], perm, "{topic}");
+    }
+    let held = cluster.ask_admin(&retire);
+    assert!(
+        !held.success() && ["of State", "of Audit"].iter().all(|it| held.printed.contains(it)),
+        "{held:?}"
+    );
+}

@@ -16,7 +16,8 @@ use raftmq_engine::{Boundary, Carried, CarryProposal, CommandOutcome, Keeps, Key
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
-use super::retention::{in_flight, reserved_ms};
+use super::pins::in_flight;
+use super::retention::reserved_ms;
 use crate::broker::answer::Failure;
 use crate::broker::consume::catch_up::CatchUp;
 use crate::broker::core::Core;
@@ -230,7 +231,7 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
 }
 
 /// The topics with messages that outlive the log.
-fn outliving(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
+pub(super) fn outliving(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
     let log_ms = reserved_ms(core.settings().file_reserved_time_hours);
     let mut topics = core.view.all_rules();
     topics.retain(|_, rules| rules.is_compacted || rules.reserve_ms.is_some_and(|ms| ms > log_ms));

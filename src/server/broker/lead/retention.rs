@@ -13,26 +13,22 @@
 //! Invariants:
 //! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
 //!   it applies the entry.
-//! - No waiting message is removed, however full the disk is. Timers and half messages are stored again first. Delayed
-//!   messages, messages in flight and those in queues of AMQP keep their segment until they have left it.
-//! - Messages that their topic keeps for longer are [carried](kept_topics) first.
+//! - Nothing that a [holding](super::inventory) needs is removed, however full the disk is.
 
+mod removal;
 mod tiered;
-mod waiting;
 
 use std::path::Path;
 use std::sync::Arc;
 
 use raft_log::{Disk, LogReader, Position};
 use raftmq_base::log_throttle::LogThrottle;
-use raftmq_engine::state::Command;
 use raftmq_engine::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 use raftmq_replication::GroupDisks;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
-pub(super) use self::waiting::in_flight;
-use super::{kept_topics, old_timers, transactions};
+use self::removal::Removal;
 use crate::broker::core::Core;
 use crate::config::BrokerConfig;
 
@@ -56,8 +52,6 @@ const AHEAD_AT_REST_BYTES_MAX: u64 = 256 << 20;
 /// Files of deleted segments that wait for new ones take at most this part of the disk. That is more than the one
 /// percent that retention removes at once.
 const SPARES_PER_DISK: u64 = 64;
-/// On a full disk, half messages are stored again only if they take at most this part of the removed log.
-const KEPT_PER_GIVEN_UP: u64 = 4;
 /// The interval between checks while the disk is full. It is long enough for removed segments to be deleted.
 const FULL_POLL_PERIOD: Duration = Duration::from_secs(1);
 /// Followers also check their disks at that interval. So after so many intervals they have said what a removal gave.
@@ -122,10 +116,16 @@ pub async fn run<D: Disk>(
         let is_tiered = tiered::is_on(&core);
         let has_removed = match is_tiered {
             true => is_settled && tiered::poll(&core, &log, fullest, is_time).await,
-            false => is_settled && poll(&core, &log, fullest, is_time, &mut throttle).await,
+            false => is_settled && poll(&core, &log, fullest, is_time).await,
         };
         if has_removed {
             given_up = Some(Instant::now());
+        }
+        if let Some(holding) = core.disk.held_by().filter(|it| throttle.is_due((*it).to_owned())) {
+            tracing::warn!(
+                used_percent = fullest.used_percent,
+                "the oldest segment stays for {holding}"
+            );
         }
         let room_bytes = match core.extras.added.tiered_store_local_bytes_max {
             bytes_max @ 1.. if is_tiered => bytes_max.min(free_bytes(disk_bytes, used)),
@@ -216,72 +216,16 @@ struct Choice {
 }
 
 /// Checks age and disks. Returns whether messages were removed.
-async fn poll<D: Disk>(
-    core: &Core,
-    log: &LogReader<D>,
-    fullest: Fullest,
-    is_time: bool,
-    throttle: &mut LogThrottle,
-) -> bool {
+async fn poll<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_time: bool) -> bool {
     let Some(choice) = choose(core, log, fullest, is_time) else {
-        core.disk.note_retention_waits(false);
+        core.disk.note_retention(false, None);
         core.disk.note_leaving_below(Position(0));
         return false;
     };
-    let before =
-        |first: Option<Position>, end| first.map_or(end, |at| log.segment_start(at).min(end));
-    let without_delayed = before(waiting::first_delayed(core), choice.position);
-    let without_queued = before(waiting::first_queued(core), without_delayed);
-    let position = before(waiting::first_in_flight(core), without_queued);
-    core.disk.note_retention_waits(position < choice.position);
-    let is_forced = fullest.used_percent >= forced_percent(core);
-    let leaving_below = if is_forced { without_queued } else { Position(0) };
-    core.disk.note_leaving_below(leaving_below);
-    if position <= core.view.min_position() {
-        let kind = if position < without_queued {
-            "popped messages are in flight there: acknowledge them sooner"
-        } else if without_queued < without_delayed {
-            "a queue of AMQP has messages there: consume or purge it (see gatewayStatus)"
-        } else {
-            "delayed messages wait there: shorten messageDelayLevel"
-        };
-        if throttle.is_due(kind.to_owned()) {
-            tracing::warn!(
-                %position, used_percent = fullest.used_percent,
-                "the oldest segment stays, because {kind}, or enlarge the disk"
-            );
-        }
-        return false;
-    }
-    let Some((position, _turn)) = kept_topics::carry_below(core, position).await else {
-        return false;
-    };
-    if !store_again(core, position).await {
-        return false;
-    }
-    core.disk.note_leaving_below(leaving_below.max(position));
-    let removed = has_no_flights(core, position).await
-        && remove(core, &Choice { position, ..choice }, fullest).await;
-    core.disk.note_leaving_below(leaving_below);
-    removed
-}
-
-/// Stores the timers and half messages below a position again. False if one of them stays there.
-async fn store_again(core: &Core, position: Position) -> bool {
-    let given_up_bytes = position.0.saturating_sub(core.view.local_position().0);
-    let bytes_max = match core.check_disk_space() {
-        Ok(()) => u64::MAX,
-        Err(_) => given_up_bytes / KEPT_PER_GIVEN_UP,
-    };
-    transactions::keep_below(core, position, bytes_max).await
-        && old_timers::keep_below(core, position).await
-}
-
-/// Whether no message below a position is in flight, when pops hand out no more of them.
-async fn has_no_flights(core: &Core, position: Position) -> bool {
-    // This entry removes nothing. It is applied after the pops that were proposed until now.
-    let settled = core.propose(Command::retain(core.view.min_position())).await;
-    settled.is_ok() && waiting::first_in_flight(core).is_none_or(|first| first >= position)
+    let removal = Removal::Delete { is_forced: fullest.used_percent >= forced_percent(core) };
+    let Some(position) = removal.below(core, log, choice.position).await else { return false };
+    log_removal(core, &Choice { position, ..choice }, fullest);
+    true
 }
 
 /// From this use of a disk on, messages are removed whatever their age.
@@ -336,26 +280,22 @@ fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position
     if is_too_full && archived <= core.view.min_position() { position } else { archived }
 }
 
-/// Proposes the removal. Returns whether it took place.
-async fn remove(core: &Core, choice: &Choice, fullest: Fullest) -> bool {
+fn log_removal(core: &Core, choice: &Choice, fullest: Fullest) {
     let (position, reserved_hours) = (choice.position, choice.reserved_ms / HOUR_MS);
     let Fullest { used_percent, elsewhere, .. } = fullest;
     let early = is_early(&choice.segments, position, core.replica.now_ms(), choice.reserved_ms);
-    let proposed = core.propose(Command::retain(position)).await;
-    match &proposed {
-        Ok(()) if early => tracing::warn!(
+    match early {
+        true => tracing::warn!(
             broker = core.config.broker_name, %position, used_percent, reserved_hours,
             "{} too full: messages below this position were deleted before \
              fileReservedTime was over; enlarge the disk, or lower fileReservedTime",
             if elsewhere { "the disk of a follower that the group needs is" } else { "the disk is" }
         ),
-        Ok(()) => tracing::info!(
+        false => tracing::info!(
             %position, used_percent,
             "messages below this position were deleted"
         ),
-        Err(refusal) => tracing::debug!(%refusal, "retention is tried again later"),
     }
-    proposed.is_ok()
 }
 
 /// Whether messages below a position are younger than the configured age.

@@ -7,17 +7,17 @@
 
 use std::collections::BTreeSet;
 
-use raftmq_engine::state::{Kind, SetRetired, State, level};
+use raftmq_engine::state::{Kind, SetRetired, level};
 use raftmq_net::remoting::{FieldError, RemotingCommand};
 use raftmq_protocol::code::response;
-use raftmq_protocol::remains::{LISTED_MAX, Remains};
+use raftmq_protocol::names;
+use raftmq_protocol::remains::Remains;
 use raftmq_protocol::topic::permission;
-use raftmq_protocol::{gateway, names};
 
 use crate::broker::answer::{Failure, Outcome, success, success_json};
-use crate::broker::consume::backlog::{self, Progress};
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
+use crate::broker::lead::inventory::Holding;
 
 /// A send that has passed its checks is stored or refused within this time.
 const SEND_LIMIT_MS: i64 = 3_000;
@@ -86,7 +86,7 @@ pub async fn remains(core: &Core) -> Outcome {
     // A message moves from a transaction or a timer to its topic, and on to a retry topic. If the state changes
     // meanwhile, a count may miss it, so each count that finds nothing is made twice.
     let mut remains = count(core)?;
-    if remains == Remains::default() {
+    if remains.unconsumed + remains.waiting + remains.open_transactions == 0 {
         remains = count(core)?;
     }
     let closes_at_ms = core.closes_at_ms();
@@ -97,55 +97,7 @@ pub async fn remains(core: &Core) -> Outcome {
 }
 
 fn count(core: &Core) -> Result<Remains, Failure> {
-    let view = &core.view;
-    let queue_ids = |topic: &str| 0..view.topic(topic).map_or(0, |it| it.config.queue_nums());
-    let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-    let open_transactions = number(view.with_state(|state| state.transactions().count()));
-    let delayed = queue_ids(names::SCHEDULE_TOPIC)
-        .map(|id| (view.max_offset(names::SCHEDULE_TOPIC, id) - view.schedule_next(id)).max(0));
-    let waiting = delayed.sum::<i64>() + i64::try_from(view.timers_waiting()).unwrap_or(0);
-    let mut remains = Remains { open_transactions, waiting, ..Remains::default() };
-    let mut read = BTreeSet::new();
-    for (group, _) in view.groups().0 {
-        for topic in view.with_state(|state| backlog::topics_of(state, &group)) {
-            let mut lag = 0;
-            for id in queue_ids(&topic) {
-                let kept = view.bounds(&topic, id)?;
-                let progress = view.with_state(|state| {
-                    Progress::in_queue(state, &group, (&topic, id), (kept.min, kept.max))
-                });
-                lag += progress.lag().min(kept.max - kept.min);
-            }
-            remains.unconsumed += lag;
-            if lag > 0 && remains.unconsumed_by.len() < LISTED_MAX {
-                let topic = core.whole_topic(&topic).into_owned();
-                remains.unconsumed_by.push((group.to_string(), topic, lag));
-            }
-            read.insert(topic);
-        }
-    }
-    // Each such queue has a message at least. Later ones may be settled.
-    for (queue, first) in view.with_state(State::held_queues) {
-        let lag = view.with_state(|state| state.light_queues().next_offset(&queue)) - first;
-        remains.unconsumed += lag;
-        if remains.unconsumed_by.len() < LISTED_MAX {
-            remains.unconsumed_by.push((queue, gateway::AMQP_TOPIC.to_owned(), lag));
-        }
-    }
-    for topic in view.topics().0 {
-        let name = &*topic.name;
-        let is_for_operators = name == names::TRANSACTION_GIVEN_UP_TOPIC;
-        if read.contains(name) || (core.is_system_topic(name) && !is_for_operators) {
-            continue;
-        }
-        let mut kept = 0;
-        for id in queue_ids(name) {
-            kept += view.bounds(name, id).map(|bounds| bounds.max - bounds.min)?;
-        }
-        remains.unread += kept;
-        if kept > 0 && remains.unread_by.len() < LISTED_MAX {
-            remains.unread_by.push((core.whole_topic(name).into_owned(), kept));
-        }
-    }
+    let mut remains = Remains::default();
+    Holding::ALL.iter().try_for_each(|holding| holding.count(core, &mut remains))?;
     Ok(remains)
 }

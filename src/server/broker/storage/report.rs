@@ -42,6 +42,7 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         None => (tiered > 0).then(|| "its file names no archive".to_owned()),
     };
     let (serving, status) = (core.serving(), storage.status.lock());
+    let is_filling = core.disk.used_percent() >= core.config.disk_space_clean_forcibly_ratio;
     let facts = [
         (
             "unusedDirectories",
@@ -53,6 +54,7 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         ("archiveIntervalMs", behind.map(|_| core.extras.added.archive_interval_ms.to_string())),
         ("archiveFailure", status.archive_failure.clone()),
         ("archiveReadFailure", status.reindex_failure.clone().or(read_failure)),
+        ("retentionHeldBy", core.disk.held_by().filter(|_| is_filling).map(str::to_owned)),
         ("tieredBytes", positive(tiered)),
         ("tieredUnindexedBytes", positive(unindexed)),
         ("tieredObstacle", status.offload_obstacle.clone().filter(|_| serving)),

@@ -141,11 +141,14 @@ pub struct RetireBrokerGroupArgs {
     /// Give up the messages of topics in which no consumer group has an offset, such as dead letters.
     #[arg(long = "ignoreUnread")]
     pub ignore_unread: bool,
+    /// Give up compacted topics, those with a long reserve.time, logical queues, and the state of MQTT.
+    #[arg(long = "ignoreKept")]
+    pub ignore_kept: bool,
     /// Retire it although it has topics for which no other group takes sends.
     #[arg(long = "force")]
     pub force: bool,
     /// Let the group take sends again.
-    #[arg(long = "undo", conflicts_with_all = ["wait", "ignore_unread", "force"])]
+    #[arg(long = "undo", conflicts_with_all = ["wait", "ignore_unread", "ignore_kept", "force"])]
     pub undo: bool,
 }
 

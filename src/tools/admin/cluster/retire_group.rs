@@ -22,8 +22,7 @@ use crate::progress;
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(), AdminError> {
-    let RetireBrokerGroupArgs { common, broker_name: name, wait, ignore_unread, force, undo } =
-        arguments;
+    let RetireBrokerGroupArgs { common, broker_name: name, wait, force, undo, .. } = arguments;
     let look = async || {
         let ask = |leader: String| async move { admin.remains(&leader).await };
         at_leader(admin, name, ask).await.map_err(|error| match error {
@@ -44,7 +43,7 @@ pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(),
     let emptied = async {
         loop {
             let remains = look().await?;
-            if !wait || !remains.retired || may_go(&remains, *ignore_unread) {
+            if !wait || !remains.retired || may_go(&remains, arguments) {
                 return Ok::<_, AdminError>(remains);
             }
             *doing.lock() = summary(&remains);
@@ -52,7 +51,7 @@ pub async fn run(admin: &Admin, arguments: &RetireBrokerGroupArgs) -> Result<(),
         }
     };
     let remains = progress::during(emptied, || format!("admin: {}", doing.lock())).await?;
-    let may_go = may_go(&remains, *ignore_unread);
+    let may_go = may_go(&remains, arguments);
     let json = || {
         let mut json = json!(remains);
         json["mayGo"] = may_go.into();
@@ -81,14 +80,17 @@ async fn check_others_take_its_topics(admin: &Admin, name: &str) -> Result<(), A
     )))
 }
 
-fn may_go(remains: &Remains, ignores_unread: bool) -> bool {
+fn may_go(remains: &Remains, arguments: &RetireBrokerGroupArgs) -> bool {
     let left = [
         remains.takes_sends_for_ms,
         remains.unconsumed,
         remains.waiting,
         remains.open_transactions,
     ];
-    remains.retired && left == [0; 4] && (ignores_unread || remains.unread == 0)
+    remains.retired
+        && left == [0; 4]
+        && (arguments.ignore_unread || remains.unread == 0)
+        && (arguments.ignore_kept || remains.kept == 0)
 }
 
 fn summary(remains: &Remains) -> String {
@@ -96,6 +98,9 @@ fn summary(remains: &Remains) -> String {
     let mut text = format!(
         "{unconsumed} unconsumed, {unread} unread, {waiting} waiting, {open_transactions} transactions open"
     );
+    if remains.kept > 0 {
+        let _ = write!(text, ", {} kept", remains.kept);
+    }
     if remains.takes_sends_for_ms > 0 {
         let _ =
             write!(text, "; old routes are served for {} s", remains.takes_sends_for_ms / 1000 + 1);
@@ -115,6 +120,12 @@ fn report(name: &str, remains: &Remains, may_go: bool) -> String {
     let mut text = if rows.is_empty() { String::new() } else { render(&columns, &rows) };
     let state = if remains.retired { "is retired" } else { "is no longer retired" };
     let _ = writeln!(text, "{name} {state}: {}.", summary(remains));
+    for (what, count) in &remains.kept_by {
+        let _ = writeln!(text, "It has the only copy of {count} {what}.");
+    }
+    if !may_go && remains.kept > 0 {
+        text.push_str("Move these to another group, or add --ignoreKept.\n");
+    }
     if may_go {
         text.push_str("It may go: stop its members.\n");
     } else if remains.unread > 0 {

@@ -17,6 +17,11 @@ impl Group<'_> {
                 let advice = "mount the disk or correct its permissions, and restart the member";
                 findings.push(warning(place(), what, advice));
             }
+            if let Some(holding) = fact("retentionHeldBy") {
+                let what =
+                    format!("its disk fills, because the oldest segment stays for {holding}");
+                findings.push(warning(place(), what, "do that, or enlarge the disk"));
+            }
             if fact("lacksArchive").is_some_and(|it| it == "true") {
                 let what =
                     "its file names no archive, so the backup stops while it leads".to_owned();

@@ -4,15 +4,12 @@
 //! that would cost all archived messages too. No delayed message, timer or half message waits in the archive.
 
 use raft_log::{Disk, LogReader, Position};
-use raftmq_engine::state::{Command, Kind, Tier, level};
+use raftmq_engine::state::level;
 use raftmq_engine::{DiskUse, RetentionSettings, retain_position};
 
-use super::{
-    Fullest, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, has_no_flights, reserved_ms,
-    store_again, waiting,
-};
+use super::removal::Removal;
+use super::{Fullest, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, reserved_ms};
 use crate::broker::core::Core;
-use crate::broker::lead::kept_topics;
 use crate::broker::storage::doubt_of_members;
 use crate::config::TieredStorageLevel;
 
@@ -33,7 +30,7 @@ pub(super) async fn poll<D: Disk>(
     is_time: bool,
 ) -> bool {
     core.disk.note_leaving_below(Position(0));
-    core.disk.note_retention_waits(false);
+    core.disk.note_retention(false, None);
     if !core.serving() {
         return false;
     }
@@ -84,23 +81,17 @@ async fn offload<D: Disk>(core: &Core, log: &LogReader<D>, due: Position) -> Res
     }
     let archived = written.segments.end;
     mistake!(OffloadsUnarchived => let archived = due);
-    let archived = due.min(archived);
-    let until =
-        waiting::first_delayed(core).map_or(archived, |at| log.segment_start(at).min(archived));
-    core.disk.note_retention_waits(until < archived);
+    let until = due.min(archived);
     if until <= core.view.local_position() {
         return Ok(false);
     }
     if let Some(doubt) = doubt_of_members(core, &written.run).await {
         return Err(doubt);
     }
-    let tier = Tier { until: until.0, run: written.run };
-    let has_left =
-        store_again(core, until).await && core.propose(Kind::Offload(tier).into()).await.is_ok();
-    if has_left {
-        tracing::info!(position = %until, "messages below this position are now only in the archive");
-    }
-    Ok(has_left)
+    let removal = Removal::Offload { run: written.run };
+    let Some(position) = removal.below(core, log, until).await else { return Ok(false) };
+    tracing::info!(%position, "messages below this position are now only in the archive");
+    Ok(true)
 }
 
 /// Gives up archived segments whose time is over. Their objects stay until the archive is pruned.
@@ -120,16 +111,7 @@ async fn expire<D: Disk>(core: &Core, log: &LogReader<D>) {
         |end| core.view.stored_ms_from(end, TIME_SEARCH_BYTES).is_some_and(|ms| ms <= oldest_ms);
     let expired = ends.take(SEGMENTS_AT_ONCE).take_while(|end| *end <= local && is_over(*end));
     let Some(position) = expired.last() else { return };
-    let held = waiting::first_in_flight(core).into_iter().chain(waiting::first_queued(core));
-    let position = held.map(|at| log.segment_start(at)).fold(position, Position::min);
-    if position <= first {
-        return;
-    }
-    let Some((position, _turn)) = kept_topics::carry_below(core, position).await else { return };
-    core.disk.note_leaving_below(position);
-    if has_no_flights(core, position).await && core.propose(Command::retain(position)).await.is_ok()
-    {
+    if let Some(position) = Removal::Expire.below(core, log, position).await {
         tracing::info!(%position, "archived messages below this position were given up");
     }
-    core.disk.note_leaving_below(Position(0));
 }

@@ -1,0 +1,163 @@
+//! Everything that a group holds for somebody. Retention, tiers, retiring and `doctor` go by this one list.
+//!
+//! Every question is a `match` without a wildcard, so a new kind does not compile until it answers all of them.
+
+mod counts;
+
+use raft_log::Position;
+use raftmq_engine::state::Command;
+use raftmq_protocol::remains::Remains;
+use tokio::sync::MutexGuard;
+
+use super::{kept_topics, old_timers, pins, transactions};
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+
+/// On a full disk, half messages are stored again only if they take at most this part of the removed log.
+const KEPT_PER_REMOVED: u64 = 4;
+
+/// Declares the kinds together with their list.
+macro_rules! holdings {
+    ($($(#[$doc:meta])* $kind:ident,)*) => {
+        /// See the module.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum Holding {
+            $($(#[$doc])* $kind,)*
+        }
+
+        impl Holding {
+            /// In the order in which retention releases them.
+            pub const ALL: &[Holding] = &[$(Holding::$kind,)*];
+        }
+    };
+}
+
+holdings! {
+    /// Unsettled messages in queues of AMQP.
+    AmqpQueues,
+    /// Topics that are compacted, or outlive the log.
+    KeptTopics,
+    Transactions,
+    Timers,
+    /// Messages in delay levels.
+    Delayed,
+    /// Popped messages that are not acknowledged.
+    Popped,
+    /// Messages that are not consumed yet.
+    Backlogs,
+    /// Those of static topics that this group leads.
+    LogicalQueues,
+    /// Sessions and retained messages of MQTT.
+    MqttState,
+}
+
+/// Where the messages of a holding have to stay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Needs {
+    /// On the members' disks.
+    LocalLog,
+    /// There, or in the archive.
+    AnyTier,
+    /// Retention does not wait for it.
+    Nothing,
+}
+
+impl Holding {
+    /// See [`Needs`].
+    pub fn needs(self) -> Needs {
+        match self {
+            Self::Transactions | Self::Timers | Self::Delayed => Needs::LocalLog,
+            Self::AmqpQueues | Self::KeptTopics | Self::Popped => Needs::AnyTier,
+            Self::Backlogs | Self::LogicalQueues | Self::MqttState => Needs::Nothing,
+        }
+    }
+
+    /// The position of its oldest message that cannot be moved.
+    pub fn pinned_from(self, core: &Core) -> Option<Position> {
+        match self {
+            Self::AmqpQueues => pins::first_queued(core),
+            Self::Delayed => pins::first_delayed(core),
+            Self::Popped => pins::first_in_flight(core),
+            Self::KeptTopics
+            | Self::Transactions
+            | Self::Timers
+            | Self::Backlogs
+            | Self::LogicalQueues
+            | Self::MqttState => None,
+        }
+    }
+
+    /// Moves its messages out of the log below a position. Returns how far that has succeeded, which holds as long as
+    /// the guards do.
+    pub async fn release_below<'a>(
+        self,
+        core: &'a Core,
+        position: Position,
+        guards: &mut Vec<MutexGuard<'a, ()>>,
+    ) -> Option<Position> {
+        match self {
+            Self::KeptTopics => {
+                let (reached, turn) = kept_topics::carry_below(core, position).await?;
+                guards.push(turn);
+                Some(reached)
+            }
+            Self::Transactions => {
+                let removed_bytes = position.0.saturating_sub(core.view.local_position().0);
+                let bytes_max =
+                    core.check_disk_space().map_or(removed_bytes / KEPT_PER_REMOVED, |()| u64::MAX);
+                transactions::keep_below(core, position, bytes_max).await.then_some(position)
+            }
+            Self::Timers => old_timers::keep_below(core, position).await.then_some(position),
+            Self::Popped => {
+                core.disk.note_leaving_below(core.disk.leaving_below().max(position));
+                // A barrier: this entry removes nothing, and is applied after the pops that were proposed until now.
+                core.propose(Command::retain(core.view.min_position())).await.ok()?;
+                pins::first_in_flight(core)
+                    .is_none_or(|first| first >= position)
+                    .then_some(position)
+            }
+            Self::AmqpQueues
+            | Self::Delayed
+            | Self::Backlogs
+            | Self::LogicalQueues
+            | Self::MqttState => Some(position),
+        }
+    }
+
+    /// Adds what would be lost with the group.
+    pub fn count(self, core: &Core, remains: &mut Remains) -> Result<(), Failure> {
+        match self {
+            Self::AmqpQueues => counts::amqp_queues(core, remains),
+            Self::KeptTopics => counts::kept_topics(core, remains)?,
+            Self::Transactions => {
+                remains.open_transactions =
+                    core.view.with_state(|it| it.transactions().count()) as i64
+            }
+            Self::Timers => remains.waiting += core.view.timers_waiting().cast_signed(),
+            Self::Delayed => counts::delayed(core, remains),
+            // They are a part of their group's backlog.
+            Self::Popped => {}
+            Self::Backlogs => counts::backlogs(core, remains)?,
+            Self::LogicalQueues => counts::logical_queues(core, remains),
+            Self::MqttState => counts::mqtt_state(core, remains),
+        }
+        Ok(())
+    }
+
+    /// What it is, and how an operator ends it.
+    pub fn remedy(self) -> &'static str {
+        match self {
+            Self::AmqpQueues => "queues of AMQP: consume or purge them (see gatewayStatus)",
+            Self::KeptTopics => "topics that outlive the log: shorten reserve.time, or delete keys",
+            Self::Transactions => "open transactions: commit them or roll them back",
+            Self::Timers => "timers: recall them, or wait for their time",
+            Self::Delayed => "delayed messages: shorten messageDelayLevel",
+            Self::Popped => "popped messages: acknowledge them sooner",
+            Self::Backlogs => "backlogs: consume or skip them",
+            Self::LogicalQueues => "logical queues: move them with remappingStaticTopic",
+            Self::MqttState => {
+                "sessions and retained messages of MQTT: have their clients clear them"
+            }
+        }
+    }
+}
