@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
 use raft_log::Position;
+use raftmq_protocol::light_queue;
 use raftmq_protocol::record::{RecordView, records};
 
 use super::fetch::{FetchLimits, FetchResult, FetchStatus, Wanted, empty};
@@ -88,10 +89,8 @@ impl GroupView {
     ) -> Result<Bytes, StoreError> {
         let position = Position(stretch.position);
         let stored = self.shared.log.read(position, stretch.bytes as usize)?;
-        let is_first = |record: RecordView<'_>| {
-            (record.topic, record.queue_id, record.queue_offset)
-                == (queue.topic, queue.queue_id, stretch.first_offset)
-        };
+        let is_first =
+            |record: RecordView<'_>| offset_in(&record, queue) == Some(stretch.first_offset);
         match RecordView::parse(&stored).is_ok_and(is_first) {
             true => Ok(stored),
             false => Err(StoreError::Record {
@@ -122,9 +121,9 @@ impl GroupView {
         };
         let (mut found, mut message_count, mut next_offset) = (BytesMut::new(), 0, offset);
         let mut first_offset = None;
-        for record in from_offset(&stored, offset) {
+        for (at, record) in from_offset(&stored, queue, offset) {
             // A pop names its messages by their distances from the first, in 32 bits.
-            let distance = record.queue_offset - *first_offset.get_or_insert(record.queue_offset);
+            let distance = at - *first_offset.get_or_insert(at);
             let is_full =
                 message_count >= limits.messages || found.len() + record.bytes.len() > limits.bytes;
             if (is_full && message_count > 0) || distance > i64::from(i32::MAX) {
@@ -134,7 +133,7 @@ impl GroupView {
                 found.extend_from_slice(record.bytes);
                 message_count += 1;
             }
-            next_offset = record.queue_offset + 1;
+            next_offset = at + 1;
         }
         let status =
             if message_count > 0 { FetchStatus::Found } else { FetchStatus::NoMatchedMessage };
@@ -149,13 +148,16 @@ impl GroupView {
         stretch: Stretch,
         (from, count): (i64, i64),
     ) -> Result<Vec<Unit>, StoreError> {
-        let unit = |record: RecordView<'_>| Unit {
+        let unit = |(_, record): (i64, RecordView<'_>)| Unit {
             position: Position(record.physical_offset.cast_unsigned()),
             size: record.bytes.len() as u32,
             tag_hash: record.indexed().tags_code() as i32,
         };
         let stored = self.read_stretch(queue, stretch)?;
-        Ok(from_offset(&stored, from).take(usize::try_from(count).unwrap_or(0)).map(unit).collect())
+        Ok(from_offset(&stored, queue, from)
+            .take(usize::try_from(count).unwrap_or(0))
+            .map(unit)
+            .collect())
     }
 
     /// Whether a record's topic has given it up before the log has.
@@ -190,7 +192,23 @@ impl Wanted<'_> {
     }
 }
 
-/// The records of one queue from an offset on.
-pub(super) fn from_offset(stored: &[u8], offset: i64) -> impl Iterator<Item = RecordView<'_>> {
-    records(stored).map_while(Result::ok).skip_while(move |record| record.queue_offset < offset)
+/// The offset of a record in a queue, if it is in that queue.
+fn offset_in(record: &RecordView<'_>, queue: QueueKey<'_>) -> Option<i64> {
+    if queue.is_light() {
+        return light_queue::offset_in(record.properties, queue.topic);
+    }
+    ((record.topic, record.queue_id) == (queue.topic, queue.queue_id))
+        .then_some(record.queue_offset)
+}
+
+/// The records of one queue from an offset on, each with its offset.
+pub(super) fn from_offset<'a>(
+    stored: &'a [u8],
+    queue: QueueKey<'_>,
+    offset: i64,
+) -> impl Iterator<Item = (i64, RecordView<'a>)> {
+    let placed = records(stored)
+        .map_while(Result::ok)
+        .map_while(move |it| Some((offset_in(&it, queue)?, it)));
+    placed.skip_while(move |(at, _)| *at < offset)
 }

@@ -7,19 +7,19 @@
 //! queue only after every earlier message of its key: it is carried once, which puts it behind all of them in the log.
 
 use raft_log::Position;
-use raftmq_protocol::record::{RecordView, records};
+use raftmq_protocol::record::RecordView;
 use raftmq_protocol::retention::is_deletion;
 use raftmq_replication::machine::{Refusal, Slot};
 
 use super::carried::{Whereabouts, from_offset};
 use super::compaction::{KeyTable, key_of};
 use super::dedup::MessageKey;
-use super::fetch::FetchLimits;
+use super::fetch::{FetchLimits, Wanted};
 use super::proposal::carry::{CarriedPart, CarryProposal};
 use super::proposal::{CommandOutcome, Proposal};
 use super::sequencer::{GroupSequencer, Plan, Taken, encoded_bytes};
-use super::view::GroupView;
-use crate::state::{Carry, Kind, Stretch};
+use super::view::{GroupView, QueueBounds};
+use crate::state::{Carry, LIGHT_QUEUE_ID, Stretch};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 
@@ -35,6 +35,8 @@ const READ_BYTES_MAX: usize = 2 * STRETCH_BYTES_MAX;
 pub enum Keeps<'a> {
     /// All that have not expired.
     All,
+    /// Those whose offsets are accepted.
+    Offsets(&'a dyn Fn(i64) -> bool),
     /// The newest of each key.
     Newest {
         /// It has read at least all messages that were carried before.
@@ -70,14 +72,14 @@ impl Gatherer<'_> {
     /// Adds what stays of these records: all of that, or nothing if it does not fit beside the others.
     fn add<'r>(
         &mut self,
-        source: impl Iterator<Item = RecordView<'r>>,
+        source: impl Iterator<Item = (i64, RecordView<'r>)>,
         ends_deletions: bool,
     ) -> bool {
         let before = (self.records.len(), self.offsets.len(), self.deleted.len());
-        for record in source {
-            if self.stays(&record, ends_deletions) {
+        for (offset, record) in source {
+            if self.stays(offset, &record, ends_deletions) {
                 self.records.extend_from_slice(record.bytes);
-                self.offsets.push(record.queue_offset);
+                self.offsets.push(offset);
             }
         }
         let fits = before.0 == 0 || self.records.len() <= STRETCH_BYTES_MAX.max(before.0);
@@ -89,8 +91,12 @@ impl Gatherer<'_> {
         fits
     }
 
-    fn stays(&mut self, record: &RecordView<'_>, ends_deletions: bool) -> bool {
-        let Keeps::Newest { table, deleted_before_ms } = self.keeps else { return true };
+    fn stays(&mut self, offset: i64, record: &RecordView<'_>, ends_deletions: bool) -> bool {
+        let (table, deleted_before_ms) = match self.keeps {
+            Keeps::All => return true,
+            Keeps::Offsets(accepts) => return accepts(offset),
+            Keeps::Newest { table, deleted_before_ms } => (table, deleted_before_ms),
+        };
         // A message from before the topic was compacted may have no key. It goes as it would have.
         let Some(key) = key_of(record.properties) else { return false };
         mistake!(CarriesOldestValues => return table.is_superseded(record, key));
@@ -120,7 +126,11 @@ impl GroupView {
         keeps: Keeps<'_>,
     ) -> Result<Option<Carried>, StoreError> {
         let read_at = self.applied();
-        let Some((queue, bounds)) = self.queue(topic, queue_id)? else { return Ok(None) };
+        let found = match queue_id {
+            LIGHT_QUEUE_ID => Some(self.any_light_queue(topic)?),
+            _ => self.queue(topic, queue_id)?,
+        };
+        let Some((queue, bounds)) = found else { return Ok(None) };
         let from = self.first_to_carry(queue, offset.max(bounds.min), below);
         let mut gatherer =
             Gatherer { keeps, records: Vec::new(), offsets: Vec::new(), deleted: Vec::new() };
@@ -133,13 +143,13 @@ impl GroupView {
                         break;
                     }
                     let stored = self.read_stretch(queue, stretch)?;
-                    let fits = gatherer.add(from_offset(&stored, bounds.min), is_due);
+                    let fits = gatherer.add(from_offset(&stored, queue, bounds.min), is_due);
                     (if fits { stretch.last_offset + 1 } else { until }, stored.len())
                 }
                 Whereabouts::InPlace(next) if next >= bounds.max => break,
                 Whereabouts::InPlace(next) => {
                     let (behind, bytes) =
-                        self.gather_in_place(queue, next, below, &mut gatherer)?;
+                        self.gather_in_place((queue, bounds), next, below, &mut gatherer)?;
                     (behind.unwrap_or(until), bytes)
                 }
             };
@@ -162,6 +172,31 @@ impl GroupView {
         Ok((until > from).then_some(Carried { part, until, read_bytes, bytes, deleted }))
     }
 
+    /// The bytes that a gateway's queue would have carried for the first time, from an offset on and below a position.
+    ///
+    /// # Errors
+    /// When an index is damaged and cannot be rebuilt.
+    pub fn bytes_to_carry(
+        &self,
+        name: &str,
+        offset: i64,
+        below: Position,
+        accepts: &dyn Fn(i64) -> bool,
+    ) -> Result<u64, StoreError> {
+        let (queue, bounds) = self.any_light_queue(name)?;
+        let (from, mut bytes) =
+            (self.first_to_carry(queue, offset.max(bounds.min), Position(0)), 0);
+        if from < bounds.max {
+            self.shared.extents.scan(queue, from, bounds.max, &mut |at, unit| {
+                if unit.position < below && accepts(at) {
+                    bytes += u64::from(unit.size);
+                }
+                unit.position < below
+            })?;
+        }
+        Ok(bytes)
+    }
+
     /// The first offset of the first stretch below a position, or else of the messages that are in place.
     fn first_to_carry(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
         let state = self.shared.state.read();
@@ -175,7 +210,7 @@ impl GroupView {
     /// Gathers messages below a position. Returns the offset behind them if there were any, and the bytes read.
     fn gather_in_place(
         &self,
-        queue: QueueKey<'_>,
+        (queue, bounds): (QueueKey<'_>, QueueBounds),
         offset: i64,
         below: Position,
         gatherer: &mut Gatherer<'_>,
@@ -184,11 +219,12 @@ impl GroupView {
             return Ok((None, 0));
         }
         let limits = FetchLimits::of_pull(usize::MAX, SHORT_BYTES);
-        let stored = self.fetch(queue.topic, queue.queue_id, offset, limits, None)?.records;
+        let stored =
+            self.fetch_within((queue, bounds), offset, limits, Wanted::All, &|_| true)?.records;
         let mut behind = None;
-        for record in records(&stored).map_while(Result::ok) {
-            let (offset, position) = (record.queue_offset, record.physical_offset.cast_unsigned());
-            if position >= below.0 || !gatherer.add(std::iter::once(record), false) {
+        for (offset, record) in from_offset(&stored, queue, offset) {
+            let position = record.physical_offset.cast_unsigned();
+            if position >= below.0 || !gatherer.add(std::iter::once((offset, record)), false) {
                 break;
             }
             behind = Some(offset + 1);
@@ -198,6 +234,17 @@ impl GroupView {
 }
 
 impl GroupSequencer {
+    /// Whether the topic that was read is not deleted. A gateway never reuses the name of a queue.
+    fn is_same_incarnation(&mut self, part: &CarriedPart) -> bool {
+        if part.carry.queue_id == LIGHT_QUEUE_ID {
+            return true;
+        }
+        let topic = self.known_topic(&part.carry.topic);
+        let created =
+            self.shared.topics.read().get(&*part.carry.topic).map(|it| it.created_position);
+        self.overlay.deleted_by(topic) <= part.read_at && created == Some(part.created_position)
+    }
+
     pub(super) fn take_carry(
         &mut self,
         plan: &mut Plan,
@@ -208,12 +255,8 @@ impl GroupSequencer {
             return Taken::NextEntry(Proposal::Carry(proposal));
         }
         let CarryProposal { part, reply } = *proposal;
-        let topic = self.known_topic(&part.carry.topic);
-        let is_settled = self.overlay.deleted_by(topic).max(self.carried_by) <= part.read_at;
-        let created =
-            self.shared.topics.read().get(&*part.carry.topic).map(|it| it.created_position);
-        let bytes = encoded_bytes(&Kind::Carry(part.carry.clone()).into()) + part.records.len();
-        if !is_settled || created != Some(part.created_position) {
+        let bytes = encoded_bytes(&part.carry.clone().into_command()) + part.records.len();
+        if self.carried_by > part.read_at || !self.is_same_incarnation(&part) {
             reply(CommandOutcome::Refused(Refusal::NotLeader { leader: None }));
         } else if plan.exceeds(bytes, slot.payload_bytes_limit, true) {
             reply(CommandOutcome::Refused(Refusal::TooLarge));

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use raft_log::Position;
 use raftmq_protocol::filter::PropertyFilter;
-use raftmq_protocol::gateway;
+use raftmq_protocol::gateway::{self, Gateway};
 use raftmq_protocol::outline::Outline;
 use raftmq_protocol::record::{self, RecordView};
 use smallvec::SmallVec;
@@ -191,6 +191,8 @@ impl GroupView {
         if offset > max {
             return Ok(empty(FetchStatus::OffsetOverflowBadly, max, bounds));
         }
+        // Such a queue keeps a message until it is settled, whatever its topic does.
+        let is_of_amqp = || matches!(gateway::queue_of(topic), Some((Gateway::Amqp, _)));
         for _ in 0..2 {
             let found = match self.whereabouts(queue, offset) {
                 Whereabouts::Carried(stretch) => {
@@ -204,7 +206,9 @@ impl GroupView {
                 }
             };
             match found {
-                Some(found) if queue.is_light() => return Ok(self.without_expired(found)),
+                Some(found) if queue.is_light() && !is_of_amqp() => {
+                    return Ok(self.without_expired(found));
+                }
                 Some(found) => return Ok(found),
                 // The index was damaged after its check, the log is damaged, or the messages were carried meanwhile.
                 None => self.shared.extents.doubt(),

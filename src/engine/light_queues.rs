@@ -232,10 +232,11 @@ impl GroupView {
         name: &'a str,
     ) -> Result<(QueueKey<'a>, QueueBounds), StoreError> {
         let key = QueueKey { topic: name, queue_id: LIGHT_QUEUE_ID, created: Position(0) };
-        let (known, begin, bound) = {
+        let (known, begin, bound, kept) = {
             let state = self.shared.state.read();
             let queues = state.light_queues();
-            (queues.get(name).copied(), queues.begin_of(name), self.shared.kept_from(&state))
+            let kept = self.kept_bounds(&state, name, LIGHT_QUEUE_ID);
+            (queues.get(name).copied(), queues.begin_of(name), self.shared.kept_from(&state), kept)
         };
         let Some(known) = known else {
             return Ok((key, QueueBounds { min: begin, max: begin }));
@@ -251,6 +252,7 @@ impl GroupView {
             let first = self.shared.first_kept_offset(key, bound, known.first)?;
             first.map_or(max, |first| first.clamp(known.first, max))
         };
+        let min = kept.map_or(min, |kept| kept.min_offset(min).min(max));
         Ok((key, QueueBounds { min, max }))
     }
 }

@@ -262,9 +262,9 @@ impl GroupView {
         let offset = match self.whereabouts(queue, offset) {
             Whereabouts::Carried(stretch) => {
                 let stored = self.read_stretch(queue, stretch)?;
-                return Ok(from_offset(&stored, offset)
+                return Ok(from_offset(&stored, queue, offset)
                     .next()
-                    .map(|record| record.store_timestamp_ms));
+                    .map(|(_, record)| record.store_timestamp_ms));
             }
             Whereabouts::InPlace(next) => next,
         };

@@ -516,7 +516,7 @@ impl Plan {
     pub(super) fn carry(&mut self, part: CarriedPart) {
         assert!(self.is_empty(), "carried records have an entry to themselves");
         (self.records_bytes, self.record_count) = (part.records.len(), part.record_count);
-        self.command(Kind::Carry(part.carry).into());
+        self.command(part.carry.into_command());
         self.carried = Some(part.records);
     }
 
@@ -561,7 +561,8 @@ impl Plan {
         let base = (slot.place)(total);
         payload.reserve(total - payload.len());
         let records_position = base.0 + records_start as u64;
-        if let [Command { kind: Some(Kind::Carry(carry)) }] = &mut batch.commands[..]
+        if let [Command { kind: Some(Kind::Carry(carry) | Kind::CarryQueued(carry)) }] =
+            &mut batch.commands[..]
             && let Some(stretch) = &mut carry.stretch
         {
             stretch.position = records_position;

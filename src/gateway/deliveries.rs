@@ -6,6 +6,7 @@
 //! Invariant: returned messages are open, and open ones lie below `next`.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use prost::{DecodeError, Message as _};
 
@@ -81,6 +82,11 @@ impl Deliveries {
     /// How many messages wait for a consumer, if the queue ends at this offset.
     pub fn waiting(&self, end: i64) -> u64 {
         self.returned.len() as u64 + end.max(self.next).abs_diff(self.next)
+    }
+
+    /// Whether a message at one of these offsets is not settled.
+    pub fn has_unsettled(&self, offsets: RangeInclusive<i64>) -> bool {
+        *offsets.end() >= self.next || self.open.range(offsets).next().is_some()
     }
 
     /// How many are with consumers.

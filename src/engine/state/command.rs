@@ -32,7 +32,7 @@ pub struct Command {
     /// Absent only when a newer version wrote a kind that this one does not know.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73, 80, 90"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73, 80, 81, 90"
     )]
     pub kind: Option<Kind>,
 }
@@ -160,6 +160,9 @@ pub enum Kind {
     /// Sets and removes rows of the gateway for MQTT or AMQP.
     #[prost(message, tag = "80")]
     ChangeRows(ChangeRows),
+    /// As [`Kind::Carry`], for a gateway's queue. The records stay out of their topics.
+    #[prost(message, tag = "81")]
+    CarryQueued(Carry),
     /// Changes settings of the group.
     #[prost(message, tag = "90")]
     SetSettings(SetSettings),

@@ -157,6 +157,7 @@ impl Command {
             Some(Kind::MarkInputs(_)) => level::EXACTLY_ONCE,
             Some(Kind::SetTopicRules(_) | Kind::Expire(_) | Kind::Carry(_)) => level::TOPIC_RULES,
             Some(Kind::ChangeRows(_)) => level::GATEWAYS,
+            Some(Kind::CarryQueued(_)) => level::CARRIED_QUEUES,
             Some(Kind::SetSettings(_)) => level::GROUP_SETTINGS,
             _ if self.queue_begin().is_some() => level::QUEUE_BEGINS,
             _ => 0,

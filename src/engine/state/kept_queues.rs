@@ -13,8 +13,8 @@ use std::sync::Arc;
 use prost::Message as _;
 use raft_log::Position;
 
-use super::State;
 use super::snapshot::{Key, SnapshotError, decode_error};
+use super::{Command, Kind, LIGHT_QUEUE_ID, State};
 
 /// Carried records of one queue, back to back and in the order of their offsets.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -51,6 +51,13 @@ pub struct Carry {
     /// The records; none if no message of these offsets stays.
     #[prost(message, optional, tag = "5")]
     pub stretch: Option<Stretch>,
+}
+
+impl Carry {
+    pub(crate) fn into_command(self) -> Command {
+        if self.queue_id == LIGHT_QUEUE_ID { Kind::CarryQueued(self) } else { Kind::Carry(self) }
+            .into()
+    }
 }
 
 /// See [`super::Kind::Expire`].
@@ -177,8 +184,16 @@ impl State {
         &self.kept_queues
     }
 
+    /// The name of a queue's topic, or of the light queue itself, if that exists.
+    fn owner_of(&self, name: &str, queue_id: i32) -> Option<&Arc<str>> {
+        match queue_id {
+            LIGHT_QUEUE_ID => self.light_queues.name(name),
+            _ => self.topics.by_name.get_key_value(name).map(|(name, _)| name),
+        }
+    }
+
     pub(super) fn carry(&mut self, carry: &Carry) {
-        let Some((topic, _)) = self.topics.by_name.get_key_value(&*carry.topic) else { return };
+        let Some(topic) = self.owner_of(&carry.topic, carry.queue_id) else { return };
         let (topic, queue_id) = (Arc::clone(topic), carry.queue_id);
         if carry.from > self.kept_queues.queue_mut(&topic, queue_id).carried_until() {
             // The messages between are gone: the topic had no such rule then, or they expired.
@@ -244,6 +259,6 @@ impl State {
             before.is_none_or(|(last, _)| *last < stretch.first_offset)
                 && stretch.last_offset < queue.carried_until()
         });
-        follows && self.topics.get(topic).is_some()
+        follows && self.owner_of(topic, queue_id).is_some()
     }
 }

@@ -19,7 +19,7 @@
 //! | 10 | entries can be encrypted; a part of the log can be only in the archive; a restore is marked |
 //! | 11 | outputs name their inputs; applications name copies; retention by topic; compacted and static topics |
 //! | 12 | the state holds the sessions, queues and routes of MQTT and AMQP |
-//! | 13 | the state holds the group's settings |
+//! | 13 | the state holds the group's settings; messages in queues of AMQP are carried |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
@@ -100,3 +100,6 @@ pub const GATEWAYS: u32 = 12;
 
 /// From this level on, the state holds the settings that decide what the group keeps and accepts.
 pub const GROUP_SETTINGS: u32 = 13;
+
+/// From this level on, the unsettled messages of a gateway's queue are carried, and do not pin the log.
+pub const CARRIED_QUEUES: u32 = 13;

@@ -46,7 +46,7 @@ use std::sync::Arc;
 
 use raft_log::Position;
 use raftmq_protocol::data_version::DataVersion;
-use raftmq_protocol::{light_queue, lite_topic};
+use raftmq_protocol::{gateway, light_queue, lite_topic};
 
 use self::audit::Audit;
 use self::snapshot::Key;
@@ -295,7 +295,7 @@ impl State {
             Some(Kind::MarkInputs(mark)) => self.mark_inputs(at, mark),
             Some(Kind::SetTopicRules(set)) => self.set_topic_rules(at, set, effects),
             Some(Kind::Expire(expire)) => self.expire(expire),
-            Some(Kind::Carry(carry)) => self.carry(carry),
+            Some(Kind::Carry(carry) | Kind::CarryQueued(carry)) => self.carry(carry),
             Some(Kind::ChangeRows(change)) => self.change_rows(change),
             Some(Kind::SetSettings(set)) => self.set_settings(set),
             Some(Kind::SetAccount(command)) => self.set_account(command),
@@ -372,6 +372,9 @@ impl State {
             for (group, topic) in self.offsets.remove_where(lite_topic::QUEUE_PREFIX, is_lite) {
                 self.changed.insert(Key::Offsets(group, topic));
             }
+        }
+        for queue in forgotten.iter().filter(|name| gateway::is_queue(name)) {
+            self.forget_kept_queues(queue);
         }
         self.changed.extend(forgotten.into_iter().map(Key::LightQueue));
         self.changed.insert(Key::LightQueuesBegin);

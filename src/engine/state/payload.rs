@@ -92,17 +92,21 @@ pub fn entering_light_queues(payload: &Bytes) -> Result<Vec<u32>, PayloadError> 
     Ok(entering.flatten().collect())
 }
 
-/// The entry's store timestamp, if its records are carried: they have their places in their queue already.
+/// The entry's store timestamp, if its records are carried: they have their places in their queue already. With it
+/// comes whether they still belong to their topics.
 ///
 /// # Errors
 /// As [`parse`].
-pub fn carried_at_ms(payload: &Bytes) -> Result<Option<i64>, PayloadError> {
+pub fn carried_at_ms(payload: &Bytes) -> Result<Option<(i64, bool)>, PayloadError> {
     if level(payload) < TOPIC_RULES {
         return Ok(None);
     }
     let batch = parse(payload)?.batch;
-    let carries = matches!(batch.commands[..], [Command { kind: Some(Kind::Carry(_)) }]);
-    Ok(carries.then_some(batch.store_timestamp_ms))
+    Ok(match batch.commands[..] {
+        [Command { kind: Some(Kind::Carry(_)) }] => Some((batch.store_timestamp_ms, true)),
+        [Command { kind: Some(Kind::CarryQueued(_)) }] => Some((batch.store_timestamp_ms, false)),
+        _ => None,
+    })
 }
 
 /// Where the records begin, and how many they are, without looking at the commands.

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::ask::{Ask, bodies_of, number, send_command};
 use crate::cluster::{Cluster, LIMIT};
-use crate::gateways::amqp_at;
+use crate::gateways::{Amqp, amqp_at};
 use crate::machine::Machine;
 use crate::ports::HeldPorts;
 
@@ -156,36 +156,43 @@ async fn transactions_that_fill_most_of_a_segment_outlive_it() {
 }
 
 #[tokio::test]
-async fn a_queue_of_amqp_keeps_its_segment_until_it_is_acknowledged_purged_or_deleted() {
+async fn a_queue_of_amqp_keeps_its_unsettled_messages_in_order_while_the_log_turns_over() {
     let held = HeldPorts::new(1);
     let port = held.numbers()[0];
-    let cluster = start_with(&format!("amqpPort={port}")).await;
-    let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
-    let mut client = amqp_at(([127, 0, 0, 1], port).into(), ("", ""));
-    for (number, release) in (1..).zip([amqp::ack(1), amqp::purge("q"), amqp::delete_queue("q")]) {
-        let (_, before) = send(&ask, at, "before", "").await;
-        fill(&ask, at).await;
-        client.send(&amqp::declare_queue("q", amqp::DURABLE, &[]));
-        while !matches!(client.next().unwrap(), Event::Declared(_)) {}
-        client.send(&amqp::publish("", "q", "kept"));
-        assert_eq!(
-            client.ask(&amqp::declare_queue("q", amqp::DURABLE, &[])),
-            Some(Event::Declared(1))
-        );
+    let (mut cluster, ask) = (start_with(&format!("amqpPort={port}")).await, Ask::new());
+    let connect = || amqp_at(([127, 0, 0, 1], port).into(), ("", ""));
+    let declare = amqp::declare_queue("q", amqp::DURABLE, &[]);
+    let get = |client: &mut Amqp| match client.ask(&amqp::get("q")) {
+        Some(Event::Delivery(message)) => {
+            Some((message.tag, String::from_utf8(message.body).unwrap()))
+        }
+        _ => None,
+    };
+    let turn_over = async |at: &str| {
         let (_, beside) = send(&ask, at, "beside", "").await;
         fill(&ask, at).await;
-        await_removal(&ask, at, &before).await;
-        pause(&ask, at).await;
-        let Some(Event::Delivery(message)) = client.ask(&amqp::get("q")) else {
-            panic!("{number} is lost")
-        };
-        assert_eq!(message.body, b"kept");
-        if number > 1 {
-            client.send(&amqp::reject(message.tag, true));
-        }
-        client.send(&release);
         await_removal(&ask, at, &beside).await;
+    };
+    let mut client = connect();
+    assert_eq!(client.ask(&declare), Some(Event::Declared(0)));
+    for body in ["unacknowledged", "settled before", "settled after", "waits"] {
+        client.send(&amqp::publish("", "q", body));
     }
+    assert_eq!(client.ask(&declare), Some(Event::Declared(4)));
+    let [_, before, after] = [(); 3].map(|()| get(&mut client).unwrap().0);
+    for (waiting, tag) in [(2, before), (3, after)] {
+        client.send(&amqp::ack(tag));
+        client.send(&amqp::publish("", "q", waiting.to_string()));
+        assert_eq!(client.ask(&declare), Some(Event::Declared(waiting)));
+        turn_over(&cluster.node(0).address).await;
+    }
+    cluster.restart_with(0, "").await;
+    let mut client = connect();
+    turn_over(&cluster.node(0).address).await;
+    let left = Vec::from_iter(std::iter::from_fn(|| get(&mut client)).map(|(_, body)| body));
+    assert_eq!(left, ["unacknowledged", "waits", "2", "3"]);
+    client.send(&amqp::delete_queue("q"));
+    turn_over(&cluster.node(0).address).await;
 }
 
 #[tokio::test]

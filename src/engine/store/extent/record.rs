@@ -62,9 +62,10 @@ impl<'a> RecordFacts<'a> {
     }
 
     /// The facts of a record that an entry of this time carries. Only its keys are indexed, under that time, because
-    /// the times of extents tell retention how old the log is.
-    pub(super) fn carried_at(self, store_timestamp_ms: i64) -> RecordFacts<'a> {
-        RecordFacts { queue_id: CARRIED_QUEUE_ID, store_timestamp_ms, ..self }
+    /// the times of extents tell retention how old the log is. A record that its topic has given up has no keys.
+    pub(super) fn carried_at(self, store_timestamp_ms: i64, is_in_topic: bool) -> RecordFacts<'a> {
+        let properties = if is_in_topic { self.properties } else { &[] };
+        RecordFacts { queue_id: CARRIED_QUEUE_ID, store_timestamp_ms, properties, ..self }
     }
 
     /// Whether the record was stored again under its offset.

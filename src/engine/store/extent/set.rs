@@ -499,8 +499,11 @@ pub(super) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, Store
         return Err(bad(entry.payload_position, "bytes behind its last record".to_owned()));
     }
     let undecoded = |error: payload::PayloadError| bad(entry.payload_position, error.to_string());
-    if let Some(at_ms) = payload::carried_at_ms(&entry.payload).map_err(undecoded)? {
-        return Ok(records.into_iter().map(|record| record.carried_at(at_ms)).collect());
+    if let Some((at_ms, is_in_topic)) = payload::carried_at_ms(&entry.payload).map_err(undecoded)? {
+        return Ok(records
+            .into_iter()
+            .map(|record| record.carried_at(at_ms, is_in_topic))
+            .collect());
     }
     let light = payload::entering_light_queues(&entry.payload).map_err(undecoded)?;
     for number in light {

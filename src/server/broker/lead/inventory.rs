@@ -9,7 +9,7 @@ use raftmq_engine::state::Command;
 use raftmq_protocol::remains::Remains;
 use tokio::sync::MutexGuard;
 
-use super::{kept_topics, old_timers, pins, transactions};
+use super::{amqp_queues, kept_topics, old_timers, pins, transactions};
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
@@ -96,6 +96,7 @@ impl Holding {
         guards: &mut Vec<MutexGuard<'a, ()>>,
     ) -> Option<Position> {
         match self {
+            Self::AmqpQueues => amqp_queues::carry_below(core, position).await,
             Self::KeptTopics => {
                 let (reached, turn) = kept_topics::carry_below(core, position).await?;
                 guards.push(turn);
@@ -116,11 +117,9 @@ impl Holding {
                     .is_none_or(|first| first >= position)
                     .then_some(position)
             }
-            Self::AmqpQueues
-            | Self::Delayed
-            | Self::Backlogs
-            | Self::LogicalQueues
-            | Self::MqttState => Some(position),
+            Self::Delayed | Self::Backlogs | Self::LogicalQueues | Self::MqttState => {
+                Some(position)
+            }
         }
     }
 

@@ -248,7 +248,7 @@ pub async fn carry_below(
         mistake!(RetainsBeforeCarry => return Ok((position, core.kept_topics.turn.lock().await)));
         let (term, segment_bytes) =
             (core.status.borrow().term, core.config.mapped_file_size_commit_log);
-        check_makes_room(core)?;
+        check_makes_room(core, 0)?;
         let (mut reached, mut bytes) = (core.view.min_position(), 0);
         while reached < position && bytes < segment_bytes {
             reached = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
@@ -267,15 +267,15 @@ pub async fn carry_below(
     carried.await.inspect_err(tell).ok()
 }
 
-/// Refuses to turn a log over that holds little but carried messages.
-fn check_makes_room(core: &Core) -> Result<(), Failure> {
+/// Refuses to turn a log over that holds little but carried messages: those of topics, and `other_bytes`.
+pub(super) fn check_makes_room(core: &Core, other_bytes: u64) -> Result<(), Failure> {
     let live = core.kept_topics.sizes();
     let kept_bytes = outliving(core).into_keys().map(|topic| {
         let carried = core.view.with_state(|state| state.kept_queues().carried_bytes(&topic));
         live.get(&topic).map_or(carried, |(_, live_bytes)| carried.min(*live_bytes))
     });
     let log_bytes = core.view.max_position().0.saturating_sub(core.view.min_position().0);
-    match kept_bytes.sum::<u64>() / EIGHTHS_MAX > log_bytes / 8 {
+    match (other_bytes + kept_bytes.sum::<u64>()) / EIGHTHS_MAX > log_bytes / 8 {
         true => Err(Failure::unavailable(
             "the log holds little else; if the disk fills, shorten reserve.time or delete keys",
         )),
@@ -315,26 +315,35 @@ async fn carry_queue(
         let newest = |table: &mut KeyTable| next(Keeps::Newest { table, deleted_before_ms });
         Ok(core.kept_topics.with_table(core, (topic, term), newest)??)
     };
-    let turns = core
-        .kept_topics
-        .carry_turns
-        .get_or_init(|| CatchUp::new(CARRY_BYTES_PER_SECOND, Instant::now()));
     let (mut offset, mut all_bytes) = (0, 0);
-    while let Some(carried) = repair_wait::carry_out(|| ready(read(offset))).await? {
-        let Carried { part, until, read_bytes, bytes, deleted } = carried;
-        let proposal = |reply| Proposal::Carry(Box::new(CarryProposal { part, reply }));
-        if let CommandOutcome::Refused(refusal) = core
-            .ask(core.admit(Origin::Accepted, None).ok(), proposal, CommandOutcome::Refused)
-            .await
-        {
-            return Err(core.why_refused(refusal));
-        }
+    while let Some(mut carried) = repair_wait::carry_out(|| ready(read(offset))).await? {
+        let deleted = std::mem::take(&mut carried.deleted);
+        (offset, all_bytes) = (carried.until, all_bytes + carried.bytes as u64);
+        store(core, carried).await?;
         if let Some(term) = compacted_in {
             core.kept_topics
                 .with_table(core, (topic, term), |table| table.forget(queue_id, &deleted))?;
         }
-        (offset, all_bytes) = (until, all_bytes + bytes as u64);
-        pace(core, turns, read_bytes).await;
     }
     Ok(all_bytes)
+}
+
+/// Stores one entry of carried messages, and waits for the turn of the next.
+pub(super) async fn store(
+    core: &Core,
+    Carried { part, read_bytes, .. }: Carried,
+) -> Result<(), Failure> {
+    let permit = core.admit(Origin::Accepted, None)?;
+    let proposal = |reply| Proposal::Carry(Box::new(CarryProposal { part, reply }));
+    if let CommandOutcome::Refused(refusal) =
+        core.ask(Some(permit), proposal, CommandOutcome::Refused).await
+    {
+        return Err(core.why_refused(refusal));
+    }
+    let turns = core
+        .kept_topics
+        .carry_turns
+        .get_or_init(|| CatchUp::new(CARRY_BYTES_PER_SECOND, Instant::now()));
+    pace(core, turns, read_bytes).await;
+    Ok(())
 }

@@ -1,6 +1,7 @@
 //! Duties that no request triggers. Most of them belong to the leader alone.
 
 pub mod agreement;
+mod amqp_queues;
 pub mod comparison;
 pub mod due;
 pub mod duties;

@@ -1,5 +1,5 @@
 //! Finds the waiting messages that retention cannot store again: delayed messages, popped messages in flight, and
-//! those in the queues of AMQP.
+//! those in the queues of AMQP while the feature level is too low to carry them.
 //!
 //! Their place in a queue is part of what they wait for. So their segment stays until they have left it.
 //!
@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use raft_log::Position;
-use raftmq_engine::state::{GroupQueue, State};
+use raftmq_engine::state::{GroupQueue, State, level};
 use raftmq_engine::store::StoreError;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 
@@ -27,7 +27,9 @@ pub fn first_delayed(core: &Core) -> Option<Position> {
 
 /// The position of the oldest message that a queue of AMQP has not settled.
 pub fn first_queued(core: &Core) -> Option<Position> {
-    mistake!(RemovesQueued => return None);
+    if core.view.level() >= level::CARRIED_QUEUES {
+        return None;
+    }
     let held = core.view.with_state(State::held_queues).into_iter();
     lowest(core, held.map(|(queue, offset)| core.view.position_for_gateway(&queue, offset)))
 }
