@@ -160,12 +160,37 @@ impl GroupView {
             .collect())
     }
 
-    /// Whether a record's topic has given it up before the log has.
+    /// Whether a record's topic has given it up before the log has. One in flight stays for its consumer.
     pub(super) fn has_expired(&self, record: &RecordView<'_>) -> bool {
         mistake!(ShowsExpired => return false);
         let state = self.shared.state.read();
         let queue = state.kept_queues().get(record.topic, record.queue_id);
         queue.is_some_and(|queue| record.queue_offset < queue.expired_below())
+            && !state.popped().has_message(record.topic, record.queue_id, record.queue_offset)
+    }
+
+    /// The position of a message that has expired in its topic, if the log still has it where it was stored first.
+    ///
+    /// # Errors
+    /// When an index is damaged and cannot be rebuilt.
+    pub fn expired_position(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        offset: i64,
+    ) -> Result<Option<Position>, StoreError> {
+        let below = self.with_state(|state| {
+            state.kept_queues().get(topic, queue_id).map(KeptQueue::expired_below)
+        });
+        let Some((queue, _)) = self.queue(topic, queue_id)?.filter(|_| Some(offset) < below) else {
+            return Ok(None);
+        };
+        Ok(self
+            .shared
+            .extents
+            .unit(queue, offset)?
+            .map(|unit| unit.position)
+            .filter(|at| *at >= self.min_position()))
     }
 
     /// Leaves out of a light queue's messages those that have expired in their own topic.

@@ -103,3 +103,6 @@ pub const GROUP_SETTINGS: u32 = 13;
 
 /// From this level on, the unsettled messages of a gateway's queue are carried, and do not pin the log.
 pub const CARRIED_QUEUES: u32 = 13;
+
+/// From this level on, every leader retries a popped message that has expired in its topic.
+pub const EXPIRES_PAST_POPS: u32 = 13;

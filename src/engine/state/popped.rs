@@ -121,6 +121,15 @@ impl PoppedBatch {
 }
 
 impl Popped {
+    /// Whether any group has this message in flight, other than in order.
+    pub fn has_message(&self, topic: &str, queue_id: i32, offset: i64) -> bool {
+        let queues = self.by_group.values().filter_map(|topics| topics.get(topic)?.get(&queue_id));
+        queues.flat_map(|queue| &queue.batches).any(|(id, batch)| {
+            u32::try_from(offset.saturating_sub(id.start_offset))
+                .is_ok_and(|distance| batch.bit(distance).is_some())
+        })
+    }
+
     /// A batch, if one of its messages is in flight.
     pub fn batch(
         &self,

@@ -1,6 +1,7 @@
 //! Topics that expire before the log, and the limit of a compacted topic.
 
 use super::*;
+use crate::support::pop::PopGroup;
 
 const MESSAGE_ILLEGAL: i32 = 13;
 
@@ -78,4 +79,32 @@ fn a_tombstone_that_is_longer_than_its_value_makes_room() {
         poll::until("the key is deleted", LIMIT, || put(key, "true", "1").then_some(()));
     }
     poll::until("there is room again", LIMIT, || put(15, "no", "1").then_some(()));
+}
+
+#[test]
+fn popped_messages_stay_for_their_consumer_while_the_others_expire() {
+    let cluster = start("cleanResourceInterval=100\n");
+    order(&cluster, "updateTopic -t Codes -r 1 -w 1");
+    let wire = &mut leader(&cluster);
+    for body in ["done", "fails", "unread"] {
+        send(wire, "Codes", &[], body).succeeded().unwrap();
+    }
+    let group = PopGroup {
+        group: "g",
+        topic: "Codes",
+        invisible_ms: 3_600_000,
+        poll_ms: 1_000,
+        attempt_id: None,
+    };
+    let popped = group.pop(wire, 2);
+    order(&cluster, "updateTopic -t Codes -r 1 -w 1 -a +reserve.time=1s");
+    poll::until("the queue is empty", LIMIT, || {
+        (wire.min_offset("Codes", 0).unwrap() == 3).then_some(())
+    });
+    assert_eq!(group.ack(wire, &popped[0]).unwrap(), 0);
+    group.change(wire, &popped[1], 1).unwrap().unwrap();
+    let again = poll::until("the other one is retried", LIMIT, || {
+        Some(group.pop(wire, 9)).filter(|it| !it.is_empty())
+    });
+    assert_eq!(Vec::from_iter(again.iter().map(|it| &it.body)), ["fails"]);
 }

@@ -16,7 +16,7 @@ use raftmq_engine::{Boundary, Carried, CarryProposal, CommandOutcome, Keeps, Key
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
-use super::pins::in_flight;
+use super::pins::holding_expiry_up;
 use super::retention::reserved_ms;
 use crate::broker::answer::Failure;
 use crate::broker::consume::catch_up::CatchUp;
@@ -215,9 +215,8 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
             continue;
         }
         let first_young = core.view.offset_by_time(topic, queue_id, oldest_ms, Boundary::Lower)?;
-        // As in the log's retention, a message in flight stays until it is acknowledged or copied.
-        let popped =
-            popped.get_or_insert_with(|| core.view.with_state(|state| in_flight(state, now_ms)));
+        let popped = popped
+            .get_or_insert_with(|| core.view.with_state(|state| holding_expiry_up(state, now_ms)));
         let popped = popped.get(&(topic.to_owned(), queue_id)).into_iter().flatten().copied();
         let first = popped.filter(|offset| *offset >= min).fold(first_young, i64::min);
         offsets.extend((first > min).then_some((queue_id, first)));

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use raft_log::Position;
-use raftmq_engine::state::{GroupQueue, State, level};
+use raftmq_engine::state::{AckedBatch, GroupQueue, State, level};
 use raftmq_engine::store::StoreError;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 
@@ -37,23 +37,42 @@ pub fn first_queued(core: &Core) -> Option<Position> {
 /// The position of the oldest message in flight.
 pub fn first_in_flight(core: &Core) -> Option<Position> {
     let now_ms = core.replica.now_ms();
-    let queues = core.view.with_state(|state| in_flight(state, now_ms));
-    let firsts = queues.into_iter().map(|((topic, queue_id), offsets)| {
-        let min = core.view.min_offset(&topic, queue_id)?;
-        match offsets.into_iter().filter(|offset| *offset >= min).min() {
-            Some(first) => position_from(core, &topic, queue_id, first),
-            None => Ok(None),
-        }
+    let queues = core.view.with_state(|state| in_flight(state, now_ms, |_| true));
+    let firsts = queues.iter().flat_map(|((topic, queue_id), offsets)| {
+        let min = match core.view.min_offset(topic, *queue_id) {
+            Ok(min) => min,
+            Err(error) => return vec![Err(error)],
+        };
+        let (expired, kept): (Vec<i64>, Vec<i64>) =
+            offsets.iter().partition(|offset| **offset < min);
+        let expired =
+            expired.into_iter().map(|offset| core.view.expired_position(topic, *queue_id, offset));
+        expired
+            .chain(kept.into_iter().min().map(|first| position_from(core, topic, *queue_id, first)))
+            .collect()
     });
     lowest(core, firsts)
 }
 
+/// The messages in flight that could not be retried if their queue expired past them.
+pub fn holding_expiry_up(state: &State, now_ms: i64) -> BTreeMap<(String, i32), Vec<i64>> {
+    in_flight(state, now_ms, |batch| {
+        let kept = state.kept_queues().get(&batch.topic, batch.queue_id);
+        state.level() < level::EXPIRES_PAST_POPS
+            || kept.is_some_and(|it| batch.start_offset < it.carried_until())
+    })
+}
+
 /// The offsets of the messages in flight, by topic and queue. A message that was popped in order counts only while it
 /// is invisible. After that it is an unconsumed message of its queue like those behind it.
-pub fn in_flight(state: &State, now_ms: i64) -> BTreeMap<(String, i32), Vec<i64>> {
+fn in_flight(
+    state: &State,
+    now_ms: i64,
+    counts: impl Fn(&AckedBatch) -> bool,
+) -> BTreeMap<(String, i32), Vec<i64>> {
     let mut queues: BTreeMap<_, Vec<i64>> = BTreeMap::new();
     let (batches, _) = state.popped().visible_again(i64::MAX, usize::MAX);
-    for batch in batches {
+    for batch in batches.into_iter().filter(counts) {
         let offsets = batch.distances.iter().map(|at| batch.start_offset + i64::from(*at));
         queues.entry((batch.topic, batch.queue_id)).or_default().extend(offsets);
     }

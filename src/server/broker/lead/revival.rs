@@ -148,7 +148,8 @@ impl Revived {
 fn fetch(core: &Core, batch: &AckedBatch, offset: i64) -> Result<Option<Bytes>, StoreError> {
     let (topic, queue_id) = (&*batch.topic, batch.queue_id);
     if offset < core.view.min_offset(topic, queue_id)? {
-        return Ok(None);
+        let position = core.view.expired_position(topic, queue_id, offset)?;
+        return position.map_or(Ok(None), |at| core.view.read_message_at(at));
     }
     let fetched = core.view.fetch(topic, queue_id, offset, ONE_MESSAGE, None)?;
     if fetched.status == FetchStatus::NoMatchedMessage || fetched.next_begin_offset > offset + 1 {

@@ -56,7 +56,8 @@ impl NamedMessage<'_> {
         let handle =
             ReceiptHandle::parse(extra_info).map_err(|error| illegal(error.to_string()))?;
         let bounds = core.view.bounds(topic, queue_id)?;
-        if !(bounds.min..=bounds.max).contains(&offset) {
+        let is_in_flight = |state: &State| state.popped().has_message(topic, queue_id, offset);
+        if !(bounds.min..=bounds.max).contains(&offset) && !core.view.with_state(is_in_flight) {
             let (min, max) = (bounds.min, bounds.max);
             let remark = format!(
                 "offset is illegal, key:{topic}@{queue_id}, commit:{offset}, store:{min}~{max}"

@@ -51,7 +51,7 @@ pub fn backlogs(core: &Core, remains: &mut Remains) -> Result<(), Failure> {
                 let progress = view.with_state(|state| {
                     Progress::in_queue(state, &group, (&topic, id), (kept.min, kept.max))
                 });
-                lag += progress.lag().min(kept.max - kept.min);
+                lag += progress.lag().min(kept.max - kept.min).max(progress.in_flight);
             }
             let row = (group.to_string(), core.whole_topic(&topic).into_owned(), lag);
             add((&mut remains.unconsumed, &mut remains.unconsumed_by), lag, row);
