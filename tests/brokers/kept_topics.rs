@@ -3,11 +3,26 @@
 use std::collections::BTreeMap;
 
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::time::timeout;
 
 use super::ask::{Ask, number, records_of, send_command};
 use super::cluster::{Cluster, LIMIT};
 use super::machine::Machine;
+
+async fn create(ask: &Ask, at: &str, topic: &str, attributes: &str) {
+    let fields = [
+        ("topic", topic),
+        ("readQueueNums", "1"),
+        ("writeQueueNums", "1"),
+        ("perm", "6"),
+        ("attributes", attributes),
+    ];
+    let creates = async {
+        while ask.fields(at, request::UPDATE_AND_CREATE_TOPIC, &fields).await.code != 0 {}
+    };
+    timeout(LIMIT, creates).await.expect("the attribute is taken");
+}
 
 /// Sends until all that the log has now is removed.
 async fn turn_over(ask: &Ask, at: &str) {
@@ -47,18 +62,7 @@ async fn kept_messages_outlive_retention_and_failovers() {
     for (topic, attributes) in
         [("Audit", "+reserve.time=30d"), ("State", "+cleanup.policy=COMPACTION")]
     {
-        let fields = [
-            ("topic", topic),
-            ("readQueueNums", "1"),
-            ("writeQueueNums", "1"),
-            ("perm", "6"),
-            ("attributes", attributes),
-        ];
-        let at = &cluster.node(cluster.leader().await).address;
-        let creates = async {
-            while ask.fields(at, request::UPDATE_AND_CREATE_TOPIC, &fields).await.code != 0 {}
-        };
-        timeout(LIMIT, creates).await.expect("the attribute is taken");
+        create(&ask, &cluster.node(cluster.leader().await).address, topic, attributes).await;
     }
     let (mut audit, mut state, mut state_end) = (Vec::new(), BTreeMap::new(), 0);
     for round in 0..3 {
@@ -92,5 +96,37 @@ async fn kept_messages_outlive_retention_and_failovers() {
         let has_state = async { while read(&ask, at, "State", state_end).await != state {} };
         timeout(LIMIT, has_state).await.expect("each key has its last value, and no other");
         assert_eq!(read(&ask, at, "Audit", audit.len() as i64).await, audit);
+    }
+}
+
+#[tokio::test]
+async fn a_consumer_can_finish_a_message_that_was_carried_meanwhile() {
+    let machine = Machine { used_percent: 86, ..Machine::default() };
+    let cluster = Cluster::start_on(
+        machine,
+        1,
+        "",
+        "mappedFileSizeCommitLog=1048576\ncleanResourceInterval=100",
+    )
+    .await;
+    let (ask, at) = (Ask::new(), &cluster.node(cluster.leader().await).address);
+    create(&ask, at, "In", "+reserve.time=30d").await;
+    let sent = ask.request(at, send_command("In", 0, "pay", "UNIQ_KEY\u{1}id\u{2}")).await;
+    let position =
+        OffsetMessageId::decode(sent.ext_fields.get("msgId").unwrap()).unwrap().offset.to_string();
+    turn_over(&ask, at).await;
+    for (id, code) in [("other", response::SYSTEM_ERROR), ("id", response::SUCCESS)] {
+        let back =
+            [("offset", &*position), ("group", "g"), ("delayLevel", "-1"), ("originMsgId", id)];
+        assert_eq!(ask.fields(at, request::CONSUMER_SEND_MSG_BACK, &back).await.code, code);
+    }
+    let output = send_command(
+        "Out",
+        0,
+        "invoice",
+        &format!("RAFTMQ_OUTPUT_OF\u{1}g:broker-a:{position}:id\u{2}"),
+    );
+    for offset in [0, -1] {
+        assert_eq!(number(&ask.request(at, output.clone()).await, "queueOffset"), offset);
     }
 }

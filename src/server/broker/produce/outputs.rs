@@ -24,12 +24,10 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::static_topic::LOGICAL_BROKER_PREFIX;
 use raftmq_protocol::topic::TopicConfig;
 
+use super::held_message::{self, SAME_ID_MAX};
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
-
-/// The most messages with one id that are compared with a client's own copy.
-const SAME_ID_MAX: usize = 64;
 
 fn refused(why: impl Display) -> Failure {
     Failure::new(response::MESSAGE_ILLEGAL, format!("{OUTPUT_OF}: {why}"))
@@ -169,7 +167,9 @@ fn named_message(core: &Core, name: InputName<'_>) -> Result<Bytes, Failure> {
             && (!names::is_for_waiting(record.topic)
                 || record.topic == names::TRANSACTION_GIVEN_UP_TOPIC)
     };
-    core.view.read_message_at(Position(name.position))?.filter(is_named).ok_or_else(|| {
+    let held =
+        held_message::find(core, name.group, Position(name.position), Some(name.message_id))?;
+    held.filter(is_named).ok_or_else(|| {
         let (here, position) = (&core.config.broker_name, name.position);
         refused(format!(
             "{here} has no message with this id at {position}: it is another group's, or is gone"

@@ -29,6 +29,7 @@ use smallvec::smallvec;
 
 use super::admission::{Origin, WritePermit};
 use super::delayed::{self, Place};
+use super::held_message;
 use crate::broker::answer::Failure;
 use crate::broker::consume::retry_owner;
 use crate::broker::core::Core;
@@ -51,7 +52,12 @@ pub async fn take(
 ) -> Result<(), Failure> {
     let group = core.group_or_create(&header.group).await?;
     let position = u64::try_from(header.offset).map_err(|_| not_there(header.offset))?;
-    let bytes = core.view.read_message_at(Position(position))?;
+    let bytes = held_message::find(
+        core,
+        &header.group,
+        Position(position),
+        header.origin_msg_id.as_deref(),
+    )?;
     let bytes = bytes.ok_or_else(|| not_there(header.offset))?;
     let record = RecordView::parse(&bytes).map_err(|_| not_there(header.offset))?;
     if !record.body_is_intact() {
