@@ -221,7 +221,9 @@ impl<'a> Gatherer<'a> {
                 match &*self.field("statsName") {
                     "TOPIC_TABLE" | "UNREADABLE_TABLE" => self.all(ResourceKind::Topic, LIST),
                     "GROUP_TABLE" | "CLIENT_TABLE" => self.all(ResourceKind::Group, LIST),
-                    "POP_TABLE" | "STUCK_TABLE" | "GATEWAY_TABLE" => self.all_names(),
+                    "POP_TABLE" | "STAGE_TABLE" | "STUCK_TABLE" | "GATEWAY_TABLE" => {
+                        self.all_names()
+                    }
                     "TOPIC_SIZE" => self.topic(self.field("statsKey"), GET),
                     "GROUP_TIMELINE" => self.group(self.field("statsKey"), GET),
                     _ => {}

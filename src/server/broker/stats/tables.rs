@@ -27,6 +27,7 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
         "GROUP_TABLE" => success_json(&groups(core)),
         "CLIENT_TABLE" => success_json(&clients(core)),
         "POP_TABLE" => success_json(&popped(core)),
+        "STAGE_TABLE" => success_json(&stages(core)),
         report::TABLE => success_json(&core.gateways.reports()),
         "STUCK_TABLE" => success_json(&stuck(core)),
         "UNREADABLE_TABLE" => success_json(&stored::unreadable(core, key)),
@@ -98,6 +99,17 @@ fn popped(core: &Core) -> Vec<(String, String, i32)> {
         let modes = state.request_modes().iter();
         modes
             .map(|(group, topic, sharing)| (group.to_string(), topic.to_string(), sharing))
+            .collect()
+    })
+}
+
+/// The input and the output topic of each exactly-once stage.
+fn stages(core: &Core) -> BTreeSet<(String, String)> {
+    core.view.with_state(|state| {
+        state
+            .done_inputs()
+            .pipelines()
+            .map(|it| (it.topic.clone(), it.output_topic.clone()))
             .collect()
     })
 }

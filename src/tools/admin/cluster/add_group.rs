@@ -41,10 +41,17 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
     let (users, rights) =
         (absent(wanted.users, &present.users), absent(wanted.rights, &present.rights));
     let mut groups = absent(wanted.groups, &present.groups);
-    let (mut topics, left_out): (Vec<_>, Vec<_>) = absent(wanted.topics, &present.topics)
+    let (mut topics, mut left_out): (Vec<_>, Vec<_>) = absent(wanted.topics, &present.topics)
         .into_iter()
         .partition(|topic| *all_topics || !depends_on_its_groups(topic));
 
+    let mut all_stages = Vec::new();
+    for other in &others {
+        all_stages.extend(stages(admin, &other.address).await?);
+    }
+    left_out.extend(inputs_without_outputs(&mut topics, &all_stages, |name| {
+        present.topics.contains_key(name)
+    }));
     let said = admin.runtime_info(&source.address).await?;
     let ignored = said.get("ignoredTopicAttributes").into_iter().flat_map(|list| list.split(','));
     let unconfirmed = Vec::from_iter(
@@ -97,7 +104,8 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
         );
         if !left_out.is_empty() {
             text += &format!(
-                "Left out, because another group would move their keys (--allTopics takes them): {}\n",
+                "Left out, because another group would move their keys or lack their outputs' topic \
+                 (--allTopics takes them): {}\n",
                 some_of(&left_out)
             );
         }
@@ -146,4 +154,47 @@ async fn popped(
     })?;
     let rows: Vec<(String, String, i32)> = serde_json::from_slice(&rows)?;
     Ok(rows.into_iter().map(|(group, topic, sharing)| ((group, topic), sharing)).collect())
+}
+
+/// The input and the output topic of each exactly-once stage. An earlier release does not tell them.
+async fn stages(admin: &Admin, address: &str) -> Result<Vec<(String, String)>, AdminError> {
+    match admin.table(address, "STAGE_TABLE", "").await {
+        Err(ClientError::Refused { code: response::SYSTEM_ERROR, .. }) => Ok(Vec::new()),
+        rows => Ok(serde_json::from_slice(&rows?)?),
+    }
+}
+
+/// Takes out the topics whose stage could not finish in the new group: an output is stored beside its input.
+fn inputs_without_outputs(
+    topics: &mut Vec<TopicConfig>,
+    stages: &[(String, String)],
+    is_present: impl Fn(&str) -> bool,
+) -> Vec<TopicConfig> {
+    let mut taken = Vec::new();
+    loop {
+        let place = |name: &str| topics.iter().position(|topic| topic.topic_name == name);
+        let mut broken =
+            stages.iter().filter(|(_, output)| !is_present(output) && place(output).is_none());
+        let Some(at) = broken.find_map(|(input, _)| place(input)) else { return taken };
+        taken.push(topics.remove(at));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_output_topic_takes_its_whole_chain_out() {
+        let topics =
+            |names: &[&str]| Vec::from_iter(names.iter().map(|name| TopicConfig::new(*name, 1, 6)));
+        let stages = [("A", "B"), ("B", "Missing"), ("C", "D"), ("D", "Present")]
+            .map(|(from, to)| (from.into(), to.into()));
+        let mut all = topics(&["A", "B", "C", "D"]);
+        assert_eq!(
+            inputs_without_outputs(&mut all, &stages, |name| name == "Present"),
+            topics(&["B", "A"])
+        );
+        assert_eq!(all, topics(&["C", "D"]));
+    }
 }
