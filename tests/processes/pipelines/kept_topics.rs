@@ -108,3 +108,28 @@ fn popped_messages_stay_for_their_consumer_while_the_others_expire() {
     });
     assert_eq!(Vec::from_iter(again.iter().map(|it| &it.body)), ["fails"]);
 }
+
+#[test]
+fn a_command_changes_only_what_it_names() {
+    let cluster = start("");
+    order(&cluster, "updateTopic -t Prices -r 16 -w 12 -p 4 -o true -u true -s true");
+    let kept = order(&cluster, "updateTopic -t Prices -a +cleanup.policy=COMPACTION");
+    assert!(
+        kept.contains("Nums=16, writeQueueNums=12, perm=R--")
+            && kept.contains("Flag=3, order=true"),
+        "{kept}"
+    );
+    let usual = order(&cluster, "updateTopic -t Prices -r 8 -w 8 -p 6 -o false -u false -s false");
+    assert!(
+        usual.contains("Nums=8, writeQueueNums=8, perm=RW-")
+            && usual.contains("Flag=0, order=false"),
+        "{usual}"
+    );
+
+    order(&cluster, "updateSubGroup -g g -r 3 -d true");
+    let kept = order(&cluster, "updateSubGroup -g g --attributes +priority.factor=1");
+    assert!(
+        kept.contains("retryMaxTimes=3") && kept.contains("consumeBroadcastEnable=true"),
+        "{kept}"
+    );
+}

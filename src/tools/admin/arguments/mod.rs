@@ -7,6 +7,7 @@ mod help;
 mod line;
 mod members;
 mod messages;
+mod named;
 mod operate;
 pub mod retry_policy;
 mod settings;
@@ -460,6 +461,9 @@ pub struct TopicArgs {
 #[derive(Debug, Clone, Args)]
 #[command(group = clap::ArgGroup::new("where").required(true).args(["broker", "cluster"]))]
 pub struct UpdateTopicArgs {
+    // It comes first, because the other fields remove their flags from the matches.
+    #[command(flatten)]
+    pub(super) named: named::NamedFlags,
     #[command(flatten)]
     pub common: LongArgs,
     /// Create it on this broker only.

@@ -9,3 +9,21 @@ pub mod time;
 pub use answer::{complete, print, repeat};
 pub use error::AdminError;
 pub use place::brokers;
+
+/// The present settings of a topic or group, which an update keeps. A user who may change them need not have the right
+/// to read them, and then gets the defaults, as from mqadmin.
+pub fn if_readable<T>(
+    read: Result<Option<T>, raftmq_client::ClientError>,
+) -> Result<Option<T>, AdminError> {
+    use raftmq_protocol::code::response::{NO_PERMISSION, TOPIC_NOT_EXIST};
+    match read {
+        Err(error) if error.code() == Some(TOPIC_NOT_EXIST) => Ok(None),
+        Err(error) if error.code() == Some(NO_PERMISSION) => {
+            raftmq_base::output::remark(format_args!(
+                "without the right Get, settings that are not named get their defaults"
+            ));
+            Ok(None)
+        }
+        read => Ok(read?),
+    }
+}

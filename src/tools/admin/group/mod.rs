@@ -8,26 +8,33 @@ pub mod running;
 pub mod settings;
 
 use raftmq_client::Admin;
-use raftmq_protocol::group::{GroupRetryPolicy, SubscriptionGroupConfig};
+use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
 use serde_json::json;
 
 use super::arguments::retry_policy::RetryPolicy;
 use super::arguments::{DeleteSubGroupArgs, UpdateSubGroupArgs};
-use super::common::{AdminError, brokers, print};
+use super::common::{AdminError, brokers, if_readable, print};
 use super::topic;
 
 pub(super) async fn update(
     admin: &Admin,
     arguments: &UpdateSubGroupArgs,
 ) -> Result<(), AdminError> {
-    let policy = arguments.retry_policy.clone().unwrap_or_default();
-    let group = config(arguments, policy.stored()?);
+    let mut group = config(arguments, None)?;
     let mut stored = Vec::new();
     for broker in brokers(admin, &arguments.place, false).await? {
+        group = config(
+            arguments,
+            if_readable(admin.group_config(&broker.address, &arguments.group).await)?,
+        )?;
         admin.update_group(&broker.address, &group).await?;
         stored.push(broker.address);
     }
+    let policy = match &arguments.retry_policy {
+        Some(policy) => policy.clone(),
+        None => serde_json::from_value(json!(group.group_retry_policy))?,
+    };
     let table = || {
         let line = |address: &String| format!("create subscription group to {address} success.\n");
         let lines: String = stored.iter().map(line).collect();
@@ -36,18 +43,27 @@ pub(super) async fn update(
     print(&arguments.common.common(), table, || json!({"brokers": stored, "config": group}))
 }
 
-/// What is not said stays as it is by default.
+/// What the command does not name stays as it is.
 fn config(
     arguments: &UpdateSubGroupArgs,
-    group_retry_policy: GroupRetryPolicy,
-) -> SubscriptionGroupConfig {
-    let usual = SubscriptionGroupConfig::default();
-    SubscriptionGroupConfig {
+    known: Option<SubscriptionGroupConfig>,
+) -> Result<SubscriptionGroupConfig, AdminError> {
+    // mqadmin's defaults, unlike the broker's.
+    let usual = known.unwrap_or(SubscriptionGroupConfig {
+        consume_from_min_enable: false,
+        consume_broadcast_enable: false,
+        group_retry_policy: RetryPolicy::default().stored()?,
+        ..SubscriptionGroupConfig::default()
+    });
+    let group_retry_policy = match &arguments.retry_policy {
+        Some(policy) => policy.stored()?,
+        None => usual.group_retry_policy,
+    };
+    Ok(SubscriptionGroupConfig {
         group_name: arguments.group.clone(),
         consume_enable: arguments.consume.unwrap_or(usual.consume_enable),
-        // mqadmin's default, unlike the broker's.
-        consume_from_min_enable: arguments.from_min.unwrap_or(false),
-        consume_broadcast_enable: arguments.broadcast.unwrap_or(false),
+        consume_from_min_enable: arguments.from_min.unwrap_or(usual.consume_from_min_enable),
+        consume_broadcast_enable: arguments.broadcast.unwrap_or(usual.consume_broadcast_enable),
         consume_message_orderly: arguments.orderly.unwrap_or(usual.consume_message_orderly),
         retry_queue_nums: arguments.retry_queues.unwrap_or(usual.retry_queue_nums),
         retry_max_times: arguments.retry_max.unwrap_or(usual.retry_max_times),
@@ -61,7 +77,7 @@ fn config(
             .notify
             .unwrap_or(usual.notify_consumer_ids_changed_enable),
         ..usual
-    }
+    })
 }
 
 fn one_line(group: &SubscriptionGroupConfig, policy: &RetryPolicy) -> String {

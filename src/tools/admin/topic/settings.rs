@@ -1,4 +1,4 @@
-//! `updateTopic`: creates a topic, or replaces its settings.
+//! `updateTopic`: creates a topic, or changes the settings that the command names.
 //!
 //! Invariant: an ordered topic is announced to the name servers only after its brokers have it.
 
@@ -10,10 +10,11 @@ use raftmq_server::namesrv::ORDER_TOPIC_CONFIG;
 use serde_json::json;
 
 use crate::admin::arguments::{OutputFormat, UpdateTopicArgs};
-use crate::admin::common::{AdminError, print};
+use crate::admin::common::{AdminError, if_readable, print};
 
 pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), AdminError> {
-    let topic = wanted(arguments);
+    let mut topic = wanted(arguments, None);
+    let changes_order = arguments.order || arguments.named.has("write_queues");
     let as_table = arguments.common.output == OutputFormat::Table;
     let mut lines = Vec::new();
     // Every broker gets the topic, whether or not somebody reads about it.
@@ -22,10 +23,9 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
         false => lines.push(line),
     };
     let created = |address: &str| format!("create topic to {address} success.");
-    let change = arguments.attributes_text();
     if let Some(address) = &arguments.broker {
-        admin.update_topic(address, &topic, change.as_deref()).await?;
-        if topic.order {
+        topic = update_at(admin, address, arguments).await?;
+        if topic.order && changes_order {
             let queues = queues_of_broker(admin, address, &topic).await?;
             tell(format!("set broker orderConf. isOrder=true, orderConf=[{queues}]"));
         }
@@ -33,12 +33,15 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
     }
     if let Some(cluster) = &arguments.cluster {
         let leaders = leaders(admin.brokers(Some(cluster)).await?, cluster)?;
+        let mut queues = Vec::new();
         for leader in &leaders {
-            admin.update_topic(&leader.address, &topic, change.as_deref()).await?;
+            topic = update_at(admin, &leader.address, arguments).await?;
+            queues.push(format!("{}:{}", leader.broker_name, topic.write_queue_nums));
             tell(created(&leader.address));
         }
-        if topic.order {
-            let queues = queues_of_cluster(admin, &leaders, &topic).await?;
+        if topic.order && changes_order {
+            let queues = queues.join(";");
+            admin.put_kv(ORDER_TOPIC_CONFIG, &topic.topic_name, &queues).await?;
             tell(format!("set cluster orderConf. isOrder=true, orderConf=[{queues}]"));
         }
     }
@@ -46,33 +49,35 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
     print(&arguments.common.common(), || format!("{}\n", one_line(&topic)), json)
 }
 
-/// Its attributes are the changes of them, as mqadmin shows it.
-fn wanted(arguments: &UpdateTopicArgs) -> TopicConfig {
-    let of_unit = if arguments.unit { unit::UNIT } else { 0 };
-    let subscribed = if arguments.unit_subscribed { unit::UNIT_SUBSCRIBED } else { 0 };
-    TopicConfig {
-        topic_name: arguments.topic.clone(),
-        read_queue_nums: arguments.read_queues,
-        write_queue_nums: arguments.write_queues,
-        perm: arguments.permission,
-        order: arguments.order,
-        topic_sys_flag: of_unit | subscribed,
-        attributes: arguments.attributes.clone().unwrap_or_default(),
-        ..TopicConfig::default()
-    }
+async fn update_at(
+    admin: &Admin,
+    address: &str,
+    arguments: &UpdateTopicArgs,
+) -> Result<TopicConfig, AdminError> {
+    let known = if_readable(admin.topic_config(address, &arguments.topic).await.map(Some))?;
+    let topic = wanted(arguments, known.as_ref());
+    admin.update_topic(address, &topic, arguments.attributes_text().as_deref()).await?;
+    Ok(topic)
 }
 
-/// Replaces what the name servers keep of an ordered topic, which is this from now on.
-async fn queues_of_cluster(
-    admin: &Admin,
-    leaders: &[BrokerAddress],
-    topic: &TopicConfig,
-) -> Result<String, AdminError> {
-    let of_group =
-        |leader: &BrokerAddress| format!("{}:{}", leader.broker_name, topic.write_queue_nums);
-    let queues = leaders.iter().map(of_group).collect::<Vec<_>>().join(";");
-    admin.put_kv(ORDER_TOPIC_CONFIG, &topic.topic_name, &queues).await?;
-    Ok(queues)
+/// Its attributes are the changes of them, as mqadmin shows it.
+fn wanted(arguments: &UpdateTopicArgs, known: Option<&TopicConfig>) -> TopicConfig {
+    let kept = |field| known.filter(|_| !arguments.named.has(field));
+    let flag = |field, is_set, bit| {
+        kept(field).map_or(if is_set { bit } else { 0 }, |it| it.topic_sys_flag & bit)
+    };
+    TopicConfig {
+        topic_name: arguments.topic.clone(),
+        read_queue_nums: kept("read_queues").map_or(arguments.read_queues, |it| it.read_queue_nums),
+        write_queue_nums: kept("write_queues")
+            .map_or(arguments.write_queues, |it| it.write_queue_nums),
+        perm: kept("permission").map_or(arguments.permission, |it| it.perm),
+        order: kept("order").map_or(arguments.order, |it| it.order),
+        topic_sys_flag: flag("unit", arguments.unit, unit::UNIT)
+            | flag("unit_subscribed", arguments.unit_subscribed, unit::UNIT_SUBSCRIBED),
+        attributes: arguments.attributes.clone().unwrap_or_default(),
+        ..known.cloned().unwrap_or_default()
+    }
 }
 
 /// Adds one group to what the name servers keep of an ordered topic; only what was added is returned.
