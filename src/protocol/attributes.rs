@@ -115,6 +115,23 @@ impl Attributes {
         }
     }
 
+    /// Whether a key is the user's own label, which is stored and has no effect. One that resembles an attribute of
+    /// topics or groups, by its name or its value, is a mistake instead.
+    pub fn is_label(key: &str, value: &str) -> bool {
+        let letters = |text: &str| text.to_ascii_lowercase().replace(['.', '_', '-'], "");
+        let name = letters(key);
+        let resembles = |known: &Attribute| {
+            let known_name = letters(known.key);
+            // Short words are within two edits of each other by chance.
+            let edits_max = if known_name.len() > 5 { 2 } else { 1 };
+            name.starts_with(&known_name)
+                || (name.len().abs_diff(known_name.len()) <= edits_max
+                    && strsim::osa_distance(&name, &known_name) <= edits_max)
+                || matches!(known.values, Values::OneOf(words) if words.contains(&value))
+        };
+        !OF_TOPICS.0.iter().chain(OF_GROUPS.0).any(resembles)
+    }
+
     fn get(self, key: &str) -> Result<Attribute, AttributeError> {
         self.0.iter().find(|known| known.key == key).copied().ok_or_else(|| {
             let known = Vec::from_iter(self.0.iter().map(|known| known.key)).join(", ");
@@ -157,6 +174,26 @@ mod tests {
             Err(AttributeError::Unknown { .. }) => "unknown",
             Err(AttributeError::Value { .. }) => "value",
             Err(AttributeError::NoEffect { .. }) => "no effect",
+        }
+    }
+
+    #[test]
+    fn a_label_resembles_no_attribute() {
+        let is_label = |pair: &str| {
+            pair.split_once('=').is_some_and(|(key, value)| Attributes::is_label(key, value))
+        };
+        for label in ["team=x", "debug=true", "tier=normal", "cost.center=7"] {
+            assert!(is_label(label), "{label}");
+        }
+        for slip in [
+            "dedupe=true",
+            "deduplicate=true",
+            "reserveTime=1",
+            "resreve.time=1",
+            "type=FIFO",
+            "dedup=1",
+        ] {
+            assert!(!is_label(slip), "{slip}");
         }
     }
 

@@ -118,21 +118,7 @@ impl Finding {
 fn similar(key: &str, known: &'static [KeySpec]) -> Option<&'static str> {
     let names = known.iter().flat_map(KeySpec::names);
     let lower = key.to_ascii_lowercase();
-    let distances = names.map(|name| (distance(&lower, &name.to_ascii_lowercase()), name));
+    let distances =
+        names.map(|name| (strsim::levenshtein(&lower, &name.to_ascii_lowercase()), name));
     distances.filter(|(distance, _)| *distance <= 2).min().map(|(_, name)| name)
-}
-
-/// Levenshtein's distance over bytes.
-fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.bytes().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.bytes().enumerate() {
-            let substituted = diagonal + usize::from(from != to);
-            diagonal = row[j + 1];
-            row[j + 1] = substituted.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
 }

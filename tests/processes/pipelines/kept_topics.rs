@@ -127,7 +127,7 @@ fn a_command_changes_only_what_it_names() {
     );
 
     order(&cluster, "updateSubGroup -g g -r 3 -d true");
-    let kept = order(&cluster, "updateSubGroup -g g --attributes +priority.factor=1");
+    let kept = order(&cluster, "updateSubGroup -g g --attributes +team=x");
     assert!(
         kept.contains("retryMaxTimes=3") && kept.contains("consumeBroadcastEnable=true"),
         "{kept}"

@@ -1,7 +1,7 @@
 //! Attributes of topics and groups. Tools change them one by one: `+key` with a value, or `-key`.
 //!
 //! Invariant: attributes that a change does not name stay as they are. One that would have no effect is refused, but
-//! can be removed if an earlier release has stored it.
+//! can be removed if an earlier release has stored it. Users' own labels are stored.
 
 use std::collections::BTreeMap;
 
@@ -51,11 +51,17 @@ fn changed<'c>(
     for (change, value) in changes {
         match (change.strip_prefix('+'), change.strip_prefix('-'), value) {
             (Some(key), _, Some(value)) if !key.is_empty() => {
-                known.check(key, value).map_err(invalid)?;
+                match Known::is_label(key, value) {
+                    true => tracing::warn!(
+                        ?key,
+                        "an unknown attribute is stored as a label, without effect"
+                    ),
+                    false => known.check(key, value).map_err(invalid)?,
+                }
                 attributes.insert(key.to_owned(), value.to_owned());
             }
             (_, Some(key), None | Some("")) if !key.is_empty() => {
-                if attributes.remove(key).is_none() {
+                if attributes.remove(key).is_none() && !Known::is_label(key, "") {
                     known.check_key(key).map_err(invalid)?;
                 }
             }
@@ -107,8 +113,8 @@ mod tests {
             "-",
             "+=2",
             "-priority.factor=2",
-            "+b=2",
-            "-b",
+            "+priority.facter=2",
+            "-priority.facter",
         ] {
             assert!(changed_by_text(OF_GROUPS, Attributes::new(), bad).is_err(), "{bad}");
         }

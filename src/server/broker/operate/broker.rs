@@ -5,7 +5,7 @@ use raftmq_base::open_files::OpenFiles;
 use raftmq_engine::state::LEVEL;
 use raftmq_net::remoting::header::TransferLeaderHeader;
 use raftmq_net::tls;
-use raftmq_protocol::attributes::OF_TOPICS;
+use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
 use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus};
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::liveness::NAME_SERVERS_REACHED;
@@ -214,7 +214,9 @@ fn ignored_attributes(core: &Core) -> String {
         });
         let ignored = state.topics().iter().flat_map(|(name, topic)| {
             let attributes = topic.config.attributes.iter();
-            let ignored = attributes.filter(|(key, value)| OF_TOPICS.check(key, value).is_err());
+            let ignored = attributes.filter(|(key, value)| {
+                OF_TOPICS.check(key, value).is_err() && !Attributes::is_label(key, value)
+            });
             ignored.map(move |(key, _)| format!("{name}:{key}"))
         });
         Vec::from_iter(unconfirmed.chain(ignored).take(IGNORED_ATTRIBUTES_MAX)).join(",")

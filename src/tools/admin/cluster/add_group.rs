@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use raftmq_client::{Admin, ClientError, ConsumeMode};
-use raftmq_protocol::attributes::OF_TOPICS;
+use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
 use raftmq_protocol::body::{GroupConfigList, TopicConfigList};
 use raftmq_protocol::code::response;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
@@ -81,7 +81,9 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
     }
     for topic in &mut topics {
         // An earlier release took attributes without effect, which are refused now.
-        topic.attributes.retain(|key, value| OF_TOPICS.check(key, value).is_ok());
+        topic.attributes.retain(|key, value| {
+            OF_TOPICS.check(key, value).is_ok() || Attributes::is_label(key, value)
+        });
         as_changes(&mut topic.attributes);
     }
     for list in topics.chunks(LIST_MAX) {

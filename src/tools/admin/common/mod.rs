@@ -27,3 +27,17 @@ pub fn if_readable<T>(
         read => Ok(read?),
     }
 }
+
+/// Says which of the attributes that a command has set are only labels.
+pub fn warn_of_labels(changes: &std::collections::BTreeMap<String, String>) {
+    for (change, value) in changes {
+        if let Some(key) = change
+            .strip_prefix('+')
+            .filter(|key| raftmq_protocol::attributes::Attributes::is_label(key, value))
+        {
+            raftmq_base::output::remark(format_args!(
+                "{key:?} is no known attribute: it is stored as a label, without effect"
+            ));
+        }
+    }
+}

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::arguments::retry_policy::RetryPolicy;
 use super::arguments::{DeleteSubGroupArgs, UpdateSubGroupArgs};
-use super::common::{AdminError, brokers, if_readable, print};
+use super::common::{AdminError, brokers, if_readable, print, warn_of_labels};
 use super::topic;
 
 pub(super) async fn update(
@@ -31,6 +31,7 @@ pub(super) async fn update(
         admin.update_group(&broker.address, &group).await?;
         stored.push(broker.address);
     }
+    warn_of_labels(&group.attributes);
     let policy = match &arguments.retry_policy {
         Some(policy) => policy.clone(),
         None => serde_json::from_value(json!(group.group_retry_policy))?,

@@ -10,7 +10,7 @@ use raftmq_server::namesrv::ORDER_TOPIC_CONFIG;
 use serde_json::json;
 
 use crate::admin::arguments::{OutputFormat, UpdateTopicArgs};
-use crate::admin::common::{AdminError, if_readable, print};
+use crate::admin::common::{AdminError, if_readable, print, warn_of_labels};
 
 pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), AdminError> {
     let mut topic = wanted(arguments, None);
@@ -45,6 +45,7 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
             tell(format!("set cluster orderConf. isOrder=true, orderConf=[{queues}]"));
         }
     }
+    warn_of_labels(&topic.attributes);
     let json = || json!({"done": lines, "topicConfig": topic});
     print(&arguments.common.common(), || format!("{}\n", one_line(&topic)), json)
 }
