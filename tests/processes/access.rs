@@ -111,6 +111,40 @@ fn rights_are_in_force_on_every_member_and_survive_a_failover() {
     assert_eq!(recorded, expected);
 }
 
+#[test]
+fn a_topic_keeps_less_only_for_a_user_who_may_delete() {
+    let cluster = Cluster::start_with(SETTINGS);
+    create_user(ANN, |words| cluster.ask_admin(words));
+    let leader = cluster.address(cluster.await_leader(None).0);
+    let grant = |rights| {
+        done(
+            &cluster,
+            &format!("updateAcl -c RaftCluster -s User:ann -r Topic:* -a {rights} -d Allow"),
+        )
+    };
+    let update = |words| as_user(&cluster, ANN, &format!("updateTopic -b {leader} -t {words}"));
+    grant("Create,Update");
+    for words in [
+        "Plain",
+        "Audit -a +reserve.time=1s",
+        "Audit -a +reserve.time=365d",
+        "State -a +cleanup.policy=COMPACTION",
+    ] {
+        assert!(update(words).success(), "{words}");
+    }
+    let shorter = [
+        "Plain -a +reserve.time=1s",
+        "Audit -a +reserve.time=30d",
+        "Audit -a -reserve.time",
+        "State -a -cleanup.policy",
+    ];
+    for words in shorter {
+        assert!(update(words).problem.contains("no permission"), "{words}");
+    }
+    grant("Create,Update,Delete");
+    assert!(shorter.into_iter().all(|words| update(words).success()));
+}
+
 fn line(change: &Value) -> String {
     let text = |key: &str| change[key].as_str().unwrap().to_owned();
     format!("{} {} {}", text("user"), text("request"), text("resource"))

@@ -15,7 +15,7 @@ use raftmq_protocol::{gateway, light_queue, names};
 
 use super::account::Account;
 use super::guard::Denied;
-use super::needs::{PUB, SUB, SUB_OR_GET, UPDATE, to_topic};
+use super::needs::{DELETE, PUB, SUB, SUB_OR_GET, UPDATE, to_topic};
 use super::policy::{Action, Resource, Rule};
 
 /// The sender of a request, with its rights at the time of the request. Cheap to clone.
@@ -89,6 +89,14 @@ impl Asker {
     /// The missing right.
     pub fn may_update(&self, topic: &str) -> Result<(), Denied> {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, UPDATE).map(drop))
+    }
+
+    /// Checks the right to delete a topic, or messages of it.
+    ///
+    /// # Errors
+    /// The missing right.
+    pub fn may_delete(&self, topic: &str) -> Result<(), Denied> {
+        self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, DELETE).map(drop))
     }
 
     /// Checks the right to a message with these properties that is stored in `topic`. `whole` gives the name by which

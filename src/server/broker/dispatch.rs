@@ -374,10 +374,12 @@ async fn carry_out(
                 pop::invisible_time::change(core, &header(command)?, may_be_renewed()).await?;
             Ok(pop::remoting::changed(&changed))
         }
-        request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?).await,
-        request::UPDATE_AND_CREATE_TOPIC_LIST => topic::update_all(core, body(command)?).await,
+        request::UPDATE_AND_CREATE_TOPIC => topic::update(core, header(command)?, asker).await,
+        request::UPDATE_AND_CREATE_TOPIC_LIST => {
+            topic::update_all(core, body(command)?, asker).await
+        }
         request::UPDATE_AND_CREATE_STATIC_TOPIC => {
-            static_topics::update(core, header(command)?, body(command)?).await
+            static_topics::update(core, header(command)?, body(command)?, asker).await
         }
         request::DELETE_TOPIC_IN_BROKER => topic::delete(core, &named_topic(command)?).await,
         request::GET_TOPIC_STATS_INFO => topic::stats(core, &named_topic(command)?).await,

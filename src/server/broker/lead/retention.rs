@@ -264,6 +264,17 @@ fn choose<D: Disk>(
     (position > core.view.min_position()).then_some(choice)
 }
 
+/// For how long the log keeps a message, in whichever tier.
+pub fn log_keeps_ms(core: &Core) -> i64 {
+    let settings = core.settings();
+    let tiered_hours = match u64::try_from(settings.tiered_store_file_reserved_time_hours) {
+        _ if !tiered::is_on(core) => 0,
+        Ok(hours @ 1..) => hours,
+        _ => u64::MAX,
+    };
+    reserved_ms(tiered_hours.max(settings.file_reserved_time_hours))
+}
+
 pub(super) fn reserved_ms(hours: u64) -> i64 {
     i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(HOUR_MS)
 }

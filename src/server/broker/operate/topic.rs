@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use futures_util::future::{OptionFuture, try_join_all};
+use raftmq_engine::access::Asker;
 use raftmq_engine::state::{Command, CommittedOffset, GivenRules, level};
 use raftmq_engine::{DEDUP_ATTRIBUTE, may_deduplicate};
 use raftmq_net::remoting::header::CreateTopicHeader;
@@ -27,6 +28,7 @@ use crate::broker::answer::{Failure, Outcome, success, success_json, success_wit
 use crate::broker::consume::backlog;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
+use crate::broker::lead::retention::log_keeps_ms;
 
 /// The most queues of a topic. Each queue costs memory on every member.
 pub const QUEUES_MAX: i32 = 65_536;
@@ -36,12 +38,12 @@ const PERMISSION_MAX: i32 =
     permission::PRIORITY | permission::READ | permission::WRITE | permission::INHERIT;
 
 /// Creates a topic or changes its settings.
-pub async fn update(core: &Core, wanted: CreateTopicHeader) -> Outcome {
+pub async fn update(core: &Core, wanted: CreateTopicHeader, asker: &Asker) -> Outcome {
     let turn =
         turn_for(core, [&*wanted.topic], wanted.attributes.as_deref().is_some_and(names_rule))
             .await;
     let (config, rules) = changed(core, wanted)?;
-    check(core, &config, &rules)?;
+    check(core, &config, &rules, asker)?;
     store(core, &config, rules).await?;
     drop(turn);
     core.registrar.tell_topics_now(&[config.topic_name.as_str().into()]).await;
@@ -50,7 +52,7 @@ pub async fn update(core: &Core, wanted: CreateTopicHeader) -> Outcome {
 
 /// Creates topics or changes their settings. If one of them is invalid, none is stored. If leadership is lost
 /// meanwhile, some may have been stored, and the request can be repeated safely.
-pub async fn update_all(core: &Core, list: TopicConfigList) -> Outcome {
+pub async fn update_all(core: &Core, list: TopicConfigList, asker: &Asker) -> Outcome {
     let count = list.topic_config_list.len();
     if count > LIST_MAX {
         let remark = format!("the request has {count} topics, but at most {LIST_MAX} are allowed");
@@ -69,7 +71,7 @@ pub async fn update_all(core: &Core, list: TopicConfigList) -> Outcome {
             &changes,
         )?;
         let rules = confirmed(&config, |key| changes.contains_key(&format!("+{key}")));
-        check(core, &config, &rules)?;
+        check(core, &config, &rules, asker)?;
         configs.push((config, rules));
     }
     try_join_all(configs.iter().map(|(config, rules)| store(core, config, rules.clone()))).await?;
@@ -145,8 +147,13 @@ fn known_attributes(core: &Core, topic: &str) -> Attributes {
 }
 
 /// Checks the settings of a topic whose mapping stays as it is, if it has one.
-fn check(core: &Core, config: &TopicConfig, given: &GivenRules) -> Result<(), Failure> {
-    check_settings(core, config, given)?;
+fn check(
+    core: &Core,
+    config: &TopicConfig,
+    given: &GivenRules,
+    asker: &Asker,
+) -> Result<(), Failure> {
+    check_settings(core, config, given, asker)?;
     match core.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
         Some(_) if config.has_priorities() => {
             Err(Failure::invalid("a static topic cannot have priorities"))
@@ -166,11 +173,15 @@ pub fn check_settings(
     core: &Core,
     config: &TopicConfig,
     given: &GivenRules,
+    asker: &Asker,
 ) -> Result<(), Failure> {
     refuse_system_topic(&config.topic_name, names::is_system_topic)?;
     refuse_light_queue(core, &config.topic_name)?;
     check_dedup(core, config)?;
     check_retention(core, config, given)?;
+    if keeps_less(core, config, given) {
+        asker.may_delete(&core.whole_topic(&config.topic_name))?;
+    }
     let (read_queue_nums, write_queue_nums) = (config.read_queue_nums, config.write_queue_nums);
     for (name, queue_nums) in
         [("readQueueNums", read_queue_nums), ("writeQueueNums", write_queue_nums)]
@@ -221,6 +232,17 @@ fn check_retention(core: &Core, config: &TopicConfig, given: &GivenRules) -> Res
         _ => return Ok(()),
     };
     Err(Failure::invalid(remark))
+}
+
+/// Whether a topic that exists would lose messages earlier with these settings.
+fn keeps_less(core: &Core, config: &TopicConfig, given: &GivenRules) -> bool {
+    let (before, log_ms) =
+        (core.view.rules(&config.topic_name).unwrap_or_default(), log_keeps_ms(core));
+    let reserve_ms =
+        config.reserve_ms().filter(|_| given.confirms_reserve_time || before.reserve_ms.is_some());
+    let is_shorter = reserve_ms.unwrap_or(log_ms) < before.reserve_ms.unwrap_or(log_ms);
+    core.view.topic(&config.topic_name).is_some()
+        && (is_shorter || (before.is_compacted && !config.is_compacted()))
 }
 
 fn refuse_system_topic(topic: &str, is_system: impl Fn(&str) -> bool) -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 //!
 //! Invariant: each change is checked against the mapping that it replaces, one after the other.
 
+use raftmq_engine::access::Asker;
 use raftmq_engine::state::{Command, GivenRules, level};
 use raftmq_net::remoting::header::CreateTopicHeader;
 use raftmq_protocol::code::request;
@@ -32,13 +33,18 @@ async fn store(
 }
 
 /// Creates a static topic in this group, or changes its mapping.
-pub async fn update(core: &Core, wanted: CreateTopicHeader, mut mapping: Mapping) -> Outcome {
+pub async fn update(
+    core: &Core,
+    wanted: CreateTopicHeader,
+    mut mapping: Mapping,
+    asker: &Asker,
+) -> Outcome {
     feature_level::require(core.view.level(), level::TOPIC_RULES, "a static topic")?;
     let turn = core.kept_topics.turn.lock().await;
     let is_forced = wanted.force;
     let (config, rules) = topic::changed(core, wanted)?;
     let (name, here) = (&config.topic_name, &core.config.broker_name);
-    topic::check_settings(core, &config, &rules)?;
+    topic::check_settings(core, &config, &rules, asker)?;
     if (&mapping.topic, &mapping.broker_name) != (name, here) {
         return Err(Failure::invalid(format!("the mapping is not that of {name} in {here}")));
     }
