@@ -415,6 +415,7 @@ pub const IMPORTANT_KEYS: &[&str] = &[
 
 /// The keys with addresses and paths of one member. They differ between the members of a group.
 pub const MEMBER_KEYS: &[&str] = &[
+    "amqpPort",
     "bindAddress",
     "brokerIP1",
     "consoleBindAddress",
@@ -427,6 +428,7 @@ pub const MEMBER_KEYS: &[&str] = &[
     "logFilesMax",
     "metricsPromExporterHost",
     "metricsPromExporterPort",
+    "mqttPort",
     "objectStoreAccessKey",
     "raftJoinsGroup",
     "readOnlyCommitLogStorePaths",

@@ -544,3 +544,10 @@ fn findings_are_those_that_programs_match() {
     let kinds: BTreeSet<_> = found.into_iter().map(kind).collect();
     assert_eq!(kinds, BTreeSet::from(["duplicate", "names differ", "no effect", "unknown"]));
 }
+
+#[test]
+fn every_port_belongs_to_one_member() {
+    for spec in BrokerSettings::keys().iter().filter(|spec| spec.key.ends_with("Port")) {
+        assert!(MEMBER_KEYS.contains(&spec.key), "{}", spec.key);
+    }
+}
