@@ -230,6 +230,7 @@ impl Configuration for BrokerSettings {
         let (config, mut remarks) =
             BrokerConfig::read_among(Self::keys(), properties, environment)?;
         let added = AddedConfig::read(properties)?;
+        storage::check_separators(properties)?;
         if added.group_address_only && added.group_address.0.is_none() {
             let fix = "name the balancer's host:port, or remove groupAddressOnly".to_owned();
             return Err(Problem::Missing { key: "groupAddress", fix });

@@ -7,7 +7,7 @@ use raftmq_archive::{Archive, Bucket, Location};
 use raftmq_encryption::Cipher;
 
 use super::broker_rules::given;
-use super::{BrokerConfig, BrokerSettings, Finding, Properties, Remark, Setting};
+use super::{BrokerConfig, BrokerSettings, Finding, Problem, Properties, Remark, Setting};
 
 const DLEDGER_PATHS: &str = "storePathDLedgerCommitLog";
 const PATHS: &str = "storePathCommitLog";
@@ -64,6 +64,19 @@ impl Setting for TieredStorageLevel {
         }
         .to_owned()
     }
+}
+
+/// Refuses a list of directories with semicolons, which would put the log into a new directory beside the disks. An
+/// earlier release may have done so, and then that directory stays in use.
+pub(super) fn check_separators(properties: &Properties) -> Result<(), Problem> {
+    for key in [PATHS, DLEDGER_PATHS, "readOnlyCommitLogStorePaths"] {
+        let value = properties.get(key).unwrap_or_default();
+        if value.split(',').any(|path| path.contains(';') && !Path::new(path.trim()).exists()) {
+            let expected = "directories with commas between, not semicolons".to_owned();
+            return Err(Problem::Value { key: key.to_owned(), value: value.to_owned(), expected });
+        }
+    }
+    Ok(())
 }
 
 /// The directories that a file names for new segments; none if the log has only its own directory.

@@ -551,3 +551,15 @@ fn every_port_belongs_to_one_member() {
         assert!(MEMBER_KEYS.contains(&spec.key), "{}", spec.key);
     }
 }
+
+#[test]
+fn directories_with_semicolons_are_refused_unless_a_log_may_be_there() {
+    let directory = tempfile::tempdir().unwrap();
+    let list = format!("{}/disk1;/disk2", directory.path().display());
+    let read = |key| BrokerSettings::from_text(&format!("{key}={list}"));
+    for key in ["storePathCommitLog", "storePathDLedgerCommitLog", "readOnlyCommitLogStorePaths"] {
+        assert!(read(key).unwrap_err().to_string().contains("commas"), "{key}");
+    }
+    std::fs::create_dir_all(&list).unwrap();
+    read("storePathCommitLog").unwrap();
+}

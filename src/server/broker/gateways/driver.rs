@@ -4,6 +4,7 @@
 //! again, and the next one is loaded only after every earlier step is settled.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -178,11 +179,12 @@ impl<'a> Driver<'a> {
                 )?
             }
             Gateway::Amqp => {
-                let names = added
-                    .amqp_virtual_hosts
-                    .split(';')
-                    .map(str::trim)
-                    .filter(|name| !name.is_empty());
+                // Commas separate too. A name with a comma, as earlier releases read it, stays valid.
+                let listed =
+                    added.amqp_virtual_hosts.split(';').flat_map(|it| it.split(',').chain([it]));
+                let names =
+                    BTreeSet::from_iter(listed.map(str::trim).filter(|name| !name.is_empty()))
+                        .into_iter();
                 let virtual_hosts = names.map(str::to_owned).collect();
                 raftmq_amqp::load(&rows, &*host, raftmq_amqp::Settings { virtual_hosts })?
             }
