@@ -95,24 +95,32 @@ fn with_progress(arguments: ImportArgs) -> Result<(), ImportError> {
 
 /// Returns the text for the operator.
 fn import(arguments: &ImportArgs, percent: &AtomicU8) -> Result<String, ImportError> {
-    let config = match &arguments.config {
-        Some(path) => BrokerSettings::load(path, &[])?.config,
-        None => BrokerConfig::without_file(&[])?,
+    let settings = match &arguments.config {
+        Some(path) => BrokerSettings::load(path, &[])?,
+        None => BrokerSettings::without_file(&[])?,
     };
+    let config = &settings.config;
+    if !settings.extras.added.encryption_key_file.as_os_str().is_empty() {
+        // Every member makes the same bytes by itself, and encrypted entries would differ.
+        output::remark(format_args!(
+            "encryptionKeyFile counts from the broker's start on: imported messages stay plain until retention \
+             removes them; raftmq mirror stores them encrypted"
+        ));
+    }
     let source = Source::open(arguments)?;
     if arguments.check {
-        let start = Bookmark::first(&source, &config);
-        let report = Converter::new(source, &config, start, &mut |_| Ok(())).run(percent)?;
+        let start = Bookmark::first(&source, config);
+        let report = Converter::new(source, config, start, &mut |_| Ok(())).run(percent)?;
         compare(arguments, &report)?;
         return Ok(format!("{report}Nothing was written."));
     }
-    refuse_unsafe_target(arguments, &config)?;
-    let (marker, start) = Marker::open(&config, Bookmark::first(&source, &config))?;
+    refuse_unsafe_target(arguments, &settings)?;
+    let (marker, start) = Marker::open(config, Bookmark::first(&source, config))?;
     if start.position > source.start {
         output::remark(format_args!("the import goes on at position {}", start.position));
     }
-    let mut target = Target::open(&config, marker, start.written.entries)?;
-    let report = copy(source, &config, start, &mut target, percent)?;
+    let mut target = Target::open(&settings, marker, start.written.entries)?;
+    let report = copy(source, config, start, &mut target, percent)?;
     compare(arguments, &report)?;
     target.finish()?;
     let (member, root) = (config.member_id(), config.store_path_root_dir.display());
@@ -139,8 +147,13 @@ fn copy(
     })
 }
 
-fn refuse_unsafe_target(arguments: &ImportArgs, config: &BrokerConfig) -> Result<(), ImportError> {
-    for target in [&config.store_path_root_dir, &config.store_path_dledger_commit_log] {
+fn refuse_unsafe_target(
+    arguments: &ImportArgs,
+    settings: &BrokerSettings,
+) -> Result<(), ImportError> {
+    let config = &settings.config;
+    let own = [&config.store_path_root_dir, &config.store_path_dledger_commit_log];
+    for target in own.into_iter().chain(&settings.extras.segment_paths.0) {
         let target = std::path::absolute(target).map_err(ImportError::at(target))?;
         let existing = target.ancestors().find_map(|directory| directory.canonicalize().ok());
         for source in arguments.from.iter().chain(&arguments.commit_log) {

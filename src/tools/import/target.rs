@@ -9,14 +9,16 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use raft::eraftpb::{Entry, HardState};
-use raft_log::{ENTRY_HEADER_BYTES, Log, LogIndex, LogOptions, Position, RealDisk, Standing};
+use raft_log::{
+    ENTRY_HEADER_BYTES, Log, LogIndex, LogOptions, Position, RealDisk, SpreadDisk, Standing,
+};
 use raftmq_engine as engine;
 use raftmq_engine::host::ThisMachine;
 use raftmq_engine::state::payload;
 use raftmq_engine::{Group, GroupOptions};
 use raftmq_protocol::record;
 use raftmq_replication::machine::Machine as _;
-use raftmq_server::config::BrokerConfig;
+use raftmq_server::config::BrokerSettings;
 
 use super::entries::Step;
 use super::error::ImportError;
@@ -31,7 +33,7 @@ const GROUP_BYTES: usize = 16 << 20;
 pub struct Target {
     /// Before the log, so that its files are closed while the log's lock is held.
     group: Group,
-    log: Log<RealDisk>,
+    log: Log<SpreadDisk<RealDisk>>,
     marker: Marker,
     /// The last entry that was made. The log of an interrupted import may have more.
     index: LogIndex,
@@ -41,20 +43,25 @@ pub struct Target {
 impl Target {
     /// Opens the store, to go on behind so many entries.
     pub fn open(
-        config: &BrokerConfig,
+        settings: &BrokerSettings,
         marker: Marker,
         entries: u64,
     ) -> Result<Target, ImportError> {
+        let config = &settings.config;
         let (cluster, root) = (&config.broker_cluster_name, &config.store_path_root_dir);
         let mut options =
             LogOptions::new(cluster, &config.dleger_group, config.member_id(), config.voters());
         options.segment_bytes = config.mapped_file_size_commit_log;
-        let log = Log::open(RealDisk::new(), &config.store_path_dledger_commit_log, options)?;
+        let log = Log::open(
+            settings.log_disk(&ThisMachine)?,
+            &config.store_path_dledger_commit_log,
+            options,
+        )?;
         if log.last_index().0 < entries {
             return Err(marker.of_other_import());
         }
         let options =
-            GroupOptions::of_log(&log, &ThisMachine, root, config.extent_bytes, Arc::new(()))?;
+            GroupOptions::of_any_log(&log, &ThisMachine, root, config.extent_bytes, Arc::new(()))?;
         let group = engine::open(options)?;
         Ok(Target { group, log, marker, index: LogIndex(entries), unsynced_bytes: 0 })
     }

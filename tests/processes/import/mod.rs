@@ -29,6 +29,26 @@ fn a_check_names_what_is_left_out_and_writes_nothing() {
 }
 
 #[test]
+fn segments_go_to_the_named_disks_and_an_unused_key_is_named() {
+    let stores = Stores::unpack(DLEDGER);
+    let (file, disk) = (stores.path("member.conf"), stores.path("disk"));
+    fs::create_dir(&disk).unwrap();
+    let lines = format!("\nstorePathCommitLog={}\nencryptionKeyFile=key\n", disk.display());
+    fs::write(&file, fs::read_to_string(&file).unwrap() + &lines).unwrap();
+    stores.import("--from leader").says("encryptionKeyFile");
+    let log = fs::read_dir(disk).unwrap().next().unwrap().unwrap().path();
+    assert!(
+        fs::read_dir(log).unwrap().any(|it| it
+            .unwrap()
+            .file_name()
+            .to_str()
+            .unwrap()
+            .parse::<u64>()
+            .is_ok())
+    );
+}
+
+#[test]
 fn the_log_alone_tells_which_timers_and_transactions_wait() {
     let stores = Stores::unpack(DLEDGER);
     for file in ["timercheck", "consumerOffset.json"] {
