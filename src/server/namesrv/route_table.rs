@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raftmq_protocol::data_version::DataVersion;
+use raftmq_protocol::names;
 use raftmq_protocol::route::{MASTER_ID, QueueData};
 use raftmq_protocol::static_topic::RoutedMapping;
 
@@ -163,7 +164,11 @@ impl RouteTable {
         if id == MASTER_ID
             && let Some(topics) = registration.topics
         {
-            let delete_missing = registration.delete_missing_topics;
+            // raftmq deletes the retry topics of pops by itself, so no tool removes them here.
+            let delete_missing = |topic: &str| {
+                registration.delete_missing_topics
+                    || (registration.raft_term.is_some() && names::is_retry_topic(topic))
+            };
             self.replace_queues(&name, registration.data_version, topics, delete_missing);
         }
         Outcome::Accepted { new_member, leader_changed }
@@ -233,15 +238,15 @@ impl RouteTable {
         broker_name: &str,
         version: DataVersion,
         topics: Vec<(String, QueueData)>,
-        delete_missing: bool,
+        delete_missing: impl Fn(&str) -> bool,
     ) {
         let group = self.groups.get_mut(broker_name);
         let group = group.expect("a registration is stored before its queues");
         let changed = group.topics_version.replace(version) != Some(version);
-        if changed && delete_missing {
+        if changed {
             let listed: BTreeSet<&String> = topics.iter().map(|(topic, _)| topic).collect();
             for (topic, queues) in &mut self.topics {
-                if !listed.contains(topic) {
+                if delete_missing(topic) && !listed.contains(topic) {
                     queues.remove(broker_name);
                 }
             }

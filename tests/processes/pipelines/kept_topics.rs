@@ -107,6 +107,11 @@ fn popped_messages_stay_for_their_consumer_while_the_others_expire() {
         Some(group.pop(wire, 9)).filter(|it| !it.is_empty())
     });
     assert_eq!(Vec::from_iter(again.iter().map(|it| &it.body)), ["fails"]);
+
+    let is_routed = || cluster.admin(&["topicList"]).contains("%RETRY%g_Codes");
+    poll::until("the retry topic has a route", LIMIT, || is_routed().then_some(()));
+    order(&cluster, "deleteSubGroup -g g -r true");
+    poll::until("the route has gone with the group", LIMIT, || (!is_routed()).then_some(()));
 }
 
 #[test]
