@@ -112,6 +112,11 @@ impl Cluster {
         self.restart(n).await;
     }
 
+    /// Sets how full a member finds its disk after its next start.
+    pub fn set_disk_use(&mut self, n: usize, used_percent: u8) {
+        self.machines[n].used_percent = used_percent;
+    }
+
     /// The directory of a member's log.
     pub fn log_directory(&self, n: usize) -> std::path::PathBuf {
         BrokerSettings::from_text(&self.configs[n]).unwrap().directories().first

@@ -130,3 +130,24 @@ async fn a_consumer_can_finish_a_message_that_was_carried_meanwhile() {
         assert_eq!(number(&ask.request(at, output.clone()).await, "queueOffset"), offset);
     }
 }
+
+#[tokio::test]
+async fn a_full_disk_takes_only_the_tombstones_that_make_room() {
+    let (mut cluster, ask) = (Cluster::start(1, "").await, Ask::new());
+    let put = async |at: &str, key: &str, value: &str| {
+        ask.request(at, send_command("State", 0, value, &format!("KEYS\u{1}{key}\u{2}"))).await.code
+    };
+    let at = &cluster.node(cluster.leader().await).address;
+    create(&ask, at, "State", "+cleanup.policy=COMPACTION").await;
+    assert_eq!(put(at, "known", "value").await, response::SUCCESS);
+    cluster.set_disk_use(0, 95);
+    cluster.restart_with(0, "").await;
+    let at = &cluster.node(cluster.leader().await).address;
+    timeout(LIMIT, async { while put(at, "known", "value").await == 0 {} })
+        .await
+        .expect("values are refused");
+    timeout(LIMIT, async { while put(at, "known", "").await != 0 {} })
+        .await
+        .expect("the key is deleted");
+    assert_eq!(put(at, "unknown", "").await, response::SERVICE_NOT_AVAILABLE);
+}

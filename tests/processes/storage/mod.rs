@@ -1,5 +1,6 @@
 //! Backups, restores, tiered storage and encryption, with real processes.
 
+mod admission;
 mod backup;
 mod encryption;
 mod restore;
