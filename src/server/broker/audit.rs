@@ -17,45 +17,17 @@ use super::audit_record::{Change, Operator, shortened};
 use super::auth;
 use super::core::Core;
 use super::forward::{born_host, lead_or_forward};
+use super::requests::Purpose;
 
 impl Operator {
     /// The sender of a request, if that is an operator's change.
     pub fn of(command: &RemotingCommand, peer: SocketAddr) -> Option<Operator> {
-        is_change(command.code).then(|| Operator {
+        (Purpose::of(command.code) == Purpose::Change).then(|| Operator {
             user: auth::sender(command).user.unwrap_or_default().to_owned(),
             address: born_host(command, peer).to_string(),
             request: request::name(command.code).unwrap_or_default(),
         })
     }
-}
-
-/// Whether a request is an operator's change. Clients commit offsets and create topics too, which is not recorded.
-fn is_change(code: i32) -> bool {
-    matches!(
-        code,
-        request::UPDATE_AND_CREATE_TOPIC
-            | request::UPDATE_AND_CREATE_TOPIC_LIST
-            | request::DELETE_TOPIC_IN_BROKER
-            | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
-            | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
-            | request::DELETE_SUBSCRIPTIONGROUP
-            | request::INVOKE_BROKER_TO_RESET_OFFSET
-            | request::CLONE_GROUP_OFFSET
-            | request::SET_MESSAGE_REQUEST_MODE
-            | request::UPDATE_BROKER_CONFIG
-            | request::DELETE_EXPIRED_COMMITLOG
-            | request::RESUME_CHECK_HALF_MESSAGE
-            | request::TRANSFER_LEADER
-            | request::RAISE_FEATURE_LEVEL
-            | request::CHANGE_MEMBERS
-            | request::SET_RETIRED
-            | request::AUTH_CREATE_USER
-            | request::AUTH_UPDATE_USER
-            | request::AUTH_DELETE_USER
-            | request::AUTH_CREATE_ACL
-            | request::AUTH_UPDATE_ACL
-            | request::AUTH_DELETE_ACL
-    )
 }
 
 /// Records a change that is not part of the replicated state. If it cannot be recorded, the log of this process has it.

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::answer::Failure;
 use super::core::Core;
 use super::forward;
+use super::requests::Purpose;
 use crate::config::BrokerConfig;
 use crate::request_limits::{self, OverLimit};
 
@@ -168,17 +169,7 @@ fn client(command: &RemotingCommand, caller: &Caller, from: IpAddr) -> String {
 
 /// Whether a request counts. What ends earlier work does not, nor what another member has counted.
 fn is_limited(command: &RemotingCommand) -> bool {
-    let counts = matches!(
-        command.code,
-        request::SEND_MESSAGE
-            | request::SEND_MESSAGE_V2
-            | request::SEND_BATCH_MESSAGE
-            | request::PULL_MESSAGE
-            | request::LITE_PULL_MESSAGE
-            | request::POP_MESSAGE
-            | request::POP_LITE_MESSAGE
-    );
-    counts && !forward::is_forwarded(command)
+    Purpose::of(command.code) == Purpose::Traffic && !forward::is_forwarded(command)
 }
 
 /// The user for whom another member or a front end has sent a request, and the address of its client.

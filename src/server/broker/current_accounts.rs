@@ -25,6 +25,7 @@ use super::auth::{self, Admitted, Refused};
 use super::core::Core;
 use super::follower_read;
 use super::forward::lead_or_forward;
+use super::requests::Purpose;
 use crate::access_question::{self, Questions};
 
 /// For how long a confirmation counts. It outlasts an election.
@@ -76,7 +77,7 @@ pub fn can_judge(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
         || core.has_current_accounts()
         || !signature::is_signed(command)
         || is_of_cluster()
-        || (is_about_members(command.code) && knows_no_leader(core))
+        || (Purpose::of(command.code) == Purpose::Status && knows_no_leader(core))
 }
 
 /// Has the leader judge a request from `peer`.
@@ -96,7 +97,7 @@ pub async fn judge_at_leader(
         response::NO_PERMISSION | response::INVALID_PARAMETER => {
             Err(Failure::new(answer.code, remark))
         }
-        _ if is_about_members(command.code) => Ok(auth::judge(core, command, peer)?),
+        _ if Purpose::of(command.code) == Purpose::Status => Ok(auth::judge(core, command, peer)?),
         _ => Err(not_judged(remark)),
     }
 }
@@ -109,16 +110,6 @@ fn not_judged(reason: &str) -> Failure {
 
 fn knows_no_leader(core: &Core) -> bool {
     core.is_member() && core.status.borrow().leader.is_none()
-}
-
-fn is_about_members(code: i32) -> bool {
-    matches!(
-        code,
-        request::GET_BROKER_CLUSTER_INFO
-            | request::RAFT_STATUS
-            | request::GET_BROKER_RUNTIME_INFO
-            | request::GET_BROKER_CONFIG
-    )
 }
 
 /// The user of a request to which the leader has consented.
@@ -157,7 +148,8 @@ pub async fn answer(core: &Core, question: &RemotingCommand) -> Outcome {
     if !core.guard.authenticates() {
         return Ok(check(core, question)?.with_ext(IS_OPEN, true));
     }
-    let is_for_operators = || checked(question).is_ok_and(|it| is_about_members(it.code));
+    let is_for_operators =
+        || checked(question).is_ok_and(|it| Purpose::of(it.code) == Purpose::Status);
     if core.has_current_accounts() || (knows_no_leader(core) && is_for_operators()) {
         return check(core, question);
     }

@@ -26,6 +26,7 @@ use super::auth::Admitted;
 use super::core::Core;
 use super::fields::{body, header};
 use super::forward::lead_or_forward;
+use super::requests::Duty;
 use super::{
     aliases, audit, auth, clients, consume, current_accounts, follower_read, gateways, lead,
     long_names, operate, produce, repair_wait, static_topics, stats,
@@ -116,117 +117,6 @@ fn forget(core: &Arc<Core>, connection: &Connection) {
     core.drain.connection_closed(connection.id());
     consume::queue_locks::left(core, departures, true);
     core.consuming.long_polling.connection_closed(connection.id());
-}
-
-/// Which member carries out a request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Duty {
-    /// The member that received it.
-    Anyone,
-    /// The member that received it. A follower catches up before it refuses.
-    AnyoneCurrent,
-    /// The leader. Other members forward the request.
-    Leader,
-}
-
-impl Duty {
-    fn of(code: i32) -> Option<Duty> {
-        match code {
-            request::QUERY_CONSUMER_OFFSET
-            | request::CONSUMER_SEND_MSG_BACK
-            | request::END_TRANSACTION
-            | request::RESUME_CHECK_HALF_MESSAGE
-            | request::RECALL_MESSAGE
-            | request::STORE_COPIES
-            | request::GET_MIRROR_PROGRESS
-            | request::GET_ALL_CONSUMER_OFFSET
-            | request::SEARCH_OFFSET_BY_TIMESTAMP
-            | request::GET_MAX_OFFSET
-            | request::GET_MIN_OFFSET
-            | request::GET_EARLIEST_MSG_STORETIME
-            | request::UPDATE_AND_CREATE_TOPIC
-            | request::UPDATE_AND_CREATE_TOPIC_LIST
-            | request::UPDATE_AND_CREATE_STATIC_TOPIC
-            | request::DELETE_TOPIC_IN_BROKER
-            | request::GET_TOPIC_STATS_INFO
-            | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
-            | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
-            | request::DELETE_SUBSCRIPTIONGROUP
-            | request::GET_CONSUME_STATS
-            | request::GET_BROKER_CONSUME_STATS
-            | request::QUERY_CONSUME_TIME_SPAN
-            | request::INVOKE_BROKER_TO_RESET_OFFSET
-            | request::CLONE_GROUP_OFFSET
-            | request::LOCK_BATCH_MQ
-            | request::UNLOCK_BATCH_MQ
-            | request::DELETE_EXPIRED_COMMITLOG
-            | request::TRANSFER_LEADER
-            | request::QUERY_ASSIGNMENT
-            | request::SET_MESSAGE_REQUEST_MODE
-            | request::POP_MESSAGE
-            | request::POP_LITE_MESSAGE
-            | request::PEEK_MESSAGE
-            | request::NOTIFICATION
-            | request::POLLING_INFO
-            | request::ACK_MESSAGE
-            | request::BATCH_ACK_MESSAGE
-            | request::CHANGE_MESSAGE_INVISIBLETIME
-            | request::RAISE_FEATURE_LEVEL
-            | request::CHANGE_MEMBERS
-            | request::SET_RETIRED
-            | request::GET_REMAINS
-            | request::GET_READ_INDEX
-            | request::AUTH_CREATE_USER
-            | request::AUTH_UPDATE_USER
-            | request::AUTH_DELETE_USER
-            | request::AUTH_GET_USER
-            | request::AUTH_LIST_USER
-            | request::AUTH_CREATE_ACL
-            | request::AUTH_UPDATE_ACL
-            | request::AUTH_DELETE_ACL
-            | request::AUTH_GET_ACL
-            | request::AUTH_LIST_ACL
-            | request::GET_AUDIT_LOG
-            | request::NOTE_CHANGE => Some(Duty::Leader),
-            request::QUERY_MESSAGE
-            | request::VIEW_MESSAGE_BY_ID
-            | request::QUERY_CONSUME_QUEUE
-            | request::GET_TOPIC_CONFIG
-            | request::GET_SUBSCRIPTIONGROUP_CONFIG
-            | request::LITE_SUBSCRIPTION_CTL => Some(Duty::AnyoneCurrent),
-            request::UNREGISTER_CLIENT
-            | request::CHECK_CLIENT_CONFIG
-            | request::GET_CONSUMER_LIST_BY_GROUP
-            | request::NOTE_CONSUMERS_CHANGED
-            | request::GET_CONSUMER_CONNECTION_LIST
-            | request::GET_PRODUCER_CONNECTION_LIST
-            | request::GET_ALL_PRODUCER_INFO
-            | request::GET_CONSUMER_RUNNING_INFO
-            | request::CONSUME_MESSAGE_DIRECTLY
-            | request::INVOKE_BROKER_TO_GET_CONSUMER_STATUS
-            | request::QUERY_SUBSCRIPTION_BY_CONSUMER
-            | request::QUERY_TOPICS_BY_CONSUMER
-            | request::GET_ALL_TOPIC_CONFIG
-            | request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER
-            | request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-            | request::QUERY_TOPIC_CONSUME_BY_WHO
-            | request::GET_BROKER_CONFIG
-            | request::UPDATE_BROKER_CONFIG
-            | request::GET_BROKER_RUNTIME_INFO
-            | request::VIEW_BROKER_STATS_DATA
-            | request::GET_BROKER_HA_STATUS
-            | request::GET_BROKER_EPOCH_CACHE
-            | request::CLEAN_EXPIRED_CONSUMEQUEUE
-            | request::CLEAN_UNUSED_TOPIC
-            | request::SEND_REPLY_MESSAGE
-            | request::SEND_REPLY_MESSAGE_V2
-            | request::CHECK_TRANSACTION_STATE
-            | request::COMPARE_STATE
-            | request::CHECK_ACCESS
-            | request::RAFT_STATUS => Some(Duty::Anyone),
-            _ => None,
-        }
-    }
 }
 
 fn spawn(core: &Arc<Core>, request: Request, duty: Duty, asker: Asker) {

@@ -17,6 +17,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::core::Core;
 use super::forward;
+use super::requests::Purpose;
 
 const POLL_PERIOD: Duration = Duration::from_millis(50);
 /// It outlasts an election.
@@ -32,8 +33,8 @@ pub struct Drain {
 impl Drain {
     /// Notes a request that has arrived. With aliases, a producer that has only sent heartbeats may send here next.
     pub fn note(&self, command: &RemotingCommand, connection: &Arc<Connection>, has_aliases: bool) {
-        let counts =
-            goes_by_route(command.code) || has_aliases && command.code == request::HEART_BEAT;
+        let counts = Purpose::of(command.code) == Purpose::Traffic
+            || has_aliases && command.code == request::HEART_BEAT;
         if counts && connection.note_first() && !forward::is_forwarded(command) {
             self.connections.lock().insert(connection.id(), Arc::clone(connection));
         }
@@ -48,20 +49,6 @@ impl Drain {
     pub fn has_begun(&self) -> bool {
         self.has_begun.load(Ordering::Relaxed)
     }
-}
-
-/// Whether clients send such a request to one address of their route only. Heartbeats go to all of them.
-fn goes_by_route(code: i32) -> bool {
-    matches!(
-        code,
-        request::SEND_MESSAGE
-            | request::SEND_MESSAGE_V2
-            | request::SEND_BATCH_MESSAGE
-            | request::PULL_MESSAGE
-            | request::LITE_PULL_MESSAGE
-            | request::POP_MESSAGE
-            | request::POP_LITE_MESSAGE
-    )
 }
 
 /// The connections that keep this member from stopping. A front end finds the leader by itself.

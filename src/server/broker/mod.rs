@@ -61,6 +61,7 @@ mod operate;
 mod own_member;
 mod produce;
 mod repair_wait;
+mod requests;
 mod rights;
 mod secured;
 // This module handles signals, which a simulation does not have.

@@ -1,0 +1,143 @@
+//! The table of request codes: which member carries a request out, and what it is for.
+
+use raftmq_protocol::code::request;
+
+/// Which member carries out a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Duty {
+    /// The member that received it.
+    Anyone,
+    /// The member that received it. A follower catches up before it refuses.
+    AnyoneCurrent,
+    /// The leader. Other members forward the request.
+    Leader,
+}
+
+/// What a request is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// It moves messages. Quotas count it. Clients send it to one address of their route, so a drain waits for them.
+    Traffic,
+    /// An operator's change, for the audit log. Clients commit offsets and create topics too, which is not recorded.
+    Change,
+    /// It asks how the members are, which operators need most while there is no leader.
+    Status,
+    Other,
+}
+
+impl Duty {
+    /// None for a request that runs on the task that reads the connection, or is unknown.
+    pub fn of(code: i32) -> Option<Duty> {
+        row(code).0
+    }
+}
+
+impl Purpose {
+    /// The purpose of the requests with this code.
+    pub fn of(code: i32) -> Purpose {
+        row(code).1
+    }
+}
+
+fn row(code: i32) -> (Option<Duty>, Purpose) {
+    match code {
+        request::SEND_MESSAGE
+        | request::SEND_MESSAGE_V2
+        | request::SEND_BATCH_MESSAGE
+        | request::PULL_MESSAGE
+        | request::LITE_PULL_MESSAGE => (None, Purpose::Traffic),
+        request::POP_MESSAGE | request::POP_LITE_MESSAGE => (Some(Duty::Leader), Purpose::Traffic),
+        request::UPDATE_AND_CREATE_TOPIC
+        | request::UPDATE_AND_CREATE_TOPIC_LIST
+        | request::DELETE_TOPIC_IN_BROKER
+        | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
+        | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
+        | request::DELETE_SUBSCRIPTIONGROUP
+        | request::INVOKE_BROKER_TO_RESET_OFFSET
+        | request::CLONE_GROUP_OFFSET
+        | request::SET_MESSAGE_REQUEST_MODE
+        | request::DELETE_EXPIRED_COMMITLOG
+        | request::RESUME_CHECK_HALF_MESSAGE
+        | request::TRANSFER_LEADER
+        | request::RAISE_FEATURE_LEVEL
+        | request::CHANGE_MEMBERS
+        | request::SET_RETIRED
+        | request::AUTH_CREATE_USER
+        | request::AUTH_UPDATE_USER
+        | request::AUTH_DELETE_USER
+        | request::AUTH_CREATE_ACL
+        | request::AUTH_UPDATE_ACL
+        | request::AUTH_DELETE_ACL => (Some(Duty::Leader), Purpose::Change),
+        request::UPDATE_BROKER_CONFIG => (Some(Duty::Anyone), Purpose::Change),
+        request::GET_BROKER_CLUSTER_INFO => (None, Purpose::Status),
+        request::RAFT_STATUS | request::GET_BROKER_RUNTIME_INFO | request::GET_BROKER_CONFIG => {
+            (Some(Duty::Anyone), Purpose::Status)
+        }
+        request::QUERY_CONSUMER_OFFSET
+        | request::CONSUMER_SEND_MSG_BACK
+        | request::END_TRANSACTION
+        | request::RECALL_MESSAGE
+        | request::STORE_COPIES
+        | request::GET_MIRROR_PROGRESS
+        | request::GET_ALL_CONSUMER_OFFSET
+        | request::SEARCH_OFFSET_BY_TIMESTAMP
+        | request::GET_MAX_OFFSET
+        | request::GET_MIN_OFFSET
+        | request::GET_EARLIEST_MSG_STORETIME
+        | request::UPDATE_AND_CREATE_STATIC_TOPIC
+        | request::GET_TOPIC_STATS_INFO
+        | request::GET_CONSUME_STATS
+        | request::GET_BROKER_CONSUME_STATS
+        | request::QUERY_CONSUME_TIME_SPAN
+        | request::LOCK_BATCH_MQ
+        | request::UNLOCK_BATCH_MQ
+        | request::QUERY_ASSIGNMENT
+        | request::PEEK_MESSAGE
+        | request::NOTIFICATION
+        | request::POLLING_INFO
+        | request::ACK_MESSAGE
+        | request::BATCH_ACK_MESSAGE
+        | request::CHANGE_MESSAGE_INVISIBLETIME
+        | request::GET_REMAINS
+        | request::GET_READ_INDEX
+        | request::AUTH_GET_USER
+        | request::AUTH_LIST_USER
+        | request::AUTH_GET_ACL
+        | request::AUTH_LIST_ACL
+        | request::GET_AUDIT_LOG
+        | request::NOTE_CHANGE => (Some(Duty::Leader), Purpose::Other),
+        request::QUERY_MESSAGE
+        | request::VIEW_MESSAGE_BY_ID
+        | request::QUERY_CONSUME_QUEUE
+        | request::GET_TOPIC_CONFIG
+        | request::GET_SUBSCRIPTIONGROUP_CONFIG
+        | request::LITE_SUBSCRIPTION_CTL => (Some(Duty::AnyoneCurrent), Purpose::Other),
+        request::UNREGISTER_CLIENT
+        | request::CHECK_CLIENT_CONFIG
+        | request::GET_CONSUMER_LIST_BY_GROUP
+        | request::NOTE_CONSUMERS_CHANGED
+        | request::GET_CONSUMER_CONNECTION_LIST
+        | request::GET_PRODUCER_CONNECTION_LIST
+        | request::GET_ALL_PRODUCER_INFO
+        | request::GET_CONSUMER_RUNNING_INFO
+        | request::CONSUME_MESSAGE_DIRECTLY
+        | request::INVOKE_BROKER_TO_GET_CONSUMER_STATUS
+        | request::QUERY_SUBSCRIPTION_BY_CONSUMER
+        | request::QUERY_TOPICS_BY_CONSUMER
+        | request::GET_ALL_TOPIC_CONFIG
+        | request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER
+        | request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG
+        | request::QUERY_TOPIC_CONSUME_BY_WHO
+        | request::VIEW_BROKER_STATS_DATA
+        | request::GET_BROKER_HA_STATUS
+        | request::GET_BROKER_EPOCH_CACHE
+        | request::CLEAN_EXPIRED_CONSUMEQUEUE
+        | request::CLEAN_UNUSED_TOPIC
+        | request::SEND_REPLY_MESSAGE
+        | request::SEND_REPLY_MESSAGE_V2
+        | request::CHECK_TRANSACTION_STATE
+        | request::COMPARE_STATE
+        | request::CHECK_ACCESS => (Some(Duty::Anyone), Purpose::Other),
+        _ => (None, Purpose::Other),
+    }
+}
