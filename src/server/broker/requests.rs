@@ -49,6 +49,7 @@ fn row(code: i32) -> (Option<Duty>, Purpose) {
         request::POP_MESSAGE | request::POP_LITE_MESSAGE => (Some(Duty::Leader), Purpose::Traffic),
         request::UPDATE_AND_CREATE_TOPIC
         | request::UPDATE_AND_CREATE_TOPIC_LIST
+        | request::UPDATE_AND_CREATE_STATIC_TOPIC
         | request::DELETE_TOPIC_IN_BROKER
         | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
         | request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
@@ -84,7 +85,6 @@ fn row(code: i32) -> (Option<Duty>, Purpose) {
         | request::GET_MAX_OFFSET
         | request::GET_MIN_OFFSET
         | request::GET_EARLIEST_MSG_STORETIME
-        | request::UPDATE_AND_CREATE_STATIC_TOPIC
         | request::GET_TOPIC_STATS_INFO
         | request::GET_CONSUME_STATS
         | request::GET_BROKER_CONSUME_STATS
@@ -139,5 +139,20 @@ fn row(code: i32) -> (Option<Duty>, Purpose) {
         | request::COMPARE_STATE
         | request::CHECK_ACCESS => (Some(Duty::Anyone), Purpose::Other),
         _ => (None, Purpose::Other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_request_that_updates_or_deletes_is_recorded() {
+        for code in (0..10_000).filter(|code| Duty::of(*code).is_some()) {
+            let name = request::name(code).unwrap_or_default();
+            if ["UPDATE_", "DELETE_", "CREATE_"].iter().any(|verb| name.contains(verb)) {
+                assert_eq!(Purpose::of(code), Purpose::Change, "{name}");
+            }
+        }
     }
 }
