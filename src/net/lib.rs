@@ -8,11 +8,13 @@
     reason = "they panic when nobody reads: see `raftmq_base::output`"
 )]
 
+pub mod access_question;
 pub mod balancers;
 pub mod keepalive;
 #[cfg(not(madsim))]
 mod proxy_header;
 pub mod remoting;
+pub mod request_limits;
 pub mod spare_port;
 #[cfg(not(madsim))]
 pub mod tls;

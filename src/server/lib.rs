@@ -1,4 +1,4 @@
-//! The servers: the broker, the name server and the front ends for other protocols, with their configuration.
+//! The broker, and what a server process needs. It re-exports the other servers and their configuration.
 //!
 //! This crate is internal to raftmq: any release may change it.
 
@@ -11,16 +11,13 @@
 #[macro_use]
 extern crate raftmq_base;
 
-mod access_question;
 pub mod broker;
-pub mod config;
 // A simulation has no process of its own, no TLS, no HTTP and no monitoring system.
 #[cfg(not(madsim))]
 pub mod daemon;
-pub mod front;
 #[cfg(not(madsim))]
 pub mod monitoring;
-pub mod namesrv;
-mod request_limits;
 pub mod store;
 pub mod survivor;
+
+pub use {raftmq_config as config, raftmq_front as front, raftmq_namesrv as namesrv};

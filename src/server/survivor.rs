@@ -8,12 +8,12 @@ use std::path::PathBuf;
 use raft_log::{
     Disk, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, SpreadDisk, Standing, Term,
 };
+use raftmq_config::BrokerSettings;
 use raftmq_engine::host::Host;
 use raftmq_engine::store_timestamp_ms;
 use raftmq_net::tls::{Members, TlsError};
 use raftmq_replication::{Listen, ReplicaOptions, StartError, forced};
 
-use crate::config::BrokerSettings;
 use crate::store::KeyFile;
 
 /// So many entries at the log's end are searched for a store timestamp. Entries that open terms have none.

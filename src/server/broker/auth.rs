@@ -9,11 +9,12 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use raftmq_config::BrokerConfig;
 use raftmq_engine::access::guard::GuardOptions;
 use raftmq_engine::access::quota::{ASKED_BY, Allowance, Quotas};
 use raftmq_engine::access::{Accounts, Asker, Caller, Denied, Guard};
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::code::request;
+use raftmq_net::request_limits::{self, OverLimit};
 use raftmq_protocol::front_end::{USER, USER_ADDRESS};
 use tokio::time::Instant;
 
@@ -21,8 +22,6 @@ use super::answer::Failure;
 use super::core::Core;
 use super::forward;
 use super::requests::Purpose;
-use crate::config::BrokerConfig;
-use crate::request_limits::{self, OverLimit};
 
 /// The field that says whether the user who sent a forwarded request may do everything.
 const IS_SUPER: &str = "raftSuperUser";

@@ -8,11 +8,11 @@ use std::net::SocketAddr;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use raftmq_config::BrokerConfig;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::config::BrokerConfig;
 use crate::daemon::stop::OWNED_FLAG;
 
 const RESTART_PAUSE: Duration = Duration::from_secs(10);

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_log::Term;
+use raftmq_config::{BrokerConfig, Extras};
 use raftmq_engine::access::Guard;
 use raftmq_engine::access::quota::Quotas;
 use raftmq_engine::state::Command;
@@ -42,7 +43,6 @@ use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
 use super::storage::Storage;
-use crate::config::{BrokerConfig, Extras};
 
 /// The addresses and the start time of a broker.
 pub struct Identity {

@@ -13,9 +13,10 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use raftmq_engine::access::{Account, Caller};
+use raftmq_net::access_question::{self, Questions};
 use raftmq_net::remoting::frame::{self, FrameLimits};
 use raftmq_net::remoting::{RemotingCommand, signature};
-use raftmq_protocol::code::{request, response};
+use raftmq_protocol::code::response;
 use raftmq_protocol::credentials::Secret;
 use raftmq_protocol::front_end::{IS_OPEN, USER, USER_ADDRESS};
 use tokio::time::{Duration, Instant, sleep, timeout};
@@ -26,7 +27,6 @@ use super::core::Core;
 use super::follower_read;
 use super::forward::lead_or_forward;
 use super::requests::Purpose;
-use crate::access_question::{self, Questions};
 
 /// For how long a confirmation counts. It outlasts an election.
 const TRUSTED_FOR: Duration = Duration::from_secs(15);
@@ -213,7 +213,7 @@ fn judge_call(
     };
     let refuse = |denied| core.note_refusal(from, checked.code, denied);
     let caller = core.guard.identify(&core.accounts(), user, signed).map_err(refuse)?;
-    crate::request_limits::check(checked)?;
+    raftmq_net::request_limits::check(checked)?;
     core.guard.check_request(&caller, checked, from).map_err(refuse)?;
     core.seen_users.note(&caller);
     Ok(Admitted::signed_by(caller, from))

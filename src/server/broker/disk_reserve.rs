@@ -6,9 +6,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use raft_log::Disk;
+use raftmq_config::BrokerConfig;
 use raftmq_engine::host::Host;
-
-use crate::config::BrokerConfig;
 
 /// The part of a disk that a member reserves for writes that must succeed on a full disk, with its bounds.
 const RESERVE_PER_DISK: u64 = 64;
@@ -55,7 +54,7 @@ mod tests {
     use raftmq_engine::host::ThisMachine;
 
     use super::*;
-    use crate::config::Configuration as _;
+    use raftmq_config::Configuration as _;
 
     #[test]
     fn the_reserve_follows_the_disk_within_bounds() {

@@ -5,13 +5,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use raftmq_front::grpc::Front;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::core::Core;
 use super::drain;
-use crate::front::grpc::Front;
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 /// A former leader that lives answers its requests itself. After this much silence they fail, and go to its successor.

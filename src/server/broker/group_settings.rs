@@ -11,13 +11,13 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use parking_lot::RwLock;
 use raft_log::Term;
+use raftmq_config::group::GroupSettings;
 use raftmq_engine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, sleep};
 
 use super::core::Core;
-use crate::config::group::GroupSettings;
 
 /// In the answer to `RAFT_STATUS`: the values in the member's file, as a JSON object.
 pub const FILE_SETTINGS: &str = "fileSettings";
@@ -170,7 +170,7 @@ async fn files_of_other_voters(core: &Core) -> Option<Vec<GroupSettings>> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::config::{BrokerSettings, Configuration as _};
+    use raftmq_config::{BrokerSettings, Configuration as _};
 
     const YEAR: &str = "tieredStoreFilePath=/a\ntieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime=8760\n\
                         cleanFileForciblyEnable=false\nfileReservedTime=100";

@@ -6,13 +6,13 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
+use raftmq_config::{BrokerConfig, BrokerSettings, CertificateFiles};
+use raftmq_front::grpc::{self, Options, Security, Server, Signatures};
 use raftmq_net::remoting::listen_if_free;
 use raftmq_net::spare_port::{self, Calls};
 use tokio::net::TcpListener;
 
 use super::error::BrokerError;
-use crate::config::{BrokerConfig, BrokerSettings, CertificateFiles};
-use crate::front::grpc::{self, Options, Security, Server, Signatures};
 
 /// RocketMQ's port for these clients.
 const PORT_DEFAULT: u16 = 8081;

@@ -4,12 +4,12 @@
 //! majority has confirmed.
 
 use futures_util::future::select_all;
+use raftmq_config::{BrokerConfig, BrokerSettings};
 use raftmq_engine::host::Host;
 use tokio::time::{Duration, sleep};
 
 use super::lead::agreement::Distrust;
 use super::lifecycle::Broker;
-use crate::config::{BrokerConfig, BrokerSettings};
 
 /// The pause before a failed restart is repeated.
 const STARTED_AGAIN_AFTER: Duration = Duration::from_secs(5);

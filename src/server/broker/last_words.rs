@@ -6,13 +6,13 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::tls::Dialer;
 use raftmq_protocol::code::request;
 use raftmq_replication::FatalHandler;
 
 use super::own_member::{address, client};
-use crate::config::BrokerConfig;
 
 /// The other members elect a leader only after the end, so it must not be late.
 const LIMIT: Duration = Duration::from_millis(300);

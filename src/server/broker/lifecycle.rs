@@ -6,13 +6,14 @@
 //! Invariant: a starting broker serves nothing before its state is complete.
 
 mod open;
-mod options;
 mod stop;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
 use raft_log::Membership;
+use raftmq_config::group::GroupSettings;
+use raftmq_config::{BrokerConfig, BrokerSettings, Extras};
 use raftmq_engine::host::{Host, ThisMachine};
 use raftmq_engine::{Group, GroupView};
 use raftmq_net::remoting::limits::{FRAME_BYTES_MAX, HEADER_ROOM_BYTES};
@@ -56,8 +57,6 @@ use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
 use super::{aliases, auth, disk_reserve, gateways, storage};
-use crate::config::group::GroupSettings;
-use crate::config::{BrokerConfig, BrokerSettings, Extras};
 
 #[cfg(not(madsim))]
 use super::grpc_port;
@@ -68,7 +67,7 @@ use super::stats::exporter::Exporter;
 #[cfg(not(madsim))]
 use super::vip_port;
 #[cfg(not(madsim))]
-use crate::front::grpc;
+use raftmq_front::grpc;
 
 /// A running member of a broker group.
 pub struct Broker {

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use raftmq_config::BrokerConfig;
 
 use super::core::Core;
-use crate::config::BrokerConfig;
 
 /// Logs each slip once. It runs beside the start, because a resolver may take long.
 pub async fn warn(core: Arc<Core>) {
@@ -52,7 +52,7 @@ async fn slips(config: &BrokerConfig) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Configuration as _;
+    use raftmq_config::Configuration as _;
 
     /// The keys that are named for a member at `own` whose peers are at `other`.
     async fn named(own: &str, other: &str) -> Vec<String> {

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, Security};
 use raftmq_net::tls::Dialer;
 use raftmq_protocol::body::RaftStatus;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
-
-use crate::config::BrokerConfig;
 
 const STATUS_LIMIT: Duration = Duration::from_secs(10);
 

@@ -1,6 +1,7 @@
 //! Runs brokers as a process: starts one for each configuration, and stops them together.
 
 use raftmq_base::output;
+use raftmq_config::{BrokerConfig, BrokerSettings};
 use raftmq_engine::host::ThisMachine;
 use raftmq_net::tls::Dialer;
 
@@ -9,7 +10,6 @@ use super::error::BrokerError;
 use super::keep::keep;
 use super::last_words;
 use super::lifecycle::Broker;
-use crate::config::{BrokerConfig, BrokerSettings};
 
 /// Runs the brokers until a stop is requested.
 ///

@@ -2,10 +2,10 @@
 
 use std::io;
 
+use raftmq_config::BrokerConfig;
 use raftmq_net::tls::{Dialer, Members, Port, TlsError};
 
 use super::error::BrokerError;
-use crate::config::BrokerConfig;
 
 /// How a broker's connections are secured, by who is at the other end. What is missing is in plain text.
 pub(super) struct Secured {

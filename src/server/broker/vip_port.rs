@@ -9,10 +9,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use raft_log::Disk;
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{RemotingServer, listen_if_free};
 use raftmq_net::spare_port::Calls;
-
-use crate::config::BrokerConfig;
 
 /// The distance from the second port up to `listenPort`, as clients compute it.
 const PORTS_BELOW: u16 = 2;

@@ -25,10 +25,13 @@ const MOVED_MODULES: &[(&str, &[&str])] = &[
     ("raftmq_base", &["contained", "open_files"]),
     ("raftmq_net", &["remoting", "spare_port", "tls"]),
     ("raftmq_engine", &["access", "host", "state", "store"]),
-    ("raftmq_server", &["broker", "config", "front", "namesrv"]),
+    ("raftmq_server", &["broker"]),
     ("raftmq_server::daemon", &["spare_thread", "stop", "watchdog"]),
     ("raftmq_tools", &["admin", "bench", "console", "import", "mirror", "quickstart"]),
 ];
+
+/// The modules of `raftmq_server` in 0b3e144 that are crates now.
+const FORMER_SERVER_MODULES: [&str; 3] = ["config", "front", "namesrv"];
 
 type Filtered = Layered<EnvFilter, Registry>;
 type Lines = fmt::Layer<Filtered, format::DefaultFields, format::Format, BoxMakeWriter>;
@@ -95,10 +98,12 @@ impl Logging {
     }
 }
 
-/// Translates the targets of a filter that was written for 53e8eb0, whose code was one crate.
+/// Translates the targets of a filter that was written for an earlier release.
 fn with_present_targets(filter: &str) -> String {
     let translated = filter.split(',').map(|directive| {
-        let Some(rest) = directive.strip_prefix("raftmq::") else { return directive.to_owned() };
+        let Some(rest) = directive.strip_prefix("raftmq::") else {
+            return with_former_server_modules(directive);
+        };
         let module = rest.split([':', '=', '[']).next().unwrap_or_default();
         match MOVED_MODULES.iter().find(|(_, modules)| modules.contains(&module)) {
             Some((place, _)) => format!("{place}::{rest}"),
@@ -107,6 +112,18 @@ fn with_present_targets(filter: &str) -> String {
         }
     });
     Vec::from_iter(translated).join(",")
+}
+
+fn with_former_server_modules(directive: &str) -> String {
+    match directive.strip_prefix("raftmq_server") {
+        Some(level) if level == level_of(directive) => {
+            FORMER_SERVER_MODULES.map(|module| format!("raftmq_{module}{level},")).concat()
+                + directive
+        }
+        _ => FORMER_SERVER_MODULES.iter().fold(directive.to_owned(), |directive, module| {
+            directive.replace(&format!("raftmq_server::{module}"), &format!("raftmq_{module}"))
+        }),
+    }
 }
 
 fn level_of(directive: &str) -> &str {
@@ -127,6 +144,8 @@ mod tests {
                 "raftmq_engine::store::extent,raftmq_server::daemon::stop=off",
             ),
             ("raftmq::metrics::http=debug", "raftmq_server::monitoring=debug"),
+            ("raftmq::front,raftmq_server::namesrv::kv=off", "raftmq_front,raftmq_namesrv::kv=off"),
+            ("raftmq_server", "raftmq_config,raftmq_front,raftmq_namesrv,raftmq_server"),
             ("raftmq=warn,raftmq_net=debug", "raftmq=warn,raftmq_net=debug"),
         ] {
             assert_eq!(with_present_targets(given), expected);

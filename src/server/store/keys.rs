@@ -9,10 +9,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::{Disk, DiskFile as _, FormerKeysFile, LogError};
 use raftmq_base::text_file;
+use raftmq_config::BrokerSettings;
 use raftmq_encryption::{Cipher, KeyError, Keys, Seal};
 use raftmq_replication::machine::FormerKeys;
-
-use crate::config::BrokerSettings;
 
 /// A file with a thousand keys is shorter.
 const FILE_BYTES_MAX: u64 = 1 << 20;

@@ -3,31 +3,13 @@
 mod keys;
 pub mod restore;
 
-use raft_log::{LogError, LogOptions, Position, SpreadDisk};
+use raft_log::Position;
 use raftmq_archive::StateFacts;
 use raftmq_encryption::Keys;
-use raftmq_engine::host::Host;
 use raftmq_engine::state::State;
 use raftmq_engine::store::decrypting::decrypt_snapshot;
 
 pub use self::keys::{KeyFile, KeyFileError};
-use crate::config::BrokerSettings;
-
-impl BrokerSettings {
-    /// The settings of this member's log.
-    pub fn log_options(&self, host: &impl Host) -> LogOptions {
-        self.config.log_options(host.boot())
-    }
-
-    /// The disk on which the log finds the segments of all its directories.
-    ///
-    /// # Errors
-    /// When a directory is missing, or another member's.
-    pub fn log_disk<H: Host>(&self, host: &H) -> Result<SpreadDisk<H::Disk>, LogError> {
-        let gauge = Box::new(host.disk_gauge());
-        SpreadDisk::attach(host.disk(), &self.directories(), &self.log_options(host), gauge)
-    }
-}
 
 /// What the archive notes of the state in a snapshot.
 ///

@@ -17,6 +17,7 @@ use raft_log::{
     Membership, StoredEntry,
 };
 use raftmq_archive::{ArchiveError, Mark, Moment};
+use raftmq_config::BrokerSettings;
 use raftmq_encryption::{Envelope, KeyError, Keys, Seal};
 use raftmq_engine::host::Host;
 use raftmq_engine::state::{Command, CommandBatch, Kind, LEVEL, MarkRestored, payload};
@@ -25,7 +26,6 @@ use raftmq_replication::{Listen, StartError, forced};
 
 pub use self::plan::{Plan, Target, time_text};
 use super::{KeyFile, KeyFileError};
-use crate::config::BrokerSettings;
 
 /// In the store's root, while a restore writes.
 const MARKER: &str = "unfinished-restore";

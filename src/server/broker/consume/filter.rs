@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftmq_config::BrokerConfig;
 use raftmq_engine::Wanted;
 use raftmq_protocol::body::CheckClientBody;
 use raftmq_protocol::code::response;
@@ -15,7 +16,6 @@ use raftmq_protocol::record::RecordView;
 use raftmq_protocol::tags;
 
 use crate::broker::answer::{Failure, Outcome, success};
-use crate::config::BrokerConfig;
 
 /// The most tags in a subscription. A pull may bring its own, which are then read each time.
 const TAGS_MAX: usize = 4_096;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use raftmq_config::BrokerConfig;
 use raftmq_engine::host::Host;
 use raftmq_replication::machine::Refusal;
 use tokio::sync::Semaphore;
@@ -16,7 +17,6 @@ use self::pop::Popping;
 use self::pop::lite::subscriptions::LiteSubscriptions;
 use self::pop::waiting::WaitingPops;
 use self::reset_notices::ResetNotices;
-use crate::config::BrokerConfig;
 
 pub mod assignment;
 pub mod backlog;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use raftmq_engine::access::{Asker, Denied, Reading};
 use raftmq_engine::{FetchLimits, FetchStatus};
+use raftmq_front::grpc::plain_body;
 use raftmq_gateway::{Batch, Host, Refusal, Right, Stored, User};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::gateway::Gateway;
@@ -18,7 +19,6 @@ use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 use crate::broker::produce::admission::Origin;
 use crate::broker::produce::send::check_body;
-use crate::front::grpc::message::plain_body;
 
 /// One read returns about so many bytes, but at least one message.
 const READ_BYTES: usize = 256 << 10;

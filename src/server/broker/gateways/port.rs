@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::task::{Poll, ready};
 
 use bytes::Bytes;
+use raftmq_config::{BrokerSettings, Extras};
 use raftmq_net::remoting::{AddressLimit, listen_if_free};
 use raftmq_net::spare_port;
 use raftmq_net::tls::{Port, Stream};
@@ -25,7 +26,6 @@ use super::link::{Link, PIECE_BYTES};
 use super::relay::Relay;
 use crate::broker::core::Core;
 use crate::broker::error::BrokerError;
-use crate::config::{BrokerSettings, Extras};
 
 /// The longest time from the beginning of a connection to its first bytes behind the handshakes.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);

@@ -2,6 +2,7 @@
 //!
 //! The leader answers when the goal is committed. Whoever leads then finishes the change, without the operator.
 
+use raftmq_config::{PeerAddress, Setting as _};
 use raftmq_engine::state::level;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_replication::{ChangeError, MemberChange, MemberName};
@@ -10,7 +11,6 @@ use super::feature_level;
 use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::audit;
 use crate::broker::core::Core;
-use crate::config::{PeerAddress, Setting as _};
 
 /// Begins the change. The field `add` has the form of `dLegerPeers`, and `remove` has names with semicolons.
 pub async fn change_on_request(core: &Core, command: &RemotingCommand) -> Outcome {

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use raft_log::History;
+use raftmq_config::BrokerConfig;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::topic_changes::TopicChanges;
-use crate::config::BrokerConfig;
 
 /// How long [`Registrar::register_now`] waits for slow name servers.
 const PROMPT: Duration = Duration::from_secs(1);
@@ -170,7 +170,7 @@ impl Registrar {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::config::Configuration as _;
+    use raftmq_config::Configuration as _;
 
     fn with_two_name_servers() -> Registrar {
         Registrar::new(&BrokerConfig::from_text("namesrvAddr=a:9876;b:9876").unwrap())

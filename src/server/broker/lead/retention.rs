@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use raft_log::{Disk, LogReader, Position};
 use raftmq_base::log_throttle::LogThrottle;
+use raftmq_config::BrokerConfig;
 use raftmq_engine::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 use raftmq_replication::GroupDisks;
 use tokio::sync::watch;
@@ -30,7 +31,6 @@ use tokio::time::{Duration, Instant, sleep};
 
 use self::removal::Removal;
 use crate::broker::core::Core;
-use crate::config::BrokerConfig;
 
 /// The most segments that one entry removes. The next entry follows soon.
 const SEGMENTS_AT_ONCE: usize = 10;

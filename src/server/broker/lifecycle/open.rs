@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use raft_log::{Disk, Log, LogError, Position, SpreadDisk};
+use raftmq_config::{BrokerConfig, BrokerSettings};
 use raftmq_engine as engine;
 use raftmq_engine::host::Host;
 use raftmq_engine::{DedupLimits, Group, GroupOptions, StorageOptions};
@@ -17,7 +18,6 @@ use crate::broker::error::BrokerError;
 use crate::broker::lead::agreement::Distrust;
 use crate::broker::lead::duties::Effects;
 use crate::broker::storage::{Storage, check_key};
-use crate::config::{BrokerConfig, BrokerSettings};
 use crate::store::{KeyFile, KeyFileError, restore};
 
 /// If the disk is at least this full, a failed start is repeated with the space of the log's reserve.

@@ -2,6 +2,7 @@
 
 use raftmq_base::metrics::history::{Flow, SAMPLE_PERIOD_MS};
 use raftmq_base::open_files::OpenFiles;
+use raftmq_config::BrokerConfig;
 use raftmq_engine::state::LEVEL;
 use raftmq_net::remoting::header::TransferLeaderHeader;
 use raftmq_net::tls;
@@ -21,7 +22,6 @@ use crate::broker::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
 use crate::broker::produce::delayed::queue_of_level;
 use crate::broker::stats::counters::{Mornings, shown_rates};
 use crate::broker::stats::store;
-use crate::config::BrokerConfig;
 
 /// The version of the broker that tools show: the RocketMQ release whose protocol it speaks.
 const VERSION_DESCRIPTION: &str = "V5_3_3";
@@ -38,7 +38,7 @@ pub fn config(core: &Core) -> Outcome {
             *value = now;
         }
     }
-    let mut text = crate::config::effective(&values, false);
+    let mut text = raftmq_config::effective(&values, false);
     for (key, value) in facts(core) {
         text.push_str(&format!("{key}={value}\n"));
     }

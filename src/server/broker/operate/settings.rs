@@ -4,6 +4,8 @@
 
 use std::net::SocketAddr;
 
+use raftmq_config::group::GroupSettings;
+use raftmq_config::{BrokerSettings, Configuration as _, Properties};
 use raftmq_engine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;
 use tokio::time::Instant;
@@ -13,8 +15,6 @@ use crate::broker::audit;
 use crate::broker::core::Core;
 use crate::broker::forward::lead_or_forward;
 use crate::broker::group_settings::effective;
-use crate::config::group::GroupSettings;
-use crate::config::{BrokerSettings, Configuration as _, Properties};
 
 /// The largest body of a change, in bytes.
 const CHANGE_BYTES_MAX: usize = 64 << 10;
@@ -102,7 +102,7 @@ fn changed(
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::config::group::HAS_ARCHIVE;
+    use raftmq_config::group::HAS_ARCHIVE;
 
     fn file(lines: &str) -> GroupSettings {
         GroupSettings::of(&BrokerSettings::from_text(lines).unwrap())

@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use raftmq_base::metrics::text;
+use raftmq_config::{BrokerConfig, MetricsExporterType};
 use raftmq_net::spare_port;
 use raftmq_replication::{ReplicaStatus, Role};
 use tokio::net::TcpListener;
@@ -18,7 +19,6 @@ use tokio::task::JoinHandle;
 use super::metrics;
 use crate::broker::core::Core;
 use crate::broker::error::BrokerError;
-use crate::config::{BrokerConfig, MetricsExporterType};
 use crate::monitoring::{self, Answer, Site};
 
 const UNAVAILABLE: &str = "503 Service Unavailable";

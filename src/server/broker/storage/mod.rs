@@ -15,6 +15,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::{Disk, LogReader, Position, SnapshotStore, StoredEntry};
 use raftmq_archive::{Archive, BlockCache};
+use raftmq_config::BrokerSettings;
 use raftmq_encryption::Keys;
 use raftmq_engine::StorageOptions;
 use raftmq_engine::store::tiered::ArchivedLog;
@@ -24,7 +25,6 @@ use tokio::time::Instant;
 pub use self::encryption::check_key;
 pub use self::members::doubt_of_members;
 use super::core::Core;
-use crate::config::BrokerSettings;
 use crate::store::KeyFile;
 
 /// The parts that a broker's tasks share.

@@ -4,6 +4,7 @@
 //! that would cost all archived messages too. No delayed message, timer or half message waits in the archive.
 
 use raft_log::{Disk, LogReader, Position};
+use raftmq_config::TieredStorageLevel;
 use raftmq_engine::state::level;
 use raftmq_engine::{DiskUse, RetentionSettings, retain_position};
 
@@ -11,7 +12,6 @@ use super::removal::Removal;
 use super::{Fullest, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, reserved_ms};
 use crate::broker::core::Core;
 use crate::broker::storage::doubt_of_members;
-use crate::config::TieredStorageLevel;
 
 /// Whether this member, as leader, keeps messages in the archive.
 pub(super) fn is_on(core: &Core) -> bool {

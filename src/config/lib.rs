@@ -1,0 +1,227 @@
+//! Reads RocketMQ's properties files into typed settings.
+//!
+//! Every key is one row of a table (`broker.rs`, `settings.rs`, `namesrv.rs`). The row defines the typed field, the
+//! range check and the entry in the reference under `conf/`, and makes the key known, so that unknown keys get a
+//! warning. Files of RocketMQ users work unchanged: keys that have no effect here are logged and skipped. Only a key
+//! that would be unsafe to skip is refused.
+//!
+//! Invariant: a configuration that was read satisfies every rule between its keys.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+#[macro_use]
+extern crate raftmq_base;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use raftmq_base::text_file;
+
+mod access;
+mod alone;
+mod broker;
+mod broker_rules;
+mod budget;
+mod delay_levels;
+mod environment;
+mod error;
+mod finding;
+pub mod group;
+mod ignored;
+mod namesrv;
+mod options;
+mod properties;
+mod proxy;
+mod reference;
+mod remark;
+mod setting;
+mod settings;
+mod storage;
+mod table;
+mod tls;
+mod tolerated;
+
+pub use broker::{BrokerConfig, IMPORTANT_KEYS, MEMBER_KEYS, ROLE_FACTS};
+pub use budget::MemoryShares;
+pub use delay_levels::DelayLevels;
+pub use environment::Environment;
+pub use error::{ConfigError, Problem};
+pub use finding::Finding;
+pub use namesrv::{LOCKED_KEYS, NamesrvConfig, RESTART_KEYS};
+pub use properties::{Properties, PropertiesError, replace_line};
+pub use proxy::ProxyConfig;
+pub use reference::{effective, reference};
+pub use remark::Remark;
+pub use setting::{
+    FlushDiskType, Hours, MemberIds, MetricsExporterType, PeerAddress, Setting, split_host_port,
+};
+pub use settings::{AddedConfig, BrokerSettings, Extras};
+pub use storage::{Paths, TieredStorageLevel};
+pub use table::{Allowed, KeySpec};
+
+pub use raftmq_net::tls_settings::{
+    CertificateFiles, ClientAuth, DialSettings, KeyPassword, KeyPasswords, MemberTls, TlsMode,
+    TlsProtocols, TlsRules, TlsSettings,
+};
+
+/// A configuration read from properties.
+pub trait Configuration: Sized {
+    /// All keys of the configuration.
+    fn keys() -> &'static [KeySpec] {
+        &[]
+    }
+
+    /// Reads `properties` and checks the rules between keys.
+    fn from_properties(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(Self, Vec<Finding>), Problem>;
+
+    /// As [`Configuration::from_properties`], with all remarks about the configuration.
+    fn with_remarks(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(Self, Vec<Remark>), Problem> {
+        let (config, findings) = Self::from_properties(properties, environment)?;
+        Ok((config, findings.into_iter().map(Remark::from).collect()))
+    }
+
+    /// Reads `text` and uses no values of this machine. This is for tests and programs that embed the broker.
+    fn from_text(text: &str) -> Result<Self, ConfigError> {
+        read("text", text, &[], &Environment::fixed())
+    }
+
+    /// Reads the file at `path`. `overrides` from the command line take precedence.
+    fn load(path: &Path, overrides: &[(&str, &str)]) -> Result<Self, ConfigError> {
+        let origin = path.display().to_string();
+        let text = text_file::read(path)
+            .map_err(|error| ConfigError { origin: origin.clone(), problem: error.into() })?;
+        read(&origin, &text, overrides, &Environment::of_process())
+    }
+
+    /// The configuration without a file: defaults and `overrides`.
+    fn without_file(overrides: &[(&str, &str)]) -> Result<Self, ConfigError> {
+        read("command line", "", overrides, &Environment::of_process())
+    }
+}
+
+impl Configuration for BrokerConfig {
+    fn keys() -> &'static [KeySpec] {
+        Self::KEYS
+    }
+
+    fn from_properties(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(Self, Vec<Finding>), Problem> {
+        BrokerConfig::from_properties(properties, environment)
+    }
+
+    fn with_remarks(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(Self, Vec<Remark>), Problem> {
+        BrokerConfig::read_among(Self::KEYS, properties, environment)
+    }
+}
+
+impl Configuration for NamesrvConfig {
+    fn keys() -> &'static [KeySpec] {
+        Self::KEYS
+    }
+
+    fn from_properties(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(Self, Vec<Finding>), Problem> {
+        NamesrvConfig::from_properties(properties, environment)
+    }
+}
+
+fn read<C: Configuration>(
+    origin: &str,
+    text: &str,
+    overrides: &[(&str, &str)],
+    environment: &Environment,
+) -> Result<C, ConfigError> {
+    let in_origin = |problem| ConfigError { origin: origin.to_owned(), problem };
+    let (config, remarks) = interpret(text, overrides, environment).map_err(in_origin)?;
+    for remark in &remarks {
+        remark.log(origin);
+    }
+    Ok(config)
+}
+
+fn interpret<C: Configuration>(
+    text: &str,
+    overrides: &[(&str, &str)],
+    environment: &Environment,
+) -> Result<(C, Vec<Remark>), Problem> {
+    let mut properties = Properties::parse(text).map_err(Problem::Syntax)?;
+    for (key, value) in overrides {
+        properties.set(key, value);
+    }
+    let mut remarks = tolerated::as_rocketmq_takes_them(&mut properties, C::keys());
+    let (config, others) = C::with_remarks(&properties, environment)?;
+    remarks.extend(others);
+    let is_secret = |key: &str| {
+        C::keys().iter().any(|spec| spec.is_secret && spec.names().any(|name| name == key))
+    };
+    let whole = properties
+        .iter()
+        .filter(|(key, value)| !error::more_than_the_value(value).is_empty() && !is_secret(key));
+    let taken = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+    remarks.extend(whole.map(taken).map(|(key, value)| Remark::TakenWhole { key, value }));
+    Ok((config, remarks))
+}
+
+/// Checks brokers that are to run in one process: no two may share a port or a directory.
+pub fn check_together(brokers: &[(String, BrokerConfig)]) -> Result<(), ConfigError> {
+    let mut ports: BTreeMap<u16, &str> = BTreeMap::new();
+    let mut directories = BTreeMap::new();
+    for (origin, config) in brokers {
+        let clash = |key, value: String, other: &str, fix: &str| ConfigError {
+            origin: origin.clone(),
+            problem: Problem::Contradiction {
+                key,
+                value,
+                reason: format!("{other} has the same value"),
+                fix: fix.to_owned(),
+            },
+        };
+        let exported = config.metrics_exporter_type == MetricsExporterType::Prom;
+        let own = [
+            ("listenPort", config.listen_port),
+            ("dLegerPeers", config.own_peer().port),
+            ("grpcServerPort", config.grpc_server_port.unwrap_or(0)),
+            (
+                "metricsPromExporterPort",
+                if exported { config.metrics_prom_exporter_port } else { 0 },
+            ),
+        ];
+        for (key, port) in own {
+            if port == 0 {
+                continue;
+            }
+            if let Some(other) = ports.insert(port, origin) {
+                let fix = "give each broker of this process its own ports";
+                return Err(clash(key, port.to_string(), other, fix));
+            }
+        }
+        let directory = &config.store_path_root_dir;
+        if let Some(other) = directories.insert(directory.clone(), origin) {
+            let fix = "give each broker of this process its own directory";
+            return Err(clash("storePathRootDir", directory.display().to_string(), other, fix));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,197 @@
+//! What a broker's file says of the log's directories, its archive and its encryption.
+
+use std::path::{Path, PathBuf};
+
+use raft_log::Directories;
+use raftmq_archive::{Archive, Bucket, Location};
+use raftmq_encryption::Cipher;
+
+use super::broker_rules::given;
+use super::{BrokerConfig, BrokerSettings, Finding, Problem, Properties, Remark, Setting};
+
+const DLEDGER_PATHS: &str = "storePathDLedgerCommitLog";
+const PATHS: &str = "storePathCommitLog";
+
+/// Directories, separated by `,`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Paths(pub Vec<PathBuf>);
+
+impl Setting for Paths {
+    fn parse(text: &str) -> Result<Self, String> {
+        let paths = text.split(',').map(str::trim).filter(|path| !path.is_empty());
+        Ok(Paths(paths.map(PathBuf::from).collect()))
+    }
+    fn render(&self) -> String {
+        Vec::from_iter(self.0.iter().map(Setting::render)).join(",")
+    }
+}
+
+impl Setting for Cipher {
+    fn parse(text: &str) -> Result<Self, String> {
+        let named = Cipher::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(text));
+        named.ok_or_else(|| "AES-256-GCM or SM4-GCM".to_owned())
+    }
+    fn render(&self) -> String {
+        self.name().to_owned()
+    }
+}
+
+/// Whether messages stay in the archive when they leave the members' disks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TieredStorageLevel {
+    /// Only if the group has such messages already. So a file that lacks the key costs no message.
+    AsSoFar,
+    /// They are deleted.
+    Disable,
+    /// They stay. RocketMQ's higher levels only say where a message is read that both tiers have.
+    NotInDisk,
+}
+
+impl Setting for TieredStorageLevel {
+    fn parse(text: &str) -> Result<Self, String> {
+        match text.to_ascii_uppercase().as_str() {
+            "" => Ok(Self::AsSoFar),
+            "DISABLE" => Ok(Self::Disable),
+            "NOT_IN_DISK" | "NOT_IN_MEM" | "FORCE" => Ok(Self::NotInDisk),
+            _ => Err("DISABLE or NOT_IN_DISK".to_owned()),
+        }
+    }
+    fn render(&self) -> String {
+        match self {
+            Self::AsSoFar => "",
+            Self::Disable => "DISABLE",
+            Self::NotInDisk => "NOT_IN_DISK",
+        }
+        .to_owned()
+    }
+}
+
+/// Refuses a list of directories with semicolons, which would put the log into a new directory beside the disks. An
+/// earlier release may have done so, and then that directory stays in use.
+pub(super) fn check_separators(properties: &Properties) -> Result<(), Problem> {
+    for key in [PATHS, DLEDGER_PATHS, "readOnlyCommitLogStorePaths"] {
+        let value = properties.get(key).unwrap_or_default();
+        if value.split(',').any(|path| path.contains(';') && !Path::new(path.trim()).exists()) {
+            let expected = "directories with commas between, not semicolons".to_owned();
+            return Err(Problem::Value { key: key.to_owned(), value: value.to_owned(), expected });
+        }
+    }
+    Ok(())
+}
+
+/// The directories that a file names for new segments; none if the log has only its own directory.
+pub(super) fn segment_paths(
+    config: &BrokerConfig,
+    added: &super::settings::AddedConfig,
+    properties: &Properties,
+    remarks: &mut Vec<Remark>,
+) -> Paths {
+    let dledger =
+        Paths::parse(properties.get(DLEDGER_PATHS).unwrap_or_default()).unwrap_or_default();
+    let paths = added.store_path_commit_log.clone();
+    // RocketMQ's own examples name one directory below the root, where the log is here too.
+    let is_usual = match &paths.0[..] {
+        [only] => only.starts_with(&config.store_path_root_dir),
+        several => several.is_empty(),
+    };
+    if !given(properties, DLEDGER_PATHS) {
+        return if is_usual { Paths::default() } else { paths };
+    }
+    if !is_usual {
+        let (key, reason) = (PATHS.to_owned(), "storePathDLedgerCommitLog names the directories");
+        remarks.push(Finding::NoEffect { key, reason, missed: true }.into());
+    }
+    // Otherwise an earlier release has put a log below the whole text, commas included.
+    if dledger.0.len() < 2 || dledger.0.first() != Some(&config.store_path_dledger_commit_log) {
+        return Paths::default();
+    }
+    remarks.retain(|remark| !matches!(remark, Remark::OneDirectory { .. }));
+    dledger
+}
+
+impl BrokerSettings {
+    /// The log's directory within one that the file names. RocketMQ's own files have the names of segments, and
+    /// several brokers may name one directory. So only the first directory is used as it is.
+    pub fn log_directory_in(&self, named: &Path) -> PathBuf {
+        let config = &self.config;
+        match named == config.store_path_dledger_commit_log {
+            true => named.to_owned(),
+            false => named.join(format!("dledger-{}-{}", config.dleger_group, config.member_id())),
+        }
+    }
+
+    /// The directories of the log.
+    pub fn directories(&self) -> Directories {
+        let first = self.config.store_path_dledger_commit_log.clone();
+        let own =
+            |paths: &Paths| Vec::from_iter(paths.0.iter().map(|it| self.log_directory_in(it)));
+        let mut writable = own(&self.extras.segment_paths);
+        if writable.is_empty() {
+            writable.push(first.clone());
+        }
+        Directories::new(first, writable, own(&self.extras.added.read_only_commit_log_store_paths))
+    }
+
+    /// A bucket of the configured store.
+    pub fn bucket(&self, name: &str) -> Location {
+        let added = &self.extras.added;
+        Location::Bucket(Bucket {
+            endpoint: added.object_store_endpoint.clone(),
+            region: added.object_store_region.clone(),
+            name: name.to_owned(),
+            access_key: added.object_store_access_key.clone(),
+            secret_key: added.object_store_secret_key.expose().to_owned(),
+            is_virtual_hosted: added.object_store_virtual_hosted,
+            may_ask_metadata: added.object_store_metadata_enable,
+        })
+    }
+
+    /// Where the archive is, if there is one.
+    pub fn archive_location(&self) -> Option<Location> {
+        let added = &self.extras.added;
+        if !added.object_store_bucket.is_empty() {
+            return Some(self.bucket(&added.object_store_bucket));
+        }
+        let path = &added.tiered_store_file_path;
+        (!path.as_os_str().is_empty()).then(|| Location::Directory(path.clone()))
+    }
+
+    /// This group's archive at a location.
+    pub fn archive_at(&self, location: &Location) -> Archive {
+        Archive::new(location.store(), &self.config.broker_cluster_name, &self.config.dleger_group)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Configuration as _;
+
+    #[test]
+    fn a_log_stays_where_it_was_and_further_directories_get_a_folder_of_their_own() {
+        let (usual, a, b) = ("/store/dledger-n0", "/a/dledger-g-n0", "/b/dledger-g-n0");
+        for (lines, first, writable, read_only) in [
+            ("storePathCommitLog=/store/commitlog", usual, &[usual][..], &[][..]),
+            ("storePathCommitLog=/a", usual, &[a], &[]),
+            ("storePathCommitLog=/a, /b,", usual, &[a, b], &[]),
+            ("storePathCommitLog=/a,/b\nreadOnlyCommitLogStorePaths=/a", usual, &[b], &[a]),
+            ("storePathDLedgerCommitLog=/a,/b", "/a", &["/a", b], &[]),
+            (
+                "storePathDLedgerCommitLog=/a,/b\nreadOnlyCommitLogStorePaths=/a",
+                "/a",
+                &[b],
+                &["/a"],
+            ),
+            ("storePathDLedgerCommitLog=/a\nstorePathCommitLog=/b", "/a", &["/a"], &[]),
+        ] {
+            let text = format!("brokerName=g\nstorePathRootDir=/store\n{lines}");
+            let paths = |all: &[&str]| all.iter().map(PathBuf::from).collect();
+            let expected = Directories::new(first.into(), paths(writable), paths(read_only));
+            assert_eq!(
+                BrokerSettings::from_text(&text).unwrap().directories(),
+                expected,
+                "{lines}"
+            );
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The table of keys. One row defines a setting's field, its parsing, its range check and its documentation, and
+//! makes the key known.
+//!
+//! Invariant: each key that is documented as effective has a field, and each field has exactly one row.
+
+use raftmq_protocol::credentials::Secret;
+
+use super::error::Problem;
+use super::properties::Properties;
+use super::setting::Setting;
+
+/// The values that a key takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Allowed {
+    /// Every value that its type can parse.
+    Any,
+    /// Whole numbers between these bounds, bounds included.
+    Between(i64, i64),
+}
+
+/// One row of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeySpec {
+    /// The heading under which the key stands in the reference.
+    pub section: &'static str,
+    /// The name of the key in the file.
+    pub key: &'static str,
+    /// Older spellings of the key, which are accepted too.
+    pub aliases: &'static [&'static str],
+    /// The field of the typed configuration.
+    pub field: &'static str,
+    /// The default as text. It is empty when the default follows from other settings; `meaning` then explains it.
+    pub default: &'static str,
+    /// The unit, or an empty string.
+    pub unit: &'static str,
+    /// The values that the key takes.
+    pub allowed: Allowed,
+    /// Whether the value must not be logged or printed.
+    pub is_secret: bool,
+    /// The effect of the setting.
+    pub meaning: &'static str,
+}
+
+impl KeySpec {
+    /// The key's value from `properties`, or its default.
+    pub fn read<T: Setting>(&self, properties: &Properties) -> Result<T, Problem> {
+        let given = self.names().find_map(|name| properties.get(name));
+        let text = given.filter(|text| !text.is_empty()).unwrap_or(self.default);
+        let bad = |expected: String| Problem::Value {
+            key: self.key.to_owned(),
+            value: if self.is_secret { Secret::MASK } else { text }.to_owned(),
+            expected,
+        };
+        if let (true, Allowed::Between(least, most)) = (T::NUMERIC, self.allowed) {
+            let number = text.parse::<i64>().ok();
+            if number.is_none_or(|number| number < least || number > most) {
+                let unit = if self.unit.is_empty() { "" } else { " " };
+                return Err(bad(format!(
+                    "a whole number from {least} to {most}{unit}{}",
+                    self.unit
+                )));
+            }
+        }
+        T::parse(text).map_err(bad)
+    }
+
+    /// The key and its older spellings, the preferred one first.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        std::iter::once(self.key).chain(self.aliases.iter().copied())
+    }
+}
+
+/// Declares a typed configuration and its table in one place. A row reads
+/// `field: Type = "key" | "alias", "default", "unit", allowed, "meaning";`.
+macro_rules! settings {
+    (
+        $(#[$attribute:meta])* $name:ident;
+        $($section:literal => {
+            $($field:ident: $kind:ty = $key:literal $(| $alias:literal)*, $default:literal,
+                $unit:literal, $allowed:expr, $meaning:literal;)*
+        })*
+    ) => {
+        $(#[$attribute])*
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub struct $name {
+            $($(#[doc = $meaning] pub $field: $kind,)*)*
+        }
+
+        impl $name {
+            /// Every key, in the order of the reference.
+            pub const KEYS: &'static [$crate::KeySpec] = &[
+                $($($crate::KeySpec {
+                    section: $section,
+                    key: $key,
+                    aliases: &[$($alias),*],
+                    field: stringify!($field),
+                    default: $default,
+                    unit: $unit,
+                    allowed: $allowed,
+                    is_secret: <$kind as $crate::Setting>::SECRET,
+                    meaning: $meaning,
+                },)*)*
+            ];
+
+            /// Reads every field, without checking the rules between keys.
+            fn read(
+                properties: &$crate::Properties,
+            ) -> Result<$name, $crate::Problem> {
+                let mut rows = Self::KEYS.iter();
+                $($(let $field: $kind = rows
+                    .next()
+                    .expect("the table has one row for each field")
+                    .read(properties)?;)*)*
+                Ok($name { $($($field,)*)* })
+            }
+
+            /// Every key with the value in effect, in the order of the reference.
+            pub fn effective(&self) -> Vec<(&'static $crate::KeySpec, String)> {
+                let values = [$($($crate::Setting::render(&self.$field),)*)*];
+                Self::KEYS.iter().zip(values).collect()
+            }
+        }
+    };
+}
+pub(super) use settings;

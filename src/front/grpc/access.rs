@@ -1,0 +1,298 @@
+//! Checks who calls, and whether they may.
+//!
+//! This front end has no accounts. A broker checks the signature of a call, and the rights that the same request by
+//! remoting needs.
+//!
+//! Invariant: a call is let in only after a broker said so, at most [`FRESH`] ago. Clients sign the time of their call,
+//! to the second, so one answer serves many calls.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use raftmq_client::{Answer, Ask, ClientError};
+use raftmq_engine::access::quota::ASKED_BY;
+use raftmq_net::access_question;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::front_end::{IS_OPEN, USER, USER_ADDRESS};
+use raftmq_protocol::json_limits::TEXT_BYTES_MAX;
+use tokio::time::Instant;
+
+use super::call::Call;
+use super::wire::{Code, Status};
+use super::{Front, Signatures};
+
+/// For how long a broker's consent counts.
+const FRESH: Duration = Duration::from_secs(5);
+/// The most consents that are remembered.
+const CONSENTS_MAX: usize = 100_000;
+/// How the header begins with which clients sign.
+const SCHEME: &str = "MQv2-HMAC-SHA1";
+
+/// What a client signed a call with.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub struct Signed {
+    user: String,
+    text: String,
+    signature: String,
+}
+
+/// What a call is about, in the terms of remoting.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum About {
+    /// Only who calls.
+    User,
+    Group(String),
+    Send(String),
+    Consume {
+        group: String,
+        topic: String,
+    },
+    Route(String),
+}
+
+/// What a broker has consented to. Rules may hold for some addresses only.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Consent {
+    signed: Signed,
+    from: IpAddr,
+    about: About,
+}
+
+/// The client for whom a front end asks a broker.
+#[derive(Debug, Clone)]
+pub struct OnBehalf {
+    /// Whose limits the request counts for: a user, or an address where nobody has to sign.
+    client: String,
+    /// The address of that user, if the broker is to check its rights to the messages that the request leads to.
+    user_address: Option<IpAddr>,
+}
+
+impl OnBehalf {
+    /// Names the client in a request.
+    pub fn named_in(&self, ask: Ask) -> Ask {
+        let ask = ask.with(ASKED_BY, &self.client);
+        match self.user_address {
+            Some(address) => ask.with(USER, &self.client).with(USER_ADDRESS, address),
+            None => ask,
+        }
+    }
+}
+
+/// The calls to which a broker consented a moment ago.
+#[derive(Default)]
+pub struct Consents(Mutex<HashMap<Consent, Instant>>);
+
+impl Signed {
+    /// Reads the header `authorization`. `text` is what was signed, the header `x-mq-date-time`.
+    pub fn read(authorization: &str, text: &str) -> Signed {
+        let fields = authorization.trim().strip_prefix(SCHEME).unwrap_or_default();
+        let mut signed = Signed { text: text.to_owned(), ..Signed::default() };
+        for (name, value) in fields.split(',').filter_map(|field| field.trim().split_once('=')) {
+            match name {
+                // Some clients add a region behind the user.
+                "Credential" => {
+                    let user = value.split('/').next().unwrap_or_default();
+                    user.clone_into(&mut signed.user);
+                }
+                "Signature" => value.clone_into(&mut signed.signature),
+                _ => {}
+            }
+        }
+        signed
+    }
+}
+
+impl About {
+    /// The remoting request that needs the same rights.
+    fn to_remoting(&self) -> RemotingCommand {
+        match self {
+            About::User => RemotingCommand::request(request::UNREGISTER_CLIENT),
+            About::Group(group) => RemotingCommand::request(request::UNREGISTER_CLIENT)
+                .with_ext("consumerGroup", group.as_str()),
+            About::Send(topic) => {
+                RemotingCommand::request(request::SEND_MESSAGE_V2).with_ext("b", topic.as_str())
+            }
+            About::Consume { group, topic } => RemotingCommand::request(request::POP_MESSAGE)
+                .with_ext("consumerGroup", group.as_str())
+                .with_ext("topic", topic.as_str()),
+            About::Route(topic) => RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC)
+                .with_ext("topic", topic.as_str()),
+        }
+    }
+}
+
+impl Consents {
+    fn has(&self, key: &Consent) -> bool {
+        self.0.lock().get(key).is_some_and(|at| at.elapsed() < FRESH)
+    }
+
+    fn add(&self, key: Consent) {
+        let mut consents = self.0.lock();
+        if consents.len() >= CONSENTS_MAX {
+            consents.retain(|_, at| at.elapsed() < FRESH);
+            if consents.len() >= CONSENTS_MAX {
+                consents.clear();
+            }
+        }
+        consents.insert(key, Instant::now());
+    }
+}
+
+impl Front {
+    /// Lets a client in, before its request is read.
+    pub(super) async fn identify(&self, call: &Call) -> Result<(), Status> {
+        let (id, Signed { user, text, signature }) = (&call.client_id, &call.signed);
+        // These are kept for each client, or for each consent.
+        if [id, user, text, signature].iter().any(|text| text.len() > TEXT_BYTES_MAX) {
+            let text = format!(
+                "a client's id, and each part of a signature, has {TEXT_BYTES_MAX} bytes at most"
+            );
+            return Err(Status::new(Code::BadRequest, text));
+        }
+        self.admit(call, || About::User).await?;
+        if self.signatures.are_required && !id.is_empty() && !self.clients.claim(id, user) {
+            return Err(Status::new(
+                Code::Forbidden,
+                format!("a client of another user has the id {id}"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Lets a client be a member of a group.
+    pub(super) async fn may_join(&self, call: &Call, group: &str) -> Result<(), Status> {
+        self.admit(call, || About::Group(group.to_owned())).await
+    }
+
+    /// Lets a client send to a topic.
+    pub(super) async fn may_send(&self, call: &Call, topic: &str) -> Result<(), Status> {
+        self.admit(call, || About::Send(topic.to_owned())).await
+    }
+
+    /// Lets a client consume a topic as a member of a group.
+    pub(super) async fn may_consume(
+        &self,
+        call: &Call,
+        group: &str,
+        topic: &str,
+    ) -> Result<(), Status> {
+        let about = || About::Consume { group: group.to_owned(), topic: topic.to_owned() };
+        self.admit(call, about).await
+    }
+
+    /// Lets a client know where a topic's queues are.
+    pub(super) async fn may_find(&self, call: &Call, topic: &str) -> Result<(), Status> {
+        self.admit(call, || About::Route(topic.to_owned())).await
+    }
+
+    /// For whom this front end asks brokers during a call.
+    pub(super) fn client_of(&self, call: &Call) -> OnBehalf {
+        let Signatures { are_required, own, .. } = &self.signatures;
+        let (user, address) = (&call.signed.user, call.peer.ip());
+        // Brokers have no account for the cluster's own user.
+        let is_own = own.as_ref().is_some_and(|own| own.access_key == *user);
+        OnBehalf {
+            client: if *are_required { user.clone() } else { address.to_string() },
+            user_address: (*are_required && !is_own).then_some(address),
+        }
+    }
+
+    async fn admit(&self, call: &Call, about: impl Fn() -> About) -> Result<(), Status> {
+        if !self.signatures.are_required {
+            return Ok(());
+        }
+        let Signed { user, text, signature } = &call.signed;
+        if user.is_empty() || signature.is_empty() {
+            let remark = "the call is not signed: give the client an access key and a secret key";
+            return Err(Status::new(Code::Unauthorized, remark));
+        }
+        let key = Consent { signed: call.signed.clone(), from: call.peer.ip(), about: about() };
+        if self.consents.has(&key) {
+            return Ok(());
+        }
+        let ask = Ask::new(request::CHECK_ACCESS)
+            .with("address", key.from)
+            .with("user", user)
+            .with("signedText", text)
+            .with("signature", signature)
+            .with_body(access_question::about(&key.about.to_remoting(), key.from).body);
+        let answer = self.ask_about_access(&ask).await?;
+        match answer.code() {
+            response::SUCCESS => {
+                self.consents.add(key);
+                Ok(())
+            }
+            response::NO_PERMISSION => {
+                let is_unknown = answer.text("isUnknown") == Some("true");
+                let code = if is_unknown { Code::Unauthorized } else { Code::Forbidden };
+                let ClientError::Refused { remark, .. } = answer.refusal() else {
+                    return Err(Status::from(answer.refusal()));
+                };
+                Err(Status::new(code, remark))
+            }
+            _ => Err(Status::from(answer.refusal())),
+        }
+    }
+
+    /// Asks this front end's own broker, or else the first one that has a say. Everybody can create users at a broker
+    /// that lets everybody in, so its answer counts only if all brokers are like that.
+    async fn ask_about_access(&self, ask: &Ask) -> Result<Answer, ClientError> {
+        if let Some(own) = &self.signatures.checked_by {
+            return self.gateway.ask_broker(own, ask).await;
+        }
+        let (mut open, mut failure) = (None, None);
+        for broker in self.gateway.brokers().await? {
+            match self.gateway.ask_broker(&broker.address, ask).await {
+                Ok(answer) if answer.text(IS_OPEN).is_some() => open = Some(answer),
+                Ok(answer) if answer.code() == response::SERVICE_NOT_AVAILABLE => {
+                    failure = Some(answer.refusal());
+                }
+                Ok(answer) => return Ok(answer),
+                Err(error) => failure = Some(error),
+            }
+        }
+        match (open, failure) {
+            (Some(answer), None) => Ok(answer),
+            (_, failure) => {
+                Err(failure.unwrap_or_else(|| ClientError::NoLeader("any broker".to_owned())))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_header_has_a_user_and_a_signature() {
+        let signed = |header| Signed::read(header, "20261221T010203Z");
+        let whole = signed(
+            "MQv2-HMAC-SHA1 Credential=ann/cn/Rocketmq, SignedHeaders=x-mq-date-time, Signature=AB12",
+        );
+        assert_eq!((&*whole.user, &*whole.signature), ("ann", "AB12"));
+        assert_eq!(whole.text, "20261221T010203Z");
+        let short = signed("MQv2-HMAC-SHA1 Credential=ann,Signature=ab12");
+        assert_eq!((&*short.user, &*short.signature), ("ann", "ab12"));
+        for bad in ["", "Basic YTpi", "MQv2-HMAC-SHA1", "MQv2-HMAC-SHA1 Credential"] {
+            assert_eq!(signed(bad).user, "", "{bad}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_consent_is_forgotten() {
+        let consents = Consents::default();
+        let key = |topic: &str| {
+            let about = About::Send(topic.to_owned());
+            Consent { signed: Signed::default(), from: [10, 0, 0, 1].into(), about }
+        };
+        consents.add(key("a"));
+        assert!(consents.has(&key("a")) && !consents.has(&key("b")));
+        assert!(!consents.has(&Consent { from: [10, 0, 0, 2].into(), ..key("a") }));
+        tokio::time::advance(FRESH).await;
+        assert!(!consents.has(&key("a")));
+    }
+}

@@ -1,0 +1,280 @@
+//! Keeps the messages of push consumers invisible for as long as their listeners work.
+//!
+//! A push consumer does not say how long it needs. So each message has a lease that is renewed here. The first lease is
+//! short, because the answer with the message may get lost with a leader, a front end or a connection.
+//!
+//! Invariants: a lease is renewed only while the connection that got the message is open. The client always uses the
+//! handle that it received; this table has the one that has replaced it.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::handle::Handle;
+use crate::grpc::Front;
+use crate::grpc::wire::{Code, Status};
+
+/// The first lease of a message that is not consumed in order.
+pub const FIRST_LEASE_MS: i64 = 3_600;
+/// Every other lease.
+pub const LEASE_MS: i64 = 60_000;
+const LEASE: Duration = Duration::from_millis(LEASE_MS.cast_unsigned());
+/// How often the messages are looked at.
+const POLL_PERIOD: Duration = Duration::from_millis(250);
+/// The time limit of one renewal or release.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// After this time a listener is taken for stuck, and another consumer gets the message.
+const RENEWED_MAX: Duration = Duration::from_secs(3 * 3_600);
+/// The most messages that are kept invisible. Others become visible after their first lease.
+const MESSAGES_MAX: usize = 1_000_000;
+/// The most renewals and releases that are under way.
+const CHANGES_MAX: usize = 8_192;
+
+/// The messages that are kept invisible.
+#[derive(Default)]
+pub struct Renewals {
+    /// By [`key`].
+    messages: Mutex<HashMap<String, Renewal>>,
+    /// The connections that have ended since the last look, each with the time in which its answers may have got lost.
+    ended: Mutex<HashMap<SocketAddr, RangeInclusive<Instant>>>,
+}
+
+/// Who has received messages.
+pub struct Holder {
+    pub client_id: String,
+    /// The client's end of its connection.
+    pub peer: SocketAddr,
+    pub group: String,
+    pub topic: String,
+    /// No other consumer may get these messages while this one may still work on them.
+    pub is_in_order: bool,
+}
+
+struct Renewal {
+    holder: Arc<Holder>,
+    began: Instant,
+    plan: Plan,
+    /// Locked while the lease is being changed. None when it has ended.
+    lease: Arc<tokio::sync::Mutex<Option<Lease>>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Plan {
+    Renew,
+    /// The client has the message, and may acknowledge it on another connection.
+    Lapse,
+    Release,
+}
+
+struct Lease {
+    handle: Handle,
+    granted: Instant,
+    length: Duration,
+}
+
+/// A lease that gets a new length; zero releases its message.
+struct Change {
+    holder: Arc<Holder>,
+    lease: OwnedMutexGuard<Option<Lease>>,
+    invisible_ms: i64,
+}
+
+/// A handle names neither group nor topic, and a client has rights to only some.
+fn key(group: &str, topic: &str, handle: &str) -> String {
+    format!("{group} {topic} {handle}")
+}
+
+impl Renewals {
+    /// The invisible time with which a push consumer's messages are popped.
+    pub fn first_lease_ms(&self, is_in_order: bool) -> i64 {
+        let is_crowded = self.messages.lock().len() >= MESSAGES_MAX / 2;
+        if is_in_order || is_crowded { LEASE_MS } else { FIRST_LEASE_MS }
+    }
+
+    /// Keeps a message invisible from now on.
+    pub fn add(&self, holder: &Arc<Holder>, handle: Handle) {
+        let (key, began) = (key(&holder.group, &holder.topic, &handle.to_string()), Instant::now());
+        let length = Duration::from_millis(handle.invisible_ms().unsigned_abs()).min(LEASE);
+        let lease = Arc::new(Some(Lease { handle, granted: began, length }).into());
+        let mut messages = self.messages.lock();
+        if messages.len() < MESSAGES_MAX {
+            messages.insert(
+                key,
+                Renewal { holder: Arc::clone(holder), began, plan: Plan::Renew, lease },
+            );
+        }
+    }
+
+    /// Ends the renewal of a message that a group has received from a topic, and returns its newest handle.
+    ///
+    /// # Errors
+    /// When the text is no handle.
+    pub async fn take(&self, group: &str, topic: &str, text: &str) -> Result<Handle, Status> {
+        let given = Handle::parse(text)?;
+        let Some(renewal) = self.messages.lock().remove(&key(group, topic, text)) else {
+            return Ok(given);
+        };
+        // Waits for a renewal that is under way, because the message has a new handle after it.
+        let lease = renewal.lease.lock().await.take();
+        Ok(lease.map_or(given, |lease| lease.handle))
+    }
+
+    /// Notes the end of a connection. The messages that it got within the last `doubt` are released.
+    #[cfg(any(not(madsim), test))]
+    pub fn connection_ended(&self, peer: SocketAddr, doubt: Duration) {
+        let now = Instant::now();
+        self.ended.lock().insert(peer, now.checked_sub(doubt).unwrap_or(now)..=now);
+    }
+
+    /// The leases that have to change now. Forgets those that are over.
+    fn due(&self, is_alive: impl Fn(&str) -> bool) -> Vec<Change> {
+        let (ended, now) = (std::mem::take(&mut *self.ended.lock()), Instant::now());
+        let (mut due, mut under_way) = (Vec::new(), 0);
+        self.messages.lock().retain(|_, Renewal { holder, began, plan, lease }| {
+            if !is_alive(&holder.client_id) || now - *began >= RENEWED_MAX {
+                *plan = Plan::Release;
+            } else if let Some(doubt) =
+                ended.get(&holder.peer).filter(|doubt| *began <= *doubt.end())
+            {
+                let may_be_lost = doubt.contains(began) && !holder.is_in_order;
+                *plan = if may_be_lost { Plan::Release } else { Plan::Lapse };
+            }
+            let Ok(lease) = Arc::clone(lease).try_lock_owned() else {
+                under_way += 1;
+                return true;
+            };
+            let Some(held) = lease.as_ref().filter(|it| now < it.granted + it.length) else {
+                return false;
+            };
+            let invisible_ms = match plan {
+                // The rest of the lease outlasts an election.
+                Plan::Renew if now >= held.granted + held.length / 4 => LEASE_MS,
+                Plan::Release => 0,
+                Plan::Renew | Plan::Lapse => return true,
+            };
+            due.push(Change { holder: Arc::clone(holder), lease, invisible_ms });
+            true
+        });
+        due.truncate(CHANGES_MAX.saturating_sub(under_way));
+        due
+    }
+}
+
+/// Renews and releases what is due, until the front end ends.
+pub async fn keep_invisible(front: Weak<Front>) {
+    loop {
+        sleep(POLL_PERIOD).await;
+        let Some(front) = front.upgrade() else { return };
+        front.change_due_leases();
+    }
+}
+
+impl Front {
+    /// Begins the renewals and releases that are due. A group without a leader does not hold up the others.
+    pub(in crate::grpc) fn change_due_leases(self: &Arc<Front>) {
+        for change in self.renewals.due(|client| self.clients.is_alive(client)) {
+            self.finish_before_stop(change.carry_out(Arc::clone(self)));
+        }
+    }
+}
+
+impl Change {
+    async fn carry_out(mut self, front: Arc<Front>) {
+        let Some(Lease { handle, .. }) = &*self.lease else { return };
+        let (Holder { group, topic, .. }, granted) = (&*self.holder, Instant::now());
+        match front
+            .set_invisible(group, topic, handle, self.invisible_ms, granted + CHANGE_TIMEOUT)
+            .await
+        {
+            Ok(handle) if self.invisible_ms > 0 => {
+                *self.lease = Some(Lease { handle, granted, length: LEASE })
+            }
+            Err(status) if status.code() != Code::InvalidReceiptHandle => {
+                tracing::debug!(
+                    group,
+                    topic,
+                    reason = status.message,
+                    "a lease was not changed yet"
+                );
+            }
+            _ => *self.lease = None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn handle(pop_time_ms: i64, invisible_ms: i64) -> Handle {
+        Handle::parse(&format!("1 {pop_time_ms} {invisible_ms} 0 0 b 0 1 2")).unwrap()
+    }
+
+    fn holder(port: u16, is_in_order: bool) -> Arc<Holder> {
+        let (client_id, group, topic) = ("client".into(), "g".into(), "T".into());
+        Arc::new(Holder {
+            client_id,
+            peer: ([127, 0, 0, 1], port).into(),
+            group,
+            topic,
+            is_in_order,
+        })
+    }
+
+    /// The port of each due message's connection, and its new invisible time.
+    fn due(renewals: &Renewals, is_alive: bool) -> Vec<(u16, i64)> {
+        let due = renewals.due(|_| is_alive);
+        let mut due = Vec::from_iter(due.iter().map(|it| (it.holder.peer.port(), it.invisible_ms)));
+        due.sort_unstable();
+        due
+    }
+
+    #[tokio::test]
+    async fn a_client_ends_a_renewal_with_the_handle_that_it_has() {
+        let renewals = Renewals::default();
+        let (first, second) = (handle(1, LEASE_MS), handle(2, LEASE_MS));
+        renewals.add(&holder(1, false), first.clone());
+        let lease = Arc::clone(&renewals.messages.lock().values().next().unwrap().lease);
+        lease.lock().await.as_mut().unwrap().handle = second.clone();
+        assert_eq!(renewals.take("other", "T", &first.to_string()).await.unwrap(), first);
+        assert_eq!(renewals.take("g", "T", &first.to_string()).await.unwrap(), second);
+        assert!(lease.lock().await.is_none(), "a renewal that was due does nothing now");
+        assert_eq!(renewals.take("g", "T", &first.to_string()).await.unwrap(), first);
+        assert!(renewals.take("g", "T", "x").await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_is_renewed_early_released_without_its_client_and_forgotten_at_its_end() {
+        let renewals = Renewals::default();
+        renewals.add(&holder(1, false), handle(1, FIRST_LEASE_MS));
+        assert_eq!(due(&renewals, true), []);
+        advance(SECOND).await;
+        assert_eq!(due(&renewals, true), [(1, LEASE_MS)]);
+        assert_eq!(due(&renewals, false), [(1, 0)]);
+        advance(3 * SECOND).await;
+        assert_eq!(due(&renewals, true), []);
+        assert!(renewals.messages.lock().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_is_back_gets_no_renewal_for_its_former_connection() {
+        let (renewals, former) = (Renewals::default(), holder(1, false));
+        renewals.add(&former, handle(1, LEASE_MS));
+        advance(10 * SECOND).await;
+        renewals.add(&former, handle(2, LEASE_MS));
+        renewals.add(&holder(1, true), handle(3, LEASE_MS));
+        renewals.add(&holder(2, false), handle(4, LEASE_MS));
+        renewals.connection_ended(former.peer, 5 * SECOND);
+        advance(30 * SECOND).await;
+        assert_eq!(due(&renewals, true), [(1, 0), (2, LEASE_MS)]);
+    }
+}

@@ -1,0 +1,199 @@
+//! The protocol of RocketMQ's 5.x clients: gRPC, service `apache.rocketmq.v2.MessagingService`.
+//!
+//! Each broker has this front end, and `raftmq proxy` is one without a broker. It is a proxy in both: it finds a
+//! topic's brokers through the name servers and calls them by remoting. So a client may be connected to any member,
+//! and an election delays its calls but does not fail them.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`wire`] | the messages, as clients encode them |
+//! | [`security`], [`server`], [`service`], [`intake`] | the port, its connections, HTTP/2, and its memory |
+//! | [`methods`], `direct` | the methods by name, and calls without HTTP/2 for the simulation |
+//! | [`limits`] | how large each request and its lists may be |
+//! | [`access`] | whether a client may do what it asks for |
+//! | [`call`], [`clients`], [`telemetry`], [`settings`] | who calls, and what is agreed with each client |
+//! | [`registration`] | tells brokers who the clients are |
+//! | [`route`], [`produce`], [`consume`] | routes, and the calls of producers and consumers |
+//! | [`message`], [`status`] | what both protocols share, translated |
+//!
+//! Invariant: whatever a client sends, it gets a status that says what is wrong, and other clients notice nothing.
+
+mod access;
+mod call;
+mod clients;
+mod consume;
+#[cfg(any(madsim, test))]
+mod direct;
+#[cfg(not(madsim))]
+mod intake;
+pub mod limits;
+mod message;
+mod methods;
+mod produce;
+mod registration;
+mod route;
+#[cfg(not(madsim))]
+mod security;
+#[cfg(not(madsim))]
+mod server;
+#[cfg(not(madsim))]
+mod service;
+mod settings;
+mod status;
+mod telemetry;
+#[allow(missing_docs, reason = "the fields are RocketMQ's")]
+pub mod wire;
+
+pub use self::message::{decompressed, plain_body};
+
+use std::sync::{Arc, Weak};
+
+#[cfg(not(madsim))]
+use raftmq_net::remoting::AddressLimit;
+use tokio::sync::watch;
+use tokio::time::{Duration, sleep};
+
+#[cfg(any(madsim, test))]
+pub use self::direct::Answers;
+#[cfg(not(madsim))]
+pub use self::security::{Security, serve, serve_with};
+#[cfg(not(madsim))]
+pub use self::server::Server;
+use raftmq_client::{ClientError, Gateway};
+pub use raftmq_config::CertificateFiles;
+use raftmq_protocol::credentials::Credentials;
+
+#[cfg(not(madsim))]
+pub use raftmq_net::tls::CertificateError;
+use raftmq_net::tls::Dialer;
+
+/// How often clients are looked for that are gone.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The settings of a front end.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The name servers, `host:port` each.
+    pub name_servers: Vec<String>,
+    /// Distinguishes this front end from others on the same machine.
+    pub instance: String,
+    /// The largest body of a message.
+    pub body_bytes_max: usize,
+    /// The most connections. Further ones wait.
+    pub connections_max: usize,
+}
+
+/// Signatures of a front end's clients, and its own. By default there are none.
+#[derive(Debug, Clone, Default)]
+pub struct Signatures {
+    /// Whether clients have to sign their calls.
+    pub are_required: bool,
+    /// The broker that checks them; any one if none is named.
+    pub checked_by: Option<String>,
+    /// What this front end signs with when it asks brokers and name servers.
+    pub own: Option<Credentials>,
+}
+
+/// What all calls share.
+pub struct Front {
+    options: Options,
+    signatures: Signatures,
+    gateway: Gateway,
+    clients: Arc<clients::Clients>,
+    producers: produce::Producers,
+    renewals: consume::Renewals,
+    #[cfg(not(madsim))]
+    intake: Arc<intake::Intake>,
+    consents: access::Consents,
+    #[cfg(not(madsim))]
+    limit_per_address: Arc<AddressLimit>,
+    #[cfg(not(madsim))]
+    balancers: parking_lot::Mutex<raftmq_net::balancers::Balancers>,
+    /// Becomes true when this front end stops.
+    stopping: watch::Sender<bool>,
+    /// Each pop and each release that is under way holds a receiver.
+    unfinished: watch::Sender<()>,
+    /// True while clients should use another front end.
+    shedding: watch::Sender<bool>,
+}
+
+impl Front {
+    /// Starts without opening a port or a connection.
+    ///
+    /// # Errors
+    /// When no name server is given.
+    pub async fn start(options: Options) -> Result<Arc<Front>, ClientError> {
+        Self::start_with(options, None, Signatures::default(), 0).await
+    }
+
+    async fn start_with(
+        options: Options,
+        tls: Option<Dialer>,
+        signatures: Signatures,
+        #[cfg_attr(madsim, expect(unused_variables, reason = "the simulation opens no port"))]
+        connections_per_address_max: usize,
+    ) -> Result<Arc<Front>, ClientError> {
+        let credentials = signatures.own.clone();
+        let gateway =
+            Gateway::start(&options.name_servers, &options.instance, credentials, tls).await?;
+        let losses = gateway.lite_losses();
+        let front = Arc::new(Front {
+            options,
+            signatures,
+            gateway,
+            clients: Arc::default(),
+            producers: produce::Producers::default(),
+            renewals: consume::Renewals::default(),
+            #[cfg(not(madsim))]
+            intake: Arc::default(),
+            consents: access::Consents::default(),
+            #[cfg(not(madsim))]
+            limit_per_address: AddressLimit::new(connections_per_address_max),
+            #[cfg(not(madsim))]
+            balancers: parking_lot::Mutex::default(),
+            stopping: watch::Sender::new(false),
+            unfinished: watch::Sender::new(()),
+            shedding: watch::Sender::new(false),
+        });
+        tokio::spawn(forget_silent_clients(Arc::downgrade(&front)));
+        tokio::spawn(registration::tell_brokers(Arc::downgrade(&front)));
+        tokio::spawn(consume::keep_invisible(Arc::downgrade(&front)));
+        tokio::spawn(consume::tell_losses(Arc::downgrade(&front), losses));
+        Ok(front)
+    }
+
+    /// The cluster, as this front end sees it.
+    #[doc(hidden)]
+    pub fn gateway(&self) -> &Gateway {
+        &self.gateway
+    }
+
+    /// Closes the connections of clients and refuses new ones, or serves them again.
+    #[doc(hidden)]
+    pub fn set_shedding(&self, sheds: bool) {
+        self.shedding.send_if_modified(|known| std::mem::replace(known, sheds) != sheds);
+    }
+
+    /// Runs work for which a stop waits a moment, because messages would stay invisible without it.
+    fn finish_before_stop(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let unfinished = self.unfinished.subscribe();
+        tokio::spawn(async move {
+            work.await;
+            drop(unfinished);
+        });
+    }
+
+    /// Waits until this front end stops.
+    async fn stopped(&self) {
+        // The wait cannot fail, because `self` holds the sender.
+        let _ = self.stopping.subscribe().wait_for(|stopping| *stopping).await;
+    }
+}
+
+async fn forget_silent_clients(front: Weak<Front>) {
+    loop {
+        sleep(SWEEP_INTERVAL).await;
+        let Some(front) = front.upgrade() else { return };
+        front.clients.remove_silent();
+    }
+}

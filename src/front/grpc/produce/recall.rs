@@ -1,0 +1,35 @@
+//! Takes back a message with a delivery time.
+//!
+//! Invariant: after a successful recall no consumer gets the message.
+
+use raftmq_client::Ask;
+use raftmq_protocol::code::request;
+use raftmq_protocol::recall_handle::RecallHandle;
+
+use crate::grpc::Front;
+use crate::grpc::call::Call;
+use crate::grpc::wire::{Code, RecallMessageRequest, RecallMessageResponse, Status};
+
+impl Front {
+    /// Takes a message back, and returns its id.
+    pub(in crate::grpc) async fn recall_message(
+        &self,
+        call: &Call,
+        request: RecallMessageRequest,
+    ) -> Result<RecallMessageResponse, Status> {
+        let topic = call.topic(request.topic.as_ref())?;
+        self.may_send(call, &topic).await?;
+        let handle = RecallHandle::decode(&request.recall_handle)
+            .map_err(|error| Status::new(Code::BadRequest, error.to_string()))?;
+        let ask = Ask::new(request::RECALL_MESSAGE)
+            .with("producerGroup", &topic)
+            .with("topic", &topic)
+            .with("recallHandle", &request.recall_handle)
+            .with("bname", &handle.broker_name);
+        let ask = self.client_of(call).named_in(ask);
+        let answer =
+            self.gateway.ask_leader(&topic, &handle.broker_name, call.deadline, &ask).await?;
+        let message_id = answer.text("msgId").unwrap_or(&handle.unique_key).to_owned();
+        Ok(RecallMessageResponse { status: Some(Status::ok()), message_id })
+    }
+}

@@ -1,0 +1,52 @@
+//! The name server: who leads each broker group, and where each topic's queues are.
+//!
+//! Brokers register with every name server, and a client asks any one of them. Name servers do not talk to each other,
+//! and store only the operators' key-value settings. `route_table` is the state, `service` handles the requests, and
+//! `server` has the socket. Only `server` uses a clock, files or connections. `controller` answers requests for a
+//! RocketMQ controller by asking the brokers. `auth` checks who sends requests, and `record` has brokers record
+//! what operators change. `histories` keeps a second group of the same name out.
+//!
+//! Invariant: for a broker name, the highest Raft term of the listed history owns id 0.
+//!
+//! This crate is internal to raftmq: any release may change it.
+
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic when nobody reads: see `raftmq_base::output`"
+)]
+
+#[macro_use]
+extern crate raftmq_base;
+
+mod aliases;
+mod auth;
+mod controller;
+mod ended;
+mod group_address;
+mod histories;
+mod kv;
+#[cfg(madsim)]
+pub mod observe;
+mod operator;
+mod queries;
+mod readiness;
+mod record;
+mod registration;
+mod route_table;
+mod server;
+mod service;
+mod silence;
+mod static_topics;
+
+pub use kv::{KvError, ORDER_TOPIC_CONFIG};
+pub use queries::UnitTopics;
+pub use registration::Registration;
+pub use route_table::{ConnectionId, Departure, Outcome, RouteTable};
+pub use server::{NameServer, NamesrvError};
+pub use service::RAFT_TERM;
+
+#[cfg(test)]
+mod route_table_tests;
+#[cfg(test)]
+mod server_tests;

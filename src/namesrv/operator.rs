@@ -1,0 +1,250 @@
+//! Requests of operators' tools to a name server: lists, key-value settings, permissions, and its
+//! configuration.
+
+use raftmq_config::{Environment, LOCKED_KEYS, NamesrvConfig, Properties, RESTART_KEYS, effective};
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::body::KvTable;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::ended::ENDED_BROKERS;
+use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::history::FENCED_BROKERS;
+use raftmq_protocol::route::{BrokerData, TopicList, TopicRouteData};
+use serde::Serialize;
+
+use super::queries::UnitTopics;
+use super::record::Change;
+use super::service::{Answer, Keep, Refusal, Result, Service, named, success};
+
+/// Body of the answer to 901.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct MemberGroupBody {
+    broker_member_group: MemberGroup,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct MemberGroup {
+    broker_addrs: std::collections::BTreeMap<i64, String>,
+    broker_name: String,
+    cluster: String,
+}
+
+impl Service {
+    /// Answers the requests that come neither from brokers nor from clients.
+    pub(super) fn answer_operator(&mut self, command: &RemotingCommand) -> Result {
+        match command.code {
+            request::GET_BROKER_CLUSTER_INFO => Ok(self.cluster_info(command)),
+            request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => {
+                let topics = self.table.topics();
+                listed(self.config.enable_all_topic_list, topics)
+            }
+            request::GET_TOPICS_BY_CLUSTER => {
+                let topics = self.table.topics_of_cluster(&named(command, "cluster")?);
+                listed(self.config.enable_topic_list, topics)
+            }
+            request::GET_SYSTEM_TOPIC_LIST_FROM_NS => {
+                listed(self.config.enable_topic_list, self.table.system_topics())
+            }
+            request::GET_UNIT_TOPIC_LIST => self.unit_topics(UnitTopics::Unit),
+            request::GET_HAS_UNIT_SUB_TOPIC_LIST => self.unit_topics(UnitTopics::UnitSubscribed),
+            request::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => {
+                self.unit_topics(UnitTopics::UnitSubscribedOnly)
+            }
+            request::GET_BROKER_MEMBER_GROUP => self.member_group(command),
+            request::PUT_KV_CONFIG => self.put_kv(command),
+            request::GET_KV_CONFIG => self.get_kv(command),
+            request::DELETE_KV_CONFIG => self.delete_kv(command),
+            request::GET_KVLIST_BY_NAMESPACE => self.kv_namespace(command),
+            request::WIPE_WRITE_PERM_OF_BROKER => {
+                let name = named(command, "brokerName")?;
+                let count = self.table.wipe_write_permission(&name);
+                let after = format!("{count} topics without write permission");
+                Ok(counted("wipeTopicCount", count).with_change(
+                    format!("Broker:{name}"),
+                    "",
+                    after,
+                ))
+            }
+            request::ADD_WRITE_PERM_OF_BROKER => {
+                let name = named(command, "brokerName")?;
+                let count = self.table.add_write_permission(&name);
+                let after = format!("{count} topics with write permission");
+                Ok(counted("addTopicCount", count).with_change(format!("Broker:{name}"), "", after))
+            }
+            request::DELETE_TOPIC_IN_NAMESRV => {
+                let topic = named(command, "topic")?;
+                let cluster = command.ext_fields.get("clusterName").filter(|name| !name.is_empty());
+                let before = self.brokers_of(&topic);
+                self.table.delete_topic(&topic, cluster);
+                let after = self.brokers_of(&topic);
+                Ok(success().with_change(format!("Route:{topic}"), before, after))
+            }
+            request::REGISTER_TOPIC_IN_NAMESRV => {
+                let topic = named(command, "topic")?;
+                let route = TopicRouteData::decode(&command.body)?;
+                self.table.register_topic(&topic, route.queue_datas);
+                Ok(success())
+            }
+            request::UPDATE_NAMESRV_CONFIG | request::UPDATE_CONTROLLER_CONFIG => {
+                self.update_config(command)
+            }
+            request::GET_NAMESRV_CONFIG | request::GET_CONTROLLER_CONFIG => {
+                Ok(with_body(effective(&self.config.effective(), false).into_bytes()))
+            }
+            code => Err(Refusal::new(
+                response::REQUEST_CODE_NOT_SUPPORTED,
+                format!(" request type {code} not supported"),
+            )),
+        }
+    }
+
+    fn cluster_info(&self, command: &RemotingCommand) -> Answer {
+        let mut info = self.table.cluster_info();
+        if command.ext_fields.get(raftmq_protocol::alias::WITHOUT).is_none() {
+            self.table.list_aliases(&mut info);
+        }
+        let mut answer = with_body(info.encode());
+        if command.ext_fields.get(ENDED_BROKERS).is_some() {
+            let listed = serde_json::json!(self.ended.list()).to_string();
+            answer.response.ext_fields.insert(ENDED_BROKERS, listed.as_str());
+        }
+        let fenced = Vec::from_iter(self.histories.fenced());
+        if !fenced.is_empty() {
+            let listed = serde_json::json!(fenced).to_string();
+            answer.response.ext_fields.insert(FENCED_BROKERS, listed.as_str());
+        }
+        answer
+    }
+
+    fn unit_topics(&self, which: UnitTopics) -> Result {
+        listed(self.config.enable_topic_list, self.table.unit_topics(which))
+    }
+
+    fn member_group(&self, command: &RemotingCommand) -> Result {
+        let broker_name = named(command, "brokerName")?;
+        let cluster = named(command, "clusterName")?;
+        let known: BrokerData = self.table.broker_data(&broker_name).unwrap_or_default();
+        let broker_member_group =
+            MemberGroup { broker_addrs: known.broker_addrs, broker_name, cluster };
+        let body = serde_json::to_vec(&MemberGroupBody { broker_member_group });
+        Ok(with_body(body.expect("integers and text are keys in JSON")))
+    }
+
+    fn put_kv(&mut self, command: &RemotingCommand) -> Result {
+        let namespace = named(command, "namespace")?;
+        let key = named(command, "key")?;
+        let value = named(command, "value")?;
+        let before = self.kv.get(&namespace, &key).unwrap_or_default().to_owned();
+        self.kv.put(&namespace, &key, &value);
+        let answer = Answer { keep: Some(Keep::Kv(self.kv.clone())), ..success() };
+        Ok(answer.with_change(format!("KV:{namespace}/{key}"), before, value))
+    }
+
+    fn get_kv(&self, command: &RemotingCommand) -> Result {
+        let namespace = named(command, "namespace")?;
+        let key = named(command, "key")?;
+        let value = self.kv.get(&namespace, &key).ok_or_else(|| {
+            let remark = format!("No config item, Namespace: {namespace} Key: {key}");
+            Refusal::new(response::QUERY_NOT_FOUND, remark)
+        })?;
+        Ok(RemotingCommand::response(response::SUCCESS).with_ext("value", value).into())
+    }
+
+    fn delete_kv(&mut self, command: &RemotingCommand) -> Result {
+        let (namespace, key) = (named(command, "namespace")?, named(command, "key")?);
+        let before = self.kv.get(&namespace, &key).unwrap_or_default().to_owned();
+        self.kv.delete(&namespace, &key);
+        let answer = Answer { keep: Some(Keep::Kv(self.kv.clone())), ..success() };
+        Ok(answer.with_change(format!("KV:{namespace}/{key}"), before, ""))
+    }
+
+    fn kv_namespace(&self, command: &RemotingCommand) -> Result {
+        let namespace = named(command, "namespace")?;
+        let table = self.kv.namespace(&namespace).ok_or_else(|| {
+            let remark = format!("No config item, Namespace: {namespace}");
+            Refusal::new(response::QUERY_NOT_FOUND, remark)
+        })?;
+        Ok(with_body(KvTable { table: table.clone() }.encode()))
+    }
+
+    /// Applies properties to the configuration in effect: all of them, or none.
+    fn update_config(&mut self, command: &RemotingCommand) -> Result {
+        let refuse = |remark: String| Refusal::new(response::SYSTEM_ERROR, remark);
+        let text = std::str::from_utf8(&command.body);
+        let text = text.map_err(|_| refuse("the body is not UTF-8".to_owned()))?;
+        let changes = Properties::parse(text).map_err(|problem| refuse(problem.to_string()))?;
+        let current: Vec<_> = self.config.effective();
+        let mut merged = Properties::default();
+        for (spec, value) in &current {
+            merged.set(spec.key, value);
+        }
+        let mut lines = Vec::new();
+        let (mut before, mut after) = (Vec::new(), Vec::new());
+        for (key, value) in changes.iter() {
+            if LOCKED_KEYS.contains(&key) {
+                let remark = "Can not update config in black list.";
+                return Err(Refusal::new(response::NO_PERMISSION, remark));
+            }
+            let Some((_, old)) = current.iter().find(|(spec, _)| spec.key == key) else {
+                return Err(refuse(format!("{key} is not a key of this name server")));
+            };
+            if RESTART_KEYS.contains(&key) && old != value {
+                return Err(refuse(format!(
+                    "{key} cannot be changed while the name server runs; change it in its file and \
+                     restart it"
+                )));
+            }
+            merged.set(key, value);
+            before.push(format!("{key}={old}"));
+            after.push(format!("{key}={value}"));
+            lines.push((key.to_owned(), value.to_owned()));
+        }
+        let checked = NamesrvConfig::from_properties(&merged, &Environment::fixed());
+        self.config = checked.map_err(|problem| refuse(problem.to_string()))?.0;
+        let answer = Answer { keep: Some(Keep::ConfigLines(lines)), ..success() };
+        Ok(answer.with_change("settings".to_owned(), before.join(" "), after.join(" ")))
+    }
+
+    /// The names of the brokers that have a topic, separated by blanks.
+    fn brokers_of(&self, topic: &str) -> String {
+        let route = self.table.route(topic).unwrap_or_default();
+        let names = route.queue_datas.iter().map(|queues| queues.broker_name.as_str());
+        names.collect::<Vec<_>>().join(" ")
+    }
+
+    /// Whether the signatures of such requests are checked before they come here.
+    pub(super) fn has_checked(&self, code: i32) -> bool {
+        self.config.authentication_enabled && !self.config.authentication_whitelist.contains(&code)
+    }
+}
+
+impl Answer {
+    /// The same, after an operator has changed something.
+    fn with_change(
+        mut self,
+        resource: String,
+        before: impl Into<String>,
+        after: impl Into<String>,
+    ) -> Answer {
+        self.changed = Change::new(resource, before.into(), after.into());
+        self
+    }
+}
+
+fn with_body(body: impl Into<bytes::Bytes>) -> Answer {
+    RemotingCommand::response(response::SUCCESS).with_body(body).into()
+}
+
+fn listed(enabled: bool, topics: TopicList) -> Result {
+    if enabled {
+        Ok(with_body(topics.encode()))
+    } else {
+        Err(Refusal::new(response::SYSTEM_ERROR, "disable"))
+    }
+}
+
+fn counted(field: &str, count: usize) -> Answer {
+    let count = i32::try_from(count).unwrap_or(i32::MAX);
+    RemotingCommand::response(response::SUCCESS).with_ext(field, count).into()
+}

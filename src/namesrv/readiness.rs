@@ -1,0 +1,90 @@
+//! Decides when a name server that has just started may say that a topic does not exist.
+//!
+//! At first the name server knows no topics, and the answer "no such topic" makes new clients fail
+//! although the topic exists. Until the brokers have had time to register, it answers `name server
+//! not ready`. Clients then keep the route that they have and ask again. The template topic for
+//! automatic creation is known as soon as one broker is, so the first use of a new topic never
+//! waits for this.
+//!
+//! Invariant: this grace period ends after one registration period at the latest.
+
+use raftmq_config::NamesrvConfig;
+
+/// Times that decide whether an unknown topic does not exist.
+#[derive(Debug)]
+pub struct Readiness {
+    started_ms: i64,
+    last_new_member_ms: Option<i64>,
+}
+
+impl Readiness {
+    /// The readiness of a name server that starts now.
+    pub fn new(now_ms: i64) -> Readiness {
+        Readiness { started_ms: now_ms, last_new_member_ms: None }
+    }
+
+    /// Records that a new broker has registered.
+    pub fn member_joined(&mut self, now_ms: i64) {
+        self.last_new_member_ms = Some(now_ms);
+    }
+
+    /// Whether the name server answers requests for routes at all.
+    pub fn serves(&self, now_ms: i64, config: &NamesrvConfig) -> bool {
+        let waited_ms = now_ms - self.started_ms;
+        !config.need_wait_for_service
+            || waited_ms >= signed(config.wait_seconds_for_service * 1_000)
+    }
+
+    /// For how much longer brokers that ran before this name server may still be absent.
+    pub fn unsure_ms(&self, now_ms: i64, config: &NamesrvConfig) -> i64 {
+        let wait_ms = signed(config.route_settle_ms.min(config.route_grace_ms));
+        (wait_ms - (now_ms - self.started_ms)).clamp(0, wait_ms)
+    }
+
+    /// Whether an unknown topic does not exist. Otherwise its broker may not have registered yet.
+    pub fn knows_all(&self, now_ms: i64, config: &NamesrvConfig) -> bool {
+        let settled = self
+            .last_new_member_ms
+            .is_some_and(|joined_ms| now_ms - joined_ms >= signed(config.route_settle_ms));
+        settled || now_ms - self.started_ms >= signed(config.route_grace_ms)
+    }
+}
+
+fn signed(ms: u64) -> i64 {
+    i64::try_from(ms).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftmq_config::Configuration;
+
+    #[test]
+    fn grace_ends_when_brokers_have_reported() {
+        let config = NamesrvConfig::from_text("").unwrap();
+        let mut readiness = Readiness::new(0);
+        assert!(readiness.serves(0, &config));
+        assert!(!readiness.knows_all(29_999, &config));
+        assert!(readiness.knows_all(30_000, &config));
+        readiness.member_joined(1_000);
+        assert!(!readiness.knows_all(2_999, &config));
+        readiness.member_joined(2_000);
+        assert!(!readiness.knows_all(3_999, &config), "another broker prolongs it");
+        assert!(readiness.knows_all(4_000, &config));
+    }
+
+    #[test]
+    fn a_name_server_is_unsure_of_groups_until_brokers_have_had_time_to_return() {
+        let config = NamesrvConfig::from_text("").unwrap();
+        let unsure_ms = |now_ms| Readiness::new(1_000).unsure_ms(now_ms, &config);
+        assert_eq!([0, 1_000, 2_500, 3_000, 9_000].map(unsure_ms), [2_000, 2_000, 500, 0, 0]);
+    }
+
+    #[test]
+    fn waiting_for_service_is_rocketmqs() {
+        let config = NamesrvConfig::from_text("needWaitForService=true").unwrap();
+        let readiness = Readiness::new(0);
+        assert!(!readiness.serves(44_999, &config));
+        assert!(readiness.serves(45_000, &config));
+    }
+}

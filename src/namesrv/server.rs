@@ -1,0 +1,285 @@
+//! A running name server: the service with its socket, clock, scan and files.
+//!
+//! Invariant: an answer that confirms a durable change is sent after the change is durable.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use raft_log::{Disk, DiskFile, Lane, RealDisk};
+use raftmq_base::text_file;
+use raftmq_config::{NamesrvConfig, replace_line};
+use raftmq_net::remoting::limits::BACKLOG_BYTES_MAX;
+use raftmq_net::remoting::{
+    ClientOptions, Connection, RemotingClient, RemotingCommand, RemotingServer, Request,
+    RequestHandler, Security, ServerOptions, ServerSecurity,
+};
+use raftmq_net::tls::{Dialer, Port, TlsError};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::{alias, liveness};
+use thiserror::Error;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, MissedTickBehavior};
+use tracing::{error, info};
+
+use super::auth::{self, Authorizer, Brokers};
+use super::controller;
+use super::kv::{KvConfig, KvError, replace_file};
+use super::record;
+use super::service::{Answer, Keep, Service};
+
+/// Why a name server does not start.
+#[derive(Debug, Error)]
+pub enum NamesrvError {
+    /// The address is in use, or does not belong to this machine.
+    #[error(
+        "cannot listen on {address}: {source}; stop the other process, or change listenPort or \
+         bindAddress"
+    )]
+    Listen {
+        /// The address.
+        address: SocketAddr,
+        /// The system's error.
+        source: std::io::Error,
+    },
+    /// TLS cannot be used as configured.
+    #[error("cannot use TLS as configured (the keys tls.*): {0}")]
+    Tls(#[from] TlsError),
+    /// The key-value settings cannot be read.
+    #[error(transparent)]
+    Kv(#[from] KvError),
+}
+
+/// A running name server. Dropping it stops it at once.
+pub struct NameServer {
+    server: RemotingServer,
+    scan: AbortHandle,
+}
+
+impl NameServer {
+    /// Starts on this machine's disk. Changes that tools make at run time are written to
+    /// `config_file`. Without one they last until the next start.
+    pub async fn start(
+        config: NamesrvConfig,
+        config_file: Option<PathBuf>,
+    ) -> Result<NameServer, NamesrvError> {
+        Self::start_on(RealDisk::new(), config, config_file).await
+    }
+
+    /// Starts on `disk`.
+    pub async fn start_on<D: Disk>(
+        disk: D,
+        config: NamesrvConfig,
+        config_file: Option<PathBuf>,
+    ) -> Result<NameServer, NamesrvError> {
+        let kv = KvConfig::load(&disk, &config.kv_config_path)?;
+        let address = SocketAddr::new(config.bind_address, config.listen_port);
+        let tls = config.tls_rules();
+        let port = Port::for_remoting(tls.clone())?;
+        let options = ServerOptions {
+            idle_close: Duration::from_secs(config.server_channel_max_idle_time_seconds),
+            connections_max: config.server_connections_max,
+            ..ServerOptions::default()
+        };
+        let clients = ServerSecurity {
+            tls: port,
+            connections_per_address_max: config.client_connections_max,
+        };
+        let period = Duration::from_millis(config.scan_not_active_broker_interval_ms);
+        let guard = auth::guard(&config);
+        let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
+        let security = Security { credentials, tls: Dialer::of_settings(tls)? };
+        let brokers = RemotingClient::secured(ClientOptions::default(), security, None);
+        let shared = Arc::new(Shared {
+            service: Mutex::new(Service::new(config, kv, 0)),
+            started: Instant::now(),
+            stock_clients: Mutex::default(),
+            disk,
+            config_file,
+            brokers: brokers.clone(),
+        });
+        let scan = tokio::spawn(scan(Arc::downgrade(&shared), period)).abort_handle();
+        let handler: Arc<dyn RequestHandler> = match guard.authenticates() {
+            true => Arc::new(Authorizer::new(guard, shared, brokers)),
+            false => shared,
+        };
+        let server =
+            RemotingServer::bind_secured(address, handler, options, BACKLOG_BYTES_MAX, clients)
+                .await;
+        let server = server.map_err(|source| {
+            scan.abort();
+            NamesrvError::Listen { address, source }
+        })?;
+        info!(address = %server.local_addr(), "name server listens");
+        Ok(NameServer { server, scan })
+    }
+
+    /// The address on which the name server listens.
+    pub fn local_addr(&self) -> SocketAddr {
+        self.server.local_addr()
+    }
+
+    /// Answers the requests that were read, and closes all connections.
+    pub async fn shutdown(self) {
+        self.server.shutdown().await;
+    }
+}
+
+impl Drop for NameServer {
+    fn drop(&mut self) {
+        self.scan.abort();
+    }
+}
+
+async fn scan<D: Disk>(shared: Weak<Shared<D>>, period: Duration) {
+    let mut ticks = tokio::time::interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let is_due =
+            tokio::time::timeout(liveness::HEARTBEAT_PERIOD / 2, ticks.tick()).await.is_ok();
+        let Some(shared) = shared.upgrade() else { return };
+        let mut service = shared.service.lock();
+        if service.is_cut_off(shared.now_ms()) {
+            // Before their next request, because after a failed one they wait for a whole period.
+            shared.stock_clients.lock().values().for_each(|client| client.close());
+        }
+        if is_due {
+            service.scan(shared.now_ms());
+        }
+    }
+}
+
+struct Shared<D> {
+    service: Mutex<Service>,
+    /// The service's time starts at zero and never jumps, because it measures how long brokers are
+    /// silent.
+    started: Instant,
+    /// The connections on which stock clients ask for routes.
+    stock_clients: Mutex<BTreeMap<u64, Arc<Connection>>>,
+    disk: D,
+    config_file: Option<PathBuf>,
+    /// For requests to a controller, questions about signatures, and the record of operators' changes. No connection is
+    /// open before the first one.
+    brokers: RemotingClient,
+}
+
+impl<D: Disk> Shared<D> {
+    /// Answers a request that needs the brokers.
+    fn handle_as_controller(&self, request: Request) {
+        let question = self.service.lock().question(&request.command);
+        let question = match question {
+            Ok(question) => question,
+            Err(refusal) => return request.responder.respond(refusal.into_response()),
+        };
+        let brokers = self.brokers.clone();
+        // Operators' requests are rare, so each may have its own task.
+        tokio::spawn(async move {
+            request.responder.respond(controller::ask(&brokers, question).await);
+        });
+    }
+
+    fn now_ms(&self) -> i64 {
+        i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX)
+    }
+
+    /// Hands the write to the disk's background thread, which keeps the order. Must be called under
+    /// the service's lock, so that an earlier version never overwrites a later one.
+    fn keep(
+        &self,
+        kv_path: PathBuf,
+        keep: Keep,
+    ) -> Option<impl Future<Output = Result<(), String>> + Send + 'static> {
+        let disk = self.disk.clone();
+        let work: Box<dyn FnOnce() -> Result<(), String> + Send> = match keep {
+            Keep::Kv(kv) => Box::new(move || kv.save(&disk, &kv_path).map_err(|e| e.to_string())),
+            Keep::ConfigLines(lines) => {
+                let path = self.config_file.clone()?;
+                Box::new(move || {
+                    rewrite(&disk, &path, &lines).map_err(|e| format!("{}: {e}", path.display()))
+                })
+            }
+        };
+        let kept = self.disk.offload(Lane::Prepare, work);
+        Some(async move { kept.await.map_err(|error| error.to_string())? })
+    }
+}
+
+/// Sets `lines` in the properties file at `path`, in UTF-8, and leaves all other lines unchanged.
+fn rewrite<D: Disk>(disk: &D, path: &Path, lines: &[(String, String)]) -> std::io::Result<()> {
+    let file = disk.open(path)?;
+    let mut text = vec![0; usize::try_from(file.len()?).unwrap_or(0)];
+    file.read_at(&mut text, 0)?;
+    let text = text_file::decode(&text)?.into_owned();
+    let changed = lines.iter().fold(text, |text, (key, value)| replace_line(&text, key, value));
+    replace_file(disk, path, changed.as_bytes())
+}
+
+impl<D: Disk> Brokers for Shared<D> {
+    fn judges(&self, command: &RemotingCommand) -> Vec<String> {
+        auth::judges(&self.service.lock().table, command)
+    }
+}
+
+impl<D: Disk> RequestHandler for Shared<D> {
+    fn handle(&self, request: Request) {
+        if let Err(limit) = raftmq_net::request_limits::check(&request.command) {
+            return request.responder.respond_error(response::INVALID_PARAMETER, limit.to_string());
+        }
+        let code = request.command.code;
+        if code == request::CONTROLLER_GET_METADATA_INFO {
+            let metadata = controller::metadata(request.connection.local_addr());
+            return request.responder.respond(metadata);
+        }
+        if controller::is_for_brokers(code) {
+            return self.handle_as_controller(request);
+        }
+        let mut service = self.service.lock();
+        let is_route = code == request::GET_ROUTEINFO_BY_TOPIC;
+        let is_cut_off = is_route && service.is_cut_off(self.now_ms());
+        // A broker would leave the routes with its connection, and registers before it asks for any route.
+        let is_first =
+            (is_route || code == request::REGISTER_BROKER) && request.connection.note_first();
+        if is_route && request.command.ext_fields.get(alias::WITHOUT).is_none() {
+            let (mut clients, connection) = (self.stock_clients.lock(), &request.connection);
+            if is_first && !connection.is_closing() {
+                clients.insert(connection.id(), Arc::clone(connection));
+            }
+            if is_cut_off && clients.contains_key(&connection.id()) {
+                return connection.close_with_reset();
+            }
+        }
+        let Answer { mut response, keep, changed } =
+            service.answer(self.now_ms(), request.connection.id(), &request.command);
+        if is_cut_off {
+            response.ext_fields.insert(liveness::IS_CUT_OFF, true);
+        }
+        if let Some(change) = changed {
+            let note = change.note(&request, service.has_checked(code));
+            let leaders = service.table.leaders().map(str::to_owned).collect();
+            tokio::spawn(record::record(self.brokers.clone(), leaders, note));
+        }
+        let kept = keep.and_then(|keep| self.keep(service.kv_path(), keep));
+        drop(service);
+        let Some(kept) = kept else { return request.responder.respond(response) };
+        // Operators' changes are rare, so each may have its own task.
+        tokio::spawn(async move {
+            let response = match kept.await {
+                Ok(()) => response,
+                Err(problem) => {
+                    error!(problem, "an operator's change could not be written to its file");
+                    let remark = format!("changed until the next start only: {problem}");
+                    RemotingCommand::error(response::SYSTEM_ERROR, remark)
+                }
+            };
+            request.responder.respond(response);
+        });
+    }
+
+    fn connection_closed(&self, connection: &Arc<Connection>) {
+        self.stock_clients.lock().remove(&connection.id());
+        self.service.lock().connection_closed(connection.id());
+    }
+}

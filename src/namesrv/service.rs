@@ -1,0 +1,400 @@
+//! The requests to a name server and their answers, without sockets, clock or files.
+//!
+//! Invariant: every request gets exactly one answer. Changes that must be stored are returned with
+//! the answer, which is sent only once they are stored.
+
+use std::path::PathBuf;
+
+use raft_log::History;
+use raftmq_config::NamesrvConfig;
+use raftmq_net::remoting::{FieldError, RemotingCommand};
+use raftmq_protocol::alias;
+use raftmq_protocol::body::{KvTable, RegisterBrokerBody};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::data_version::DataVersion;
+use raftmq_protocol::ended::LastWords;
+use raftmq_protocol::fastjson::{BodyError, JsonBody};
+use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, SET_BACK_FROM, UNSURE_MS};
+use raftmq_protocol::liveness::{IS_UNKNOWN, NAME_SERVERS, TAKES_HEARTBEATS};
+use raftmq_protocol::route::MASTER_ID;
+use tracing::{info, warn};
+
+use super::ended::Ended;
+use super::histories::{Claimed, Histories};
+use super::kv::{KvConfig, ORDER_TOPIC_CONFIG};
+use super::readiness::Readiness;
+use super::record::Change;
+use super::registration::Registration;
+use super::route_table::{ConnectionId, Departure, Outcome, RouteTable};
+use super::static_topics::ListedMappings;
+
+/// The field of a registration that carries the Raft term.
+pub const RAFT_TERM: &str = "raftTerm";
+
+/// Why a request is refused.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Refusal {
+    #[error(transparent)]
+    Field(#[from] FieldError),
+    #[error(transparent)]
+    Body(#[from] BodyError),
+    #[error("{remark}")]
+    Coded { code: i32, remark: String },
+}
+
+impl Refusal {
+    pub(super) fn new(code: i32, remark: impl Into<String>) -> Refusal {
+        Refusal::Coded { code, remark: remark.into() }
+    }
+
+    pub(super) fn into_response(self) -> RemotingCommand {
+        let code = match &self {
+            Refusal::Coded { code, .. } => *code,
+            _ => response::SYSTEM_ERROR,
+        };
+        RemotingCommand::error(code, self.to_string())
+    }
+}
+
+/// Changes that must be on disk before the answer is sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Keep {
+    /// The key-value settings.
+    Kv(KvConfig),
+    /// Changed lines of the configuration file.
+    ConfigLines(Vec<(String, String)>),
+}
+
+/// An answer, with the changes to store before it is sent.
+#[derive(Debug)]
+pub struct Answer {
+    /// The response.
+    pub response: RemotingCommand,
+    /// The changes to store first.
+    pub keep: Option<Keep>,
+    /// What an operator has changed.
+    pub changed: Option<Change>,
+}
+
+impl From<RemotingCommand> for Answer {
+    fn from(response: RemotingCommand) -> Answer {
+        Answer { response, keep: None, changed: None }
+    }
+}
+
+pub(super) type Result = std::result::Result<Answer, Refusal>;
+
+/// The whole state of a name server.
+#[derive(Debug)]
+pub struct Service {
+    pub(super) config: NamesrvConfig,
+    pub(super) table: RouteTable,
+    pub(super) histories: Histories,
+    pub(super) ended: Ended,
+    /// The time of the last request or scan.
+    now_ms: i64,
+    was_cut_off: bool,
+    pub(super) readiness: Readiness,
+    pub(super) kv: KvConfig,
+}
+
+impl Service {
+    /// A name server that starts now and knows no brokers.
+    pub fn new(config: NamesrvConfig, kv: KvConfig, now_ms: i64) -> Service {
+        let expired_timeout_ms = i64::try_from(config.broker_expired_timeout_ms);
+        let table = RouteTable::new(expired_timeout_ms.unwrap_or(i64::MAX));
+        Service {
+            config,
+            table,
+            histories: Histories::default(),
+            ended: Ended::default(),
+            now_ms,
+            was_cut_off: false,
+            readiness: Readiness::new(now_ms),
+            kv,
+        }
+    }
+
+    /// The path of the key-value settings.
+    pub fn kv_path(&self) -> PathBuf {
+        self.config.kv_config_path.clone()
+    }
+
+    /// Answers one request.
+    pub fn answer(
+        &mut self,
+        now_ms: i64,
+        connection: ConnectionId,
+        command: &RemotingCommand,
+    ) -> Answer {
+        self.now_ms = now_ms;
+        let answer = match command.code {
+            request::REGISTER_BROKER => self.register_broker(now_ms, connection, command),
+            request::UNREGISTER_BROKER => self.unregister_broker(command),
+            request::REPORT_FENCED_BROKER => self.note_fenced(now_ms, connection, command),
+            request::REPORT_ENDED_BROKER => self.note_ended(now_ms, command),
+            request::QUERY_DATA_VERSION => self.query_data_version(now_ms, command),
+            request::BROKER_HEARTBEAT => self.heartbeat(now_ms, command),
+            request::GET_ROUTEINFO_BY_TOPIC => self.route(now_ms, command),
+            _ => self.answer_operator(command),
+        };
+        answer.unwrap_or_else(|refusal| refusal.into_response().into())
+    }
+
+    /// Removes the brokers that registered on a closed connection.
+    pub fn connection_closed(&mut self, connection: ConnectionId) {
+        self.histories.connection_closed(connection);
+        let departures = self.table.connection_closed(connection);
+        log_departures("connection closed", &departures);
+        if !departures.is_empty() {
+            self.ended.note_departures(self.now_ms, &departures);
+        }
+    }
+
+    /// Whether clients should ask another name server: see [`super::silence`].
+    pub fn is_cut_off(&mut self, now_ms: i64) -> bool {
+        let is_cut_off = self.table.is_cut_off(now_ms, self.was_cut_off);
+        match (std::mem::replace(&mut self.was_cut_off, is_cut_off), is_cut_off) {
+            (false, true) => warn!("no leader is heard; clients are sent to other name servers"),
+            (true, false) => info!("a leader is heard again"),
+            _ => {}
+        }
+        is_cut_off
+    }
+
+    /// Removes brokers that were silent for too long.
+    pub fn scan(&mut self, now_ms: i64) {
+        let departures = self.table.expire(now_ms);
+        log_departures("silent for too long", &departures);
+        self.now_ms = now_ms;
+        self.ended.note_departures(now_ms, &departures);
+        self.histories.expire(now_ms, &self.table);
+    }
+
+    fn register_broker(
+        &mut self,
+        now_ms: i64,
+        connection: ConnectionId,
+        command: &RemotingCommand,
+    ) -> Result {
+        let fields = &command.ext_fields;
+        let crc32 = fields.get_i32("bodyCrc32")?.unwrap_or(0);
+        let actual = (crc32fast::hash(&command.body) & 0x7fff_ffff).cast_signed();
+        if crc32 != 0 && crc32 != actual {
+            return Err(Refusal::new(response::SYSTEM_ERROR, "crc32 not match"));
+        }
+        let mut registration = Registration {
+            cluster_name: named(command, "clusterName")?,
+            broker_name: named(command, "brokerName")?,
+            broker_addr: named(command, "brokerAddr")?,
+            broker_id: fields
+                .get_i64("brokerId")?
+                .ok_or(FieldError::Missing { field: "brokerId" })?,
+            ha_server_addr: fields.get("haServerAddr").unwrap_or_default().to_owned(),
+            raft_term: fields.get_i64(RAFT_TERM)?,
+            heartbeat_timeout_ms: fields.get_i64("heartbeatTimeoutMillis")?.filter(|ms| *ms > 0),
+            enable_acting_master: fields.get_bool("enableActingMaster")?.unwrap_or(false),
+            zone_name: fields.get("__ZONE_NAME").filter(|zone| !zone.is_empty()).map(str::to_owned),
+            connection,
+            delete_missing_topics: self.config.delete_topic_with_broker_registration,
+            ..Registration::default()
+        };
+        if raftmq_config::split_host_port(&registration.broker_addr).is_none() {
+            let remark = format!("brokerAddr `{}` is not host:port", registration.broker_addr);
+            return Err(Refusal::new(response::SYSTEM_ERROR, remark));
+        }
+        let name_servers = fields.get_i64(NAME_SERVERS)?.unwrap_or(0);
+        let (mut mappings, mut unaliased) = (ListedMappings::default(), None);
+        if !command.body.is_empty() {
+            let compressed = fields.get_bool("compressed")?.unwrap_or(false);
+            let mut listed = RegisterBrokerBody::decode_any(&command.body, compressed)?
+                .topic_config_serialize_wrapper;
+            mappings = self.table.listed_mappings(&registration.broker_name, &mut listed);
+            unaliased = super::aliases::unsuited(&listed);
+            registration = registration.with_topics(listed);
+        }
+        let name = registration.broker_name.clone();
+        let address = registration.broker_addr.clone();
+        let (id, term) = (registration.broker_id, registration.raft_term);
+        match self.histories.admit(now_ms, &mut self.table, &registration, &claimed(command)?) {
+            Ok(departures) => log_departures("its history was replaced or set back", &departures),
+            Err(listed) => {
+                warn!(broker_name = name, address, %listed, "a broker of another history is refused");
+                let remark = format!("{name} is listed with another history, {listed}");
+                let refusal = RemotingCommand::error(response::SYSTEM_ERROR, remark);
+                return Ok(refusal.with_ext(HISTORY, listed.encode().as_str()).into());
+            }
+        }
+        let exists = self.histories.group_exists(&self.table, &registration);
+        let outcome = self.table.register(now_ms, registration);
+        let mut answer = RemotingCommand::response(response::SUCCESS)
+            .with_ext(GROUP_EXISTS, exists)
+            .with_ext(UNSURE_MS, self.readiness.unsure_ms(now_ms, &self.config));
+        if name_servers > 0 {
+            self.table.expect_heartbeats(&name, &address, name_servers);
+            answer = answer.with_ext(TAKES_HEARTBEATS, true);
+        }
+        match outcome {
+            Outcome::Accepted { new_member, leader_changed } => {
+                self.ended.forget(&name, &address);
+                if id == MASTER_ID {
+                    let followers = fields.get(alias::ADDRESSES).unwrap_or_default();
+                    self.table.set_aliases(&name, followers, unaliased);
+                    self.table.set_group_address(&name, fields);
+                    self.table.set_mappings(&name, mappings);
+                }
+                if new_member {
+                    self.readiness.member_joined(now_ms);
+                }
+                if new_member || leader_changed {
+                    info!(
+                        broker_name = name,
+                        address, id, term, leader_changed, "broker registered"
+                    );
+                }
+            }
+            Outcome::Stale { known_term } => {
+                warn!(
+                    broker_name = name,
+                    address, id, term, known_term, "stale registration ignored"
+                );
+                if let Some(known_term) = known_term {
+                    let highest = self.table.highest_term(&name).unwrap_or(known_term);
+                    answer = answer.with_ext(RAFT_TERM, known_term).with_ext(HIGHEST_TERM, highest);
+                }
+            }
+        }
+        if let Some((leader, ha_server_addr)) = self.table.leader(&name)
+            && leader != address
+        {
+            answer = answer.with_ext("masterAddr", leader).with_ext("haServerAddr", ha_server_addr);
+        }
+        if self.config.return_order_topic_config_to_broker
+            && let Some(table) = self.kv.namespace(ORDER_TOPIC_CONFIG)
+        {
+            answer = answer.with_body(KvTable { table: table.clone() }.encode());
+        }
+        Ok(answer.into())
+    }
+
+    fn unregister_broker(&mut self, command: &RemotingCommand) -> Result {
+        let name = named(command, "brokerName")?;
+        let address = named(command, "brokerAddr")?;
+        let departure = self.table.unregister(&name, &address);
+        log_departures("unregistered", departure.as_slice());
+        self.ended.forget(&name, &address);
+        if departure.is_some() && self.table.broker_data(&name).is_none() {
+            self.ended.forget_group(&name);
+        }
+        Ok(success())
+    }
+
+    fn note_fenced(
+        &mut self,
+        now_ms: i64,
+        connection: ConnectionId,
+        command: &RemotingCommand,
+    ) -> Result {
+        let name = named(command, "brokerName")?;
+        let address = named(command, "brokerAddr")?;
+        self.histories.note_fenced(now_ms, &name, &address, connection);
+        Ok(success())
+    }
+
+    fn note_ended(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+        let broker = (named(command, "brokerName")?, named(command, "brokerAddr")?);
+        let fields = &command.ext_fields;
+        let words = LastWords {
+            member: fields.get_i64("raftId")?.unwrap_or(0).unsigned_abs(),
+            exit_code: fields.get_i32("exitCode")?.unwrap_or(1),
+            reason: named(command, "reason")?,
+        };
+        warn!(broker_name = broker.0, address = broker.1, words.exit_code, "a broker ends");
+        self.ended.note_last_words(now_ms, broker, words);
+        Ok(success())
+    }
+
+    fn query_data_version(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+        let name = named(command, "brokerName")?;
+        let address = named(command, "brokerAddr")?;
+        let theirs = DataVersion::decode(&command.body)?;
+        self.table.heard(now_ms, &name, &address);
+        let known = self.table.data_version(&name, &address);
+        let mut answer =
+            RemotingCommand::response(response::SUCCESS).with_ext("changed", known != Some(theirs));
+        if let Some(known) = known {
+            answer = answer.with_body(known.encode());
+        }
+        Ok(answer.into())
+    }
+
+    fn heartbeat(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+        let name = named(command, "brokerName")?;
+        let address = named(command, "brokerAddr")?;
+        Ok(match self.table.heard(now_ms, &name, &address) {
+            true => success(),
+            false => RemotingCommand::response(response::SUCCESS).with_ext(IS_UNKNOWN, true).into(),
+        })
+    }
+
+    fn route(&mut self, now_ms: i64, command: &RemotingCommand) -> Result {
+        let topic = named(command, "topic")?;
+        let not_ready = || Refusal::new(response::SYSTEM_ERROR, "name server not ready");
+        if !self.readiness.serves(now_ms, &self.config) {
+            return Err(not_ready());
+        }
+        let Some(mut route) = self.table.route(&topic) else {
+            if !self.readiness.knows_all(now_ms, &self.config) {
+                return Err(not_ready());
+            }
+            let remark = format!("No topic route info in name server for the topic: {topic}");
+            return Err(Refusal::new(response::TOPIC_NOT_EXIST, remark));
+        };
+        self.table.omit_silent(now_ms, &mut route);
+        self.table.use_group_addresses(&command.ext_fields, &mut route);
+        if self.config.order_message_enable {
+            // Go clients panic at a trailing separator.
+            let order =
+                self.kv.get(ORDER_TOPIC_CONFIG, &topic).map(|order| order.trim_matches(';'));
+            route.order_topic_conf = order.filter(|order| !order.is_empty()).map(str::to_owned);
+        }
+        // Clients of a static topic send to the group that its mapping names, so aliases are of no use.
+        if let Some(route) = self.table.static_route(&topic, &route) {
+            return Ok(RemotingCommand::response(response::SUCCESS).with_body(route).into());
+        }
+        if command.ext_fields.get(alias::WITHOUT).is_none() {
+            self.table.add_aliases(&topic, &mut route);
+        }
+        Ok(RemotingCommand::response(response::SUCCESS).with_body(route.encode()).into())
+    }
+}
+
+/// What a registration says of its sender's history.
+fn claimed(command: &RemotingCommand) -> std::result::Result<Claimed, Refusal> {
+    let unreadable = || Refusal::new(response::SYSTEM_ERROR, format!("{HISTORY} cannot be read"));
+    let history = command.ext_fields.get(HISTORY).map(History::decode);
+    Ok(Claimed {
+        history: history.map(|history| history.ok_or_else(unreadable)).transpose()?,
+        set_back_from: command.ext_fields.get_i64(SET_BACK_FROM)?,
+    })
+}
+
+/// The value of a field that must be present and not blank.
+pub(super) fn named(
+    command: &RemotingCommand,
+    field: &'static str,
+) -> std::result::Result<String, FieldError> {
+    let value = command.ext_fields.require(field)?;
+    let value = value.trim();
+    if value.is_empty() { Err(FieldError::Missing { field }) } else { Ok(value.to_owned()) }
+}
+
+pub(super) fn success() -> Answer {
+    RemotingCommand::response(response::SUCCESS).into()
+}
+
+fn log_departures(reason: &str, departures: &[Departure]) {
+    for Departure { broker_name, broker_addr, broker_id } in departures {
+        info!(broker_name, address = broker_addr, id = broker_id, reason, "broker left");
+    }
+}

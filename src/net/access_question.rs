@@ -1,0 +1,58 @@
+//! The question by which a server without current accounts has a broker judge a request.
+//!
+//! Invariant: the requests that wait for such an answer take bounded memory, so that a crowd of strangers costs little.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use crate::remoting::{RemotingCommand, frame};
+use bytes::BytesMut;
+use raftmq_protocol::code::request;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The most bytes of requests that wait. A larger request waits alone.
+const WAITING_BYTES_MAX: u32 = 32 << 20;
+/// What a request counts for at least, so that at most 4,096 wait.
+const COUNTED_BYTES_MIN: u32 = 8 << 10;
+
+/// The room for requests that wait until a broker has judged them.
+pub struct Questions(Arc<Semaphore>);
+
+impl Default for Questions {
+    fn default() -> Questions {
+        Questions(Arc::new(Semaphore::new(WAITING_BYTES_MAX as usize)))
+    }
+}
+
+impl Questions {
+    /// Room for a request, until the result is dropped. The error is what its client is told.
+    pub fn take(&self, command: &RemotingCommand) -> Result<OwnedSemaphorePermit, &'static str> {
+        let bytes = u32::try_from(command.ext_fields.bytes() + command.body.len());
+        let bytes = bytes.unwrap_or(u32::MAX).clamp(COUNTED_BYTES_MIN, WAITING_BYTES_MAX);
+        let room = Arc::clone(&self.0).try_acquire_many_owned(bytes);
+        room.map_err(|_| "too many requests wait for the check of their signature; try again")
+    }
+}
+
+/// The question about a request from an address.
+pub fn about(command: &RemotingCommand, from: IpAddr) -> RemotingCommand {
+    let mut checked = BytesMut::new();
+    frame::encode(command, &mut checked);
+    let question = RemotingCommand::request(request::CHECK_ACCESS);
+    question.with_ext("address", from.to_string()).with_body(checked.freeze())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_requests_leave_no_room_until_they_are_answered() {
+        let (questions, small) = (Questions::default(), RemotingCommand::request(105));
+        let large = small.clone().with_body(vec![0; 40 << 20]);
+        let room = questions.take(&large);
+        assert!(room.is_ok() && questions.take(&small).is_err());
+        drop(room);
+        assert!(questions.take(&small).is_ok());
+    }
+}

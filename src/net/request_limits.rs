@@ -1,0 +1,140 @@
+//! The limits of a remoting request to a broker or a name server. They are checked before the request is decoded.
+//!
+//! Invariant: the check takes no memory, and time in proportion to the request's bytes. A request that passes has no
+//! name or list that would take a large multiple of its bytes when it is decoded, stored or repeated in the answer.
+
+use crate::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
+use raftmq_protocol::json_limits::{self, JsonOverLimit};
+
+/// The longest name in a field: of a topic, a group, a client, a broker, a user.
+const NAME_BYTES_MAX: usize = 1 << 10;
+/// The longest filter expression. The parser of SQL92 has a lower limit, and names it.
+const EXPRESSION_BYTES_MAX: usize = json_limits::EXPRESSION_BYTES_MAX;
+/// The longest of the other fields.
+const FIELD_BYTES_MAX: usize = 1 << 20;
+/// The largest heartbeat. It has room for thousands of subscriptions.
+const HEARTBEAT_BYTES_MAX: usize = 1 << 20;
+/// The largest list of changed settings.
+const SETTINGS_BYTES_MAX: usize = 64 << 10;
+/// The largest of the other bodies: ten thousand groups with their settings.
+const BODY_BYTES_MAX: usize = 12 << 20;
+
+/// The fields that hold a name.
+const NAMES: [&str; 26] = [
+    "topic",
+    "b",
+    "defaultTopic",
+    "c",
+    "originTopic",
+    "liteTopic",
+    "producerGroup",
+    "a",
+    "consumerGroup",
+    "group",
+    "groupName",
+    "srcGroup",
+    "destGroup",
+    "clientId",
+    "clientID",
+    "attemptId",
+    "brokerName",
+    "bname",
+    "n",
+    "brokerAddr",
+    "haServerAddr",
+    "clusterName",
+    "cluster",
+    "namespace",
+    "username",
+    "subject",
+];
+
+/// A part of a request that is larger than allowed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OverLimit {
+    #[error("the field `{field}` has {bytes} bytes, but at most {bytes_max} bytes are allowed")]
+    Field { field: String, bytes: usize, bytes_max: usize },
+    #[error("the body has {bytes} bytes, but at most {bytes_max} bytes are allowed")]
+    Body { bytes: usize, bytes_max: usize },
+    #[error(transparent)]
+    Json(#[from] JsonOverLimit),
+}
+
+/// Checks a request.
+pub fn check(command: &RemotingCommand) -> Result<(), OverLimit> {
+    // Most headers are too short for any field to be too long.
+    if command.ext_fields.bytes() > NAME_BYTES_MAX {
+        command.ext_fields.iter().try_for_each(check_field)?;
+    }
+    let (bytes_max, is_json) = match command.code {
+        // Messages have limits of their own. So has the request inside a question about access.
+        request::SEND_MESSAGE
+        | request::SEND_MESSAGE_V2
+        | request::SEND_BATCH_MESSAGE
+        | request::SEND_REPLY_MESSAGE
+        | request::SEND_REPLY_MESSAGE_V2
+        | request::STORE_COPIES
+        | request::RELAY_CONNECTION
+        | request::CHECK_TRANSACTION_STATE
+        | request::CHECK_ACCESS => return Ok(()),
+        // A compressed one is decoded as it is inflated.
+        request::REGISTER_BROKER if command.ext_fields.get_bool("compressed") == Ok(Some(true)) => {
+            return Ok(());
+        }
+        request::REGISTER_BROKER => return Ok(json_limits::check_registration(&command.body)?),
+        request::UPDATE_BROKER_CONFIG
+        | request::UPDATE_NAMESRV_CONFIG
+        | request::UPDATE_CONTROLLER_CONFIG => (SETTINGS_BYTES_MAX, false),
+        request::HEART_BEAT | request::STORE_SUBSCRIPTIONS | request::TELL_FRONT_END_CLIENTS => {
+            (HEARTBEAT_BYTES_MAX, true)
+        }
+        _ => (BODY_BYTES_MAX, true),
+    };
+    let bytes = command.body.len();
+    if bytes > bytes_max {
+        return Err(OverLimit::Body { bytes, bytes_max });
+    }
+    if is_json {
+        json_limits::check_counts_and_texts(&command.body)?;
+    }
+    Ok(())
+}
+
+fn check_field((field, value): (&str, &str)) -> Result<(), OverLimit> {
+    let bytes_max = match field {
+        // A send refuses long properties with the code for an illegal message, which clients do not send again.
+        "i" | "properties" => return Ok(()),
+        "subscription" | "exp" => EXPRESSION_BYTES_MAX,
+        _ if NAMES.contains(&field) => NAME_BYTES_MAX,
+        _ => FIELD_BYTES_MAX,
+    };
+    match value.len() {
+        bytes if bytes > bytes_max => {
+            Err(OverLimit::Field { field: format!("{field:.64}"), bytes, bytes_max })
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_of_field_has_its_limit() {
+        for (field, bytes_max) in [("topic", 1 << 10), ("exp", 128 << 10), ("value", 1 << 20)] {
+            let with = |bytes| RemotingCommand::request(105).with_ext(field, "x".repeat(bytes));
+            assert_eq!(check(&with(bytes_max)), Ok(()));
+            let refusal = OverLimit::Field { field: field.into(), bytes: bytes_max + 1, bytes_max };
+            assert_eq!(check(&with(bytes_max + 1)), Err(refusal));
+        }
+    }
+
+    #[test]
+    fn the_body_of_a_message_is_not_read_as_json() {
+        let with = |code| RemotingCommand::request(code).with_body("{}".repeat(100_000));
+        assert_eq!(check(&with(request::SEND_MESSAGE_V2)), Ok(()));
+        assert_eq!(check(&with(request::LOCK_BATCH_MQ)), Err(JsonOverLimit::Containers.into()));
+    }
+}
