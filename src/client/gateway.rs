@@ -88,7 +88,7 @@ impl Gateway {
     /// From now on takes the shortcut to the broker of this process.
     #[cfg(not(madsim))]
     pub fn take_shortcut(&self, shortcut: Shortcut) {
-        self.client.shared.remote.take_shortcut(shortcut);
+        self.client.shared.remote.connections().take_shortcut(shortcut);
     }
 
     /// Says who leads the group of this process, as far as its member knows.

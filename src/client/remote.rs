@@ -5,8 +5,6 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-#[cfg(not(madsim))]
-use raftmq_net::remoting::Shortcut;
 use raftmq_net::remoting::{InvokeError, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::response;
 use raftmq_protocol::static_topic::IS_LOGICAL;
@@ -132,12 +130,6 @@ pub(super) struct Remote {
 impl Remote {
     pub(super) fn new(client: RemotingClient, timeout: Duration) -> Remote {
         Remote { client, timeout }
-    }
-
-    /// From now on takes the shortcut to a broker of this process.
-    #[cfg(not(madsim))]
-    pub(super) fn take_shortcut(&self, shortcut: Shortcut) {
-        self.client.take_shortcut(shortcut);
     }
 
     /// The connections themselves.
