@@ -175,6 +175,7 @@ configs:
       listenPort=10911
       grpcServerPort=8081
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      queueLockReturnMs=33000
       groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
@@ -190,6 +191,7 @@ configs:
       listenPort=10911
       grpcServerPort=8081
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      queueLockReturnMs=33000
       groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
@@ -205,6 +207,7 @@ configs:
       listenPort=10911
       grpcServerPort=8081
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      queueLockReturnMs=33000
       groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
@@ -221,6 +224,7 @@ configs:
       listenPort=10911
       grpcServerPort=8081
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      queueLockReturnMs=33000
       groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
@@ -237,6 +241,7 @@ configs:
       listenPort=10911
       grpcServerPort=8081
       groupAddress=${RAFTMQ_ADDRESS:-127.0.0.1}:10911
+      queueLockReturnMs=33000
       groupAddressOnly=true
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store

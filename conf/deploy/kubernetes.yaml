@@ -108,6 +108,7 @@ data:
     listenPort=10911
     grpcServerPort=8081
     groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
+    queueLockReturnMs=33000
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
@@ -121,6 +122,7 @@ data:
     listenPort=10911
     grpcServerPort=8081
     groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
+    queueLockReturnMs=33000
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
@@ -134,6 +136,7 @@ data:
     listenPort=10911
     grpcServerPort=8081
     groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
+    queueLockReturnMs=33000
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
@@ -149,6 +152,7 @@ data:
     listenPort=10911
     grpcServerPort=8081
     groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
+    queueLockReturnMs=33000
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
@@ -163,6 +167,7 @@ data:
     listenPort=10911
     grpcServerPort=8081
     groupAddress=raftmq-group.raftmq.svc.cluster.local:10911
+    queueLockReturnMs=33000
     namesrvAddr=raftmq-namesrv-0.raftmq-namesrv.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv.raftmq.svc.cluster.local:9876
     storePathRootDir=/var/lib/raftmq/store
     metricsExporterType=PROM
