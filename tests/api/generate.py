@@ -27,6 +27,7 @@ OTHER_EXPORTS = {
     "rustls::error": "tokio_rustls::rustls",
     "raft_proto::protos::eraftpb": "raft::eraftpb",
     "tokio::sync::watch": "tokio::sync::watch",
+    "tokio::sync::mpsc::bounded": "tokio::sync::mpsc",
     "tokio::sync::broadcast": "tokio::sync::broadcast",
     "core::sync::atomic": "std::sync::atomic",
     "tracing_appender::rolling::builder": "tracing_appender::rolling",
@@ -49,18 +50,14 @@ def is_closed(item: Json) -> bool:
 class Crate:
     """The public items of one crate, and how a program names them."""
 
-    def __init__(self, file: Path, others: list["Crate"]) -> None:
+    def __init__(self, file: Path, release: "Release") -> None:
         self.data = json.loads(file.read_text(encoding="utf-8"))
         if self.data["format_version"] != FORMAT_VERSION:
             sys.exit(f"{file} is not in rustdoc's format {FORMAT_VERSION}: make it with Rust 1.95")
-        root = self.item(self.data["root"])
-        self.exports = sorted(self.walk(root, root["name"]))
-        self.names: dict[str, str] = {}
-        for other in others:
-            self.names.update(other.names)
-        for path, number in sorted(self.exports, key=lambda export: len(export[0]), reverse=True):
-            self.names[self.definition(number)] = path
-        self.own: set[str] = {root["name"]} | {name for other in others for name in other.own}
+        self.release = release
+        self.root = self.item(self.data["root"])
+        # The public paths that lead to its items, from whichever crate.
+        self.exports: list[tuple[str, int]] = []
         # What `Self` and an elided lifetime stand for in the signature that is being written.
         self.self_type = "Self"
         self.elided = "'_"
@@ -72,24 +69,12 @@ class Crate:
         known = self.data["paths"].get(str(number))
         return "::".join(known["path"]) if known else f"#{number}"
 
-    def walk(self, module: Json, path: str) -> Iterator[tuple[str, int]]:
-        for item in map(self.item, module["inner"]["module"]["items"]):
-            kind, inner = kind_of(item)
-            if kind == "use" and inner["is_glob"]:
-                yield from self.walk(self.item(inner["id"]), path)
-                continue
-            name, number = (inner["name"], inner["id"]) if kind == "use" else (item["name"], item["id"])
-            yield f"{path}::{name}", number
-            target = self.item(number)
-            if target and "module" in target["inner"]:
-                yield from self.walk(target, f"{path}::{name}")
-
     def name(self, number: int) -> str:
         definition = self.definition(number)
-        if definition in self.names:
-            return self.names[definition].removeprefix("raftmq::")
+        if definition in self.release.names:
+            return self.release.names[definition].removeprefix("raftmq::")
         *modules, last = definition.split("::")
-        if not modules or modules[0] in self.own:
+        if not modules or modules[0] in self.release.crates:
             raise UnnameableError(definition)
         if "::".join(modules) in OTHER_EXPORTS:
             return f"{OTHER_EXPORTS['::'.join(modules)]}::{last}"
@@ -178,6 +163,44 @@ class Crate:
                 clauses.append(f"{self.type(bound['type'])}: {self.bounds(bound['bounds'])}")
         names.sort(key=lambda name: not name.startswith("'"))
         return f"<{', '.join(names)}>" if names else "", f" where {', '.join(clauses)}" if clauses else ""
+
+
+class Release:
+    """All crates of a release. Their items are public as far as `raft_log` and `raftmq` lead to them."""
+
+    def __init__(self, folder: Path) -> None:
+        self.crates = {file.stem: Crate(file, self) for file in sorted(folder.glob("raft*.json"))}
+        self.homes = {
+            (known["kind"], *known["path"]): (crate, int(number))
+            for crate in self.crates.values()
+            for number, known in crate.data["paths"].items()
+            if known["crate_id"] == 0
+        }
+        for name in ("raft_log", "raftmq"):
+            self.walk(self.crates[name], self.crates[name].root, name)
+        self.names: dict[str, str] = {}
+        for crate in self.crates.values():
+            crate.exports.sort()
+            for path, number in sorted(crate.exports, key=lambda export: len(export[0]), reverse=True):
+                self.names[crate.definition(number)] = path
+
+    def home(self, crate: Crate, number: int) -> tuple[Crate, int]:
+        """The crate that defines an item, and its number there."""
+        known = crate.data["paths"].get(str(number))
+        return self.homes.get((known["kind"], *known["path"]), (crate, number)) if known else (crate, number)
+
+    def walk(self, crate: Crate, module: Json, path: str) -> None:
+        for item in map(crate.item, module["inner"]["module"]["items"]):
+            kind, inner = kind_of(item)
+            name, number = (inner["name"], inner["id"]) if kind == "use" else (item["name"], item["id"])
+            home, number = self.home(crate, number)
+            target = home.item(number)
+            if kind == "use" and inner["is_glob"]:
+                self.walk(home, target, path)
+                continue
+            home.exports.append((f"{path}::{name}", number))
+            if target and "module" in target["inner"]:
+                self.walk(home, target, f"{path}::{name}")
 
 
 class Program:
@@ -352,14 +375,16 @@ class Program:
 
 
 def main() -> None:
-    if len(sys.argv) != 2:
-        sys.exit("usage: generate.py FOLDER, which holds raft_log.json and raftmq.json")
-    log = Crate(Path(sys.argv[1], "raft_log.json"), [])
+    if len(sys.argv) < 2:
+        sys.exit("usage: generate.py FOLDER [EARLIER.rs ...]; the folder holds raft_log.json and raftmq*.json")
+    earlier = {line for name in sys.argv[2:] for line in Path(name).read_text(encoding="utf-8").splitlines()}
     print("// Written by generate.py. Never edit it: a line that does not compile shows a broken promise.")
     print("use raftmq::*;\nfn send<T: Send>(future: T) -> T { future }")
-    for crate in (log, Crate(Path(sys.argv[1], "raftmq.json"), [log])):
+    for crate in Release(Path(sys.argv[1])).crates.values():
         program = Program(crate)
-        print("\n".join(program.lines + [f"// Not checked: {what}" for what in program.left_out]))
+        for line in program.lines + [f"// Not checked: {what}" for what in program.left_out]:
+            if line not in earlier:
+                print(line)
 
 
 if __name__ == "__main__":

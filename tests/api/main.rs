@@ -5,3 +5,8 @@
 mod release_53e8eb0 {
     include!("53e8eb0.rs");
 }
+
+#[allow(warnings, clippy::all, reason = "generated, and never run")]
+mod release_0b3e144 {
+    include!("0b3e144.rs");
+}

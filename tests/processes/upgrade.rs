@@ -24,12 +24,13 @@ use crate::support::wire::{Record, SUCCESS, Wire};
 use serde_json::{Value, json};
 
 /// The stores of earlier versions, each with the feature level of its group.
-const ARCHIVES: [(&str, u64); 5] = [
+const ARCHIVES: [(&str, u64); 6] = [
     ("store-format-1.tar.gz", 0),
     ("store-level-2.tar.gz", 2),
     ("store-level-3.tar.gz", 3),
     ("store-level-4.tar.gz", 4),
     ("store-level-6.tar.gz", 6),
+    ("store-level-12.tar.gz", 12),
 ];
 /// From this feature level on, a store has an open transaction and a timer.
 const LEVEL_OF_TRANSACTIONS: u64 = 2;
