@@ -57,8 +57,7 @@ settings! {
     "Retention by force" => {
         clean_file_forcibly_enable: bool = "cleanFileForciblyEnable", "true", "", Any,
             "If false, no message is deleted before fileReservedTime is over, however full the \
-             disk is. Sends are then refused above diskSpaceWarningLevelRatio. Give all members \
-             of a group the same value: the leader's counts.";
+             disk is. Sends are then refused above diskSpaceWarningLevelRatio.";
     }
 
     "Reuse of segment files" => {
