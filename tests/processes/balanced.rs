@@ -111,6 +111,25 @@ fn a_go_consumer_that_commits_without_pulling_is_rebalanced() {
 }
 
 #[test]
+fn a_member_that_stops_takes_no_queues_from_a_go_consumer() {
+    let (mut cluster, [leader, ..]) = start(&format!("{BALANCED}drainTimeoutMs=35000"));
+    let (mut former, mut back) = (cluster.connect(leader), cluster.connect(leader));
+    join(&mut former, "go");
+    back.language = "GO";
+    call(&mut back, 11, pull(1), "");
+    cluster.process_mut(leader).terminate();
+    poll::until("the member sends its clients away", LIMIT, || {
+        cluster.process(leader).said("sent away").then_some(())
+    });
+    let commit = json!({ "consumerGroup": "reader", "topic": "Orders", "queueId": "1", "commitOffset": "0" });
+    // On a busy machine the connection may have ended already.
+    let _ = back.request(15, commit, b"");
+    while let Ok(heard) = back.receive() {
+        assert_ne!(heard.code, IDS_CHANGED);
+    }
+}
+
+#[test]
 fn a_member_that_is_cut_off_sends_its_clients_away_until_it_has_a_leader() {
     let (mut cluster, [leader, follower, alone]) =
         start(&format!("{BALANCED}grpcServerPort={GRPC_PORT}"));

@@ -19,7 +19,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use crate::broker::answer::success_with;
 use crate::broker::core::Core;
-use crate::broker::forward::is_forwarded;
+use crate::broker::forward::{POLL_PERIOD, is_forwarded};
 
 /// On an older connection the client has given up its lost pulls by itself.
 const WATCHED_FOR: Duration = Duration::from_secs(30);
@@ -105,6 +105,10 @@ pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connec
 
 async fn rebalance(core: Arc<Core>, connection: Arc<Connection>, group: String, queue: u64) {
     sleep(PULL_WAIT).await;
+    // A consumer whose connection ends before the second notice has no queues until its own rebalance, 20 s later.
+    if core.sheds_clients() {
+        return;
+    }
     let begins = core.lost_pulls.with(&connection, |watched| {
         watched.queues.get(&queue) == Some(&false)
             && watched.rebalanced.insert(group.clone())
@@ -117,7 +121,10 @@ async fn rebalance(core: Arc<Core>, connection: Arc<Connection>, group: String, 
     let notice = RemotingCommand::request(request::NOTIFY_CONSUMER_IDS_CHANGED)
         .with_ext("consumerGroup", group.as_str());
     connection.send_oneway(notice.clone());
-    sleep(UNLISTED_FOR).await;
+    let began = Instant::now();
+    while began.elapsed() < UNLISTED_FOR && !core.sheds_clients() {
+        sleep(POLL_PERIOD).await;
+    }
     core.lost_pulls.with(&connection, |watched| watched.unlisted.remove(&group));
     connection.send_oneway(notice);
 }
