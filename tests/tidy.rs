@@ -107,11 +107,13 @@ fn packages_have_what_builds_the_program_and_nothing_else() {
             "raftmq-net",
             &[
                 "LICENSE",
+                "access_question.rs",
                 "balancers.rs",
                 "keepalive.rs",
                 "lib.rs",
                 "proxy_header.rs",
                 "remoting",
+                "request_limits.rs",
                 "spare_port.rs",
                 "tls",
                 "tls_settings.rs",
