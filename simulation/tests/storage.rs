@@ -35,6 +35,9 @@ const TIERED: &str = "storePathCommitLog=/a,/b,/c\nencryptionKeyFile=/keys/maste
                         archiveIntervalMs=200\ntieredStorageLevel=NOT_IN_DISK\ntieredStoreLocalBytesMax=200000\n\
                         restoreQuietMs=0\n";
 const RETAINED: &str = "tieredStoreFilePath=/archive\narchiveIntervalMs=200\nrestoreQuietMs=0\n";
+/// The files keep all moments, until the operator sets a time for the running group.
+const PRUNED_BY_LEADER: &str =
+    "tieredStoreFilePath=/archive\narchiveIntervalMs=200\narchiveReservedTime=0\n";
 const HOUR_MS: i64 = 3_600_000;
 const SEEDS: Range<u64> = 0..12;
 /// Its name is in the state, and in no index: nothing is sent to it.
@@ -435,6 +438,10 @@ impl World {
         }
         sleep(LIMIT).await;
         assert!(first(0) <= began);
+        if self.settings == PRUNED_BY_LEADER {
+            self.reserve_one_hour().await?;
+            return self.until("the leader prunes", async || Ok(!has_early().await)).await;
+        }
         assert!(archive.prune(i64::MAX).await.unwrap()[0].segments > 0);
         assert!(!has_early().await);
         (0..MEMBERS).for_each(|member| self.wipe(member));
@@ -446,6 +453,19 @@ impl World {
         machine.process_ended();
         self.cluster.start_again(0);
         self.read_from(0, kept_from..self.end()).await
+    }
+
+    /// Sets `archiveReservedTime`, makes all moments older than that, and lets the leader's hourly round pass.
+    async fn reserve_one_hour(&self) -> Outcome {
+        let change =
+            request_with(request::UPDATE_BROKER_CONFIG, &[]).with_body("archiveReservedTime=1");
+        let answer = self.ask(self.settle().await?, change).await.ok_or("no answer")?;
+        assert_eq!(answer.code, response::SUCCESS);
+        for member in &self.cluster.members {
+            raftmq_base::clock::set_offset_ms(member.node, 4 * HOUR_MS);
+        }
+        sleep(Duration::from_millis(HOUR_MS as u64)).await;
+        Ok(())
     }
 
     async fn play(&self, mut dice: Dice) -> Outcome {
@@ -461,6 +481,9 @@ impl World {
             Ok(live.is_some_and(|live| live.view.with_state(|state| !state.tiers().is_empty())))
         };
         self.until("segments leave the disks", has_tiers).await?;
+        // A round prunes only by chance, and the hostile store may end that early.
+        let archive = self.settings(0).archive_at(&Location::Directory(PathBuf::new()));
+        archive.prune(i64::MAX).await.map_err(|error| error.to_string())?;
         for member in 0..MEMBERS {
             self.read_all(member, self.end()).await?;
         }
@@ -476,7 +499,7 @@ fn play(seed: u64, made: Option<Mistake>) -> Outcome {
 
 fn simulate(seed: u64, settings: &'static str, made: Option<Mistake>) -> Outcome {
     let run = async move || {
-        let retention = settings == RETAINED;
+        let retention = settings != TIERED;
         let parameters =
             Arc::new(Parameters { more_settings: settings, retention, ..Parameters::calm(seed) });
         raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
@@ -535,6 +558,11 @@ fn nothing_is_lost_hidden_or_left_plain() {
 #[test]
 fn retention_waits_for_the_archive_and_pruning_keeps_the_later_moments() {
     assert_eq!(simulate(0, RETAINED, None), Ok(()));
+}
+
+#[test]
+fn the_leader_prunes_by_the_time_that_was_set_last() {
+    assert_eq!(simulate(0, PRUNED_BY_LEADER, None), Ok(()));
 }
 
 #[test]

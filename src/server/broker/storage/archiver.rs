@@ -206,13 +206,11 @@ impl<D: Disk> Archiver<'_, D> {
 
 /// Has the leader give up the moments that are older than `archiveReservedTime`.
 pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
-    let reserved_ms = core.settings().archive_reserved_time_hours.saturating_mul(HOUR_MS);
-    if reserved_ms == 0 {
-        return;
-    }
     loop {
         sleep(PRUNE_PERIOD).await;
-        if core.serving()
+        let reserved_ms = core.settings().archive_reserved_time_hours.saturating_mul(HOUR_MS);
+        if reserved_ms > 0
+            && core.serving()
             && let Err(error) = archive.prune(core.replica.now_ms() - reserved_ms).await
         {
             core.storage.status.lock().failures += 1;
