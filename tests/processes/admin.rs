@@ -250,6 +250,28 @@ fn settings_and_permissions_are_shown_and_changed() {
     assert_eq!(permissions(), Some(6));
 }
 
+#[test]
+fn clients_get_the_default_topic_when_automatic_creation_is_switched_on() {
+    let cluster = Cluster::start_with("autoCreateTopicEnable=false\n");
+    let create =
+        ["updateTopic", "-c", "RaftCluster", "-t", TOPIC, "-a", "+cleanup.policy=COMPACTION"];
+    poll::until("the group has the feature level", LIMIT, || {
+        cluster.ask_admin(&create).success().then_some(())
+    });
+    let has_route = || cluster.ask_admin(&["topicRoute", "-t", "TBW102"]).success();
+    assert!(!has_route());
+    cluster.admin(&[
+        "updateBrokerConfig",
+        "-c",
+        "RaftCluster",
+        "-k",
+        "autoCreateTopicEnable",
+        "-v",
+        "true",
+    ]);
+    poll::until("the default topic has a route", LIMIT, || has_route().then_some(()));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_is_connected_is_shown() {
     let cluster = start();

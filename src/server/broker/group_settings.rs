@@ -15,9 +15,11 @@ use raftmq_config::group::GroupSettings;
 use raftmq_engine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
+use raftmq_replication::machine::Refusal;
 use tokio::time::{Duration, sleep};
 
 use super::core::Core;
+use super::lead::duties::bootstrap;
 
 /// In the answer to `RAFT_STATUS`: the values in the member's file, as a JSON object.
 pub const FILE_SETTINGS: &str = "fileSettings";
@@ -84,6 +86,17 @@ impl Core {
         self.view.with_state(|state| Arc::clone(state.settings()))
     }
 
+    /// Writes settings to the log. The caller holds [`LiveSettings::turn`].
+    pub async fn store_settings(&self, settings: StoredSettings) -> Result<(), Refusal> {
+        let (before, term) = (self.settings(), self.status.borrow().term);
+        self.propose(Kind::SetSettings(SetSettings { settings }).into()).await?;
+        // Clients send to an unknown topic only if the default topic has a route.
+        if self.settings().auto_create_topic_enable && !before.auto_create_topic_enable {
+            bootstrap(self, term).await;
+        }
+        Ok(())
+    }
+
     /// Whether the backup stops while this member leads.
     pub fn lacks_archive(&self) -> bool {
         self.settings().has_archive && !self.storage.has_archive()
@@ -140,9 +153,7 @@ pub async fn adopt_files(core: Arc<Core>, term: Term) {
             let _turn = core.live.turn.lock().await;
             let settings = adopted(core.live.own(), &others, &core.stored_settings());
             let keys = Vec::from_iter(settings.keys().cloned());
-            if !keys.is_empty()
-                && core.propose(Kind::SetSettings(SetSettings { settings }).into()).await.is_ok()
-            {
+            if !keys.is_empty() && core.store_settings(settings).await.is_ok() {
                 tracing::info!(?keys, "the group has adopted settings from its members' files");
             }
         }

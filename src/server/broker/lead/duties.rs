@@ -2,6 +2,7 @@
 //!
 //! A change of role releases waiting clients, drops commits that are still collected, and informs the name servers.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use raftmq_base::metrics::history::SAMPLE_PERIOD;
@@ -178,7 +179,7 @@ async fn after_quiet<F: Future<Output = ()>>(
 }
 
 /// Creates the topics and groups that every broker group has. Ends when this member no longer leads.
-async fn bootstrap(core: Arc<Core>, term: raft_log::Term) {
+pub async fn bootstrap(core: impl Deref<Target = Core>, term: raft_log::Term) {
     loop {
         let mut topics = default_topics(&DefaultTopics {
             cluster_name: &core.config.broker_cluster_name,

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use raftmq_config::group::GroupSettings;
 use raftmq_config::{BrokerSettings, Configuration as _, Properties};
-use raftmq_engine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
+use raftmq_engine::state::{StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;
 use tokio::time::Instant;
 
@@ -56,7 +56,7 @@ async fn store(core: &Core, wanted: GroupSettings, keys: &[&'static str]) -> Out
             "the members' files differ in {key}, so the value that keeps more holds: make them equal first"
         )));
     }
-    core.propose(Kind::SetSettings(SetSettings { settings }).into()).await?;
+    core.store_settings(settings).await?;
     tracing::warn!(
         ?keys,
         "an operator changed settings of the group; the members' files are unchanged"
