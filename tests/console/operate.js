@@ -229,7 +229,7 @@ await run({
     await act("Create group", { Name: "reports", "Retries before a dead letter": "5" });
     const config = async () => (await admin("getConsumerConfig -g reports"))[0].config;
     assert.equal((await config()).retryMaxTimes, 5);
-    await admin('updateSubGroup -c RaftCluster -g reports -q 3 -m true -p {"type":"EXPONENTIAL"}');
+    await admin('updateSubGroup -c RaftCluster -g reports -r 16 -q 3 -m true -p {"type":"EXPONENTIAL"}');
     const before = await config();
     await follow("reports");
     await act("Change group", { "Retries before a dead letter": "7" });
