@@ -1,4 +1,4 @@
-//! Every write that a client can ask for, in a group that is read-only, retired or just restored.
+//! The writes of a remoting client, in a group that is read-only, retired or just restored.
 
 use raftmq_protocol::code::request;
 use serde_json::json;
