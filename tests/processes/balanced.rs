@@ -96,18 +96,21 @@ fn consumers_at_different_followers_are_one_group() {
 }
 
 #[test]
-fn a_go_consumer_that_commits_without_pulling_is_rebalanced() {
+fn a_consumer_that_commits_without_pulling_is_rebalanced() {
     let (cluster, [leader, ..]) = start(BALANCED);
-    let (mut former, mut back) = (cluster.connect(leader), cluster.connect(leader));
-    join(&mut former, "go");
-    back.language = "GO";
-    let commit = json!({ "consumerGroup": "reader", "topic": "Orders", "queueId": "0", "commitOffset": "0" });
-    back.request(15, commit, b"").unwrap();
-    while back.receive().unwrap().code != IDS_CHANGED {}
-    assert_eq!(listed(&mut back), json!(["raftmq@rebalance"]));
-    assert_eq!(listed(&mut former), json!(["go"]));
-    while back.receive().unwrap().code != IDS_CHANGED {}
-    assert_eq!(listed(&mut back), json!(["go"]));
+    let mut former = cluster.connect(leader);
+    join(&mut former, "one");
+    for language in ["GO", "JAVA"] {
+        let mut back = cluster.connect(leader);
+        back.language = language;
+        let commit = json!({ "consumerGroup": "reader", "topic": "Orders", "queueId": "0", "commitOffset": "0" });
+        back.request(15, commit, b"").unwrap();
+        while back.receive().unwrap().code != IDS_CHANGED {}
+        assert_eq!(listed(&mut back), json!(["raftmq@rebalance"]));
+        assert_eq!(listed(&mut former), json!(["one"]));
+        while back.receive().unwrap().code != IDS_CHANGED {}
+        assert_eq!(listed(&mut back), json!(["one"]));
+    }
 }
 
 #[test]

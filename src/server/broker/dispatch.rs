@@ -75,7 +75,10 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         Err(failure) => return refuse(request.responder, &failure),
     };
     core.drain.note(command, &request.connection, core.extras.added.route_alias_enable);
-    if matches!(command.code, request::PULL_MESSAGE | request::UPDATE_CONSUMER_OFFSET) {
+    if matches!(
+        command.code,
+        request::PULL_MESSAGE | request::LITE_PULL_MESSAGE | request::UPDATE_CONSUMER_OFFSET
+    ) {
         clients::lost_pulls::note(core, command, &request.connection);
     }
     long_names::shorten(command);

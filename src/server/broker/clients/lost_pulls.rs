@@ -1,8 +1,9 @@
 //! Frees consumers that wait for pulls which were lost with their former connection.
 //!
-//! Go's client sits out such a pull for half a minute, but commits its offsets every five seconds. So a commit for a
-//! queue that was never pulled on its connection gives it away. The consumer is then told to rebalance, gets a list of
-//! its group without itself, and drops its queues. At a second notice it takes them again, with new pulls.
+//! Go's client always waits half a minute for such a pull. Java's does when a write, and not a read, met the reset.
+//! Both commit their offsets every five seconds, so the sign is a commit for a queue that was never pulled on its
+//! connection. The consumer is then told to rebalance, gets a list of its group without itself, and drops its queues.
+//! At a second notice it takes them again, with new pulls.
 //!
 //! Invariant: this happens at most once for each group of a connection, and no other client gets that list.
 
@@ -24,7 +25,9 @@ use crate::broker::forward::{POLL_PERIOD, is_forwarded};
 /// On an older connection the client has given up its lost pulls by itself.
 const WATCHED_FOR: Duration = Duration::from_secs(30);
 /// How long after a commit the queue's pull may still come.
-const PULL_WAIT: Duration = Duration::from_millis(500);
+const GO_PULL_WAIT: Duration = Duration::from_millis(500);
+/// Java's client repeats a failed pull after a second.
+const JAVA_PULL_WAIT: Duration = Duration::from_millis(1_500);
 /// For how long the lists lack the consumer. It asks once for each of its topics.
 const UNLISTED_FOR: Duration = Duration::from_secs(1);
 /// The most queues that are watched on one connection.
@@ -32,7 +35,7 @@ const QUEUES_MAX: usize = 4_096;
 /// Clients ignore an empty list.
 const NOBODY: &str = "raftmq@rebalance";
 
-/// The connections of Go's consumers, by id.
+/// The connections of consumers, by id.
 #[derive(Default)]
 pub struct LostPulls(Mutex<BTreeMap<u64, Watched>>);
 
@@ -70,7 +73,12 @@ impl LostPulls {
 
 /// Notes a pull or a commit. Only behind a balancer does a consumer come back before its pulls time out.
 pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connection>) {
-    if command.language != Language::GO || core.group_address().is_none() || is_forwarded(command) {
+    let pull_wait = match command.language {
+        Language::GO => GO_PULL_WAIT,
+        Language::JAVA => JAVA_PULL_WAIT,
+        _ => return,
+    };
+    if core.group_address().is_none() || is_forwarded(command) {
         return;
     }
     let names = ["consumerGroup", "topic", "queueId"].map(|name| command.ext_fields.get(name));
@@ -98,13 +106,20 @@ pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connec
                 Arc::clone(connection),
                 group.to_owned(),
                 queue,
+                pull_wait,
             ));
         }
     }
 }
 
-async fn rebalance(core: Arc<Core>, connection: Arc<Connection>, group: String, queue: u64) {
-    sleep(PULL_WAIT).await;
+async fn rebalance(
+    core: Arc<Core>,
+    connection: Arc<Connection>,
+    group: String,
+    queue: u64,
+    pull_wait: Duration,
+) {
+    sleep(pull_wait).await;
     // A consumer whose connection ends before the second notice has no queues until its own rebalance, 20 s later.
     if core.sheds_clients() {
         return;
