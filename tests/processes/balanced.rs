@@ -135,7 +135,7 @@ fn a_member_that_stops_takes_no_queues_from_a_go_consumer() {
 #[test]
 fn a_member_that_is_cut_off_sends_its_clients_away_until_it_has_a_leader() {
     let (mut cluster, [leader, follower, alone]) =
-        start(&format!("{BALANCED}grpcServerPort={GRPC_PORT}"));
+        start(&format!("{BALANCED}grpcServerPort={GRPC_PORT}\nproxyProtocolAddresses=127.0.0.1"));
     let (mut consumer, grpc) = (cluster.connect(alone), cluster.grpc_addresses()[alone]);
     let await_grpc = |is_served| {
         poll::until("the gRPC port", LIMIT, || {
@@ -151,6 +151,7 @@ fn a_member_that_is_cut_off_sends_its_clients_away_until_it_has_a_leader() {
     });
     assert_eq!(consumer.receive().unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
     await_grpc(false);
+    assert!(serves(grpc, &header("192.0.2.7"), HTTP2).is_some(), "a balancer's last resort");
     cluster.process_mut(follower).resume();
     await_grpc(true);
     cluster.process_mut(leader).resume();

@@ -34,6 +34,9 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The same for a balancer's machine, which is near, and whose clients are back at once.
 const BALANCER_SILENCE_MAX: Duration = Duration::from_secs(2);
+/// How long a member without a leader keeps a new connection from a balancer, which has no better member then. A
+/// completed handshake resets the client's reconnect back-off, which would otherwise grow to two minutes.
+const LAST_RESORT_TIME: Duration = Duration::from_secs(2);
 /// How long a stopping server waits for pops that are under way, to release their messages.
 const RELEASE_MAX: Duration = Duration::from_secs(1);
 /// How long a stopping server waits for its calls to end.
@@ -161,9 +164,15 @@ async fn serve_connection(
     let _place = front.limit_per_address.take(peer.ip()).ok_or("its address has too many")?;
     keepalive::limit_silence(&stream, silence_max);
     let mut shedding = front.shedding.subscribe();
+    let shed = async {
+        if peer != from && *shedding.borrow() {
+            sleep(LAST_RESORT_TIME).await;
+        }
+        _ = shedding.wait_for(|sheds| *sheds).await;
+    };
     let ended = tokio::select! {
         biased;
-        _ = shedding.wait_for(|sheds| *sheds) => Err("no leader is known".to_owned()),
+        () = shed => Err("no leader is known".to_owned()),
         ended = converse(stream, peer, Arc::clone(&front), tls) => ended,
     };
     front.renewals.connection_ended(peer, 2 * silence_max);
