@@ -18,7 +18,7 @@ use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use raftmq_base::{contained, open_files, output};
 use raftmq_server::broker::BrokerError;
 use raftmq_server::config::{
-    self, BrokerConfig, BrokerSettings, ConfigError, Configuration, NamesrvConfig, ProxyConfig,
+    self, BrokerConfig, ConfigError, Configuration, NamesrvConfig, ProxyConfig,
 };
 use raftmq_server::daemon::logging::Logging;
 use raftmq_server::daemon::stop::StopRequest;
@@ -341,7 +341,7 @@ fn proxy(arguments: &ProxyArgs, logging: &Logging) -> ExitCode {
 
 fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     if arguments.config.is_empty() && (arguments.print || arguments.print_important) {
-        return print(config::reference("Every key of a broker", BrokerSettings::keys()));
+        return print(config::reference("Every key of a broker", BrokerConfig::keys()));
     }
     let brokers = match load_brokers(arguments) {
         Ok(brokers) => brokers,
@@ -350,16 +350,15 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     if arguments.print || arguments.print_important {
         let mut text = String::new();
         for (origin, settings) in &brokers {
-            let mut values = settings.effective();
+            let mut values = settings.as_file();
             if !arguments.print {
-                values.retain(|(spec, _)| config::IMPORTANT_KEYS.contains(&spec.key));
+                values.retain(|(spec, _)| config::KeyTrait::Important.applies_to(spec.key));
             }
             text.push_str(&format!("# {origin}\n{}", config::effective(&values, false)));
         }
         return print(text);
     }
-    let settings: Vec<_> = brokers.into_iter().map(|(_, settings)| settings).collect();
-    let configs = Vec::from_iter(settings.iter().map(|settings| settings.config.clone()));
+    let configs = Vec::from_iter(brokers.into_iter().map(|(_, config)| config));
     if let Some(first) = configs.iter().find(|config| !config.log_dir.as_os_str().is_empty()) {
         let name = format!("broker-{:05}", first.listen_port);
         if let Err(code) = write_log(logging, &first.log_dir, &name, first.log_files_max) {
@@ -371,7 +370,7 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     let owned = arguments.owner.owned;
     let brokers = async move {
         let stop = StopRequest::listen(owned);
-        raftmq_server::broker::run_with(settings, stop.received()).await
+        raftmq_server::broker::run(configs, stop.received()).await
     };
     run(brokers, BrokerError::exit_code)
 }
@@ -385,25 +384,23 @@ fn watch_over(settings: &[BrokerConfig]) {
     }
 }
 
-fn load_brokers(arguments: &BrokerArgs) -> Result<Vec<(String, BrokerSettings)>, ConfigError> {
+fn load_brokers(arguments: &BrokerArgs) -> Result<Vec<(String, BrokerConfig)>, ConfigError> {
     let addresses = arguments.namesrv_addr.as_deref();
     let overrides: Vec<(&str, &str)> =
         addresses.map(|addresses| ("namesrvAddr", addresses)).into_iter().collect();
     if arguments.config.is_empty() {
-        let settings = BrokerSettings::without_file(&overrides)?;
+        let settings = BrokerConfig::without_file(&overrides)?;
         return Ok(vec![("command line".to_owned(), settings)]);
     }
     let mut brokers = Vec::with_capacity(arguments.config.len());
     for path in &arguments.config {
-        let settings = BrokerSettings::load(path, &overrides)?;
+        let settings = BrokerConfig::load(path, &overrides)?;
         if !arguments.print && !arguments.print_important {
             announce(path);
         }
         brokers.push((path.display().to_string(), settings));
     }
-    let config =
-        |(origin, settings): &(String, BrokerSettings)| (origin.clone(), settings.config.clone());
-    config::check_together(&Vec::from_iter(brokers.iter().map(config)))?;
+    config::check_together(&brokers)?;
     Ok(brokers)
 }
 

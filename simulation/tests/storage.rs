@@ -21,7 +21,7 @@ use raftmq_base::hooks::mistake::{self, Mistake};
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::record::records;
-use raftmq_server::config::{BrokerSettings, Configuration as _};
+use raftmq_server::config::{BrokerConfig, Configuration as _};
 use raftmq_server::store::restore::{Plan, Target, restore};
 use simulation::cluster::{Cluster, client_address};
 use simulation::dice::Dice;
@@ -256,9 +256,8 @@ impl World {
         [dir, Path::new("/")].iter().for_each(|dir| disk.sync_dir(dir).unwrap());
     }
 
-    fn settings(&self, member: usize) -> BrokerSettings {
-        let extras = BrokerSettings::from_text(self.settings).unwrap().extras;
-        BrokerSettings { config: self.cluster.members[member].config(0), extras }
+    fn settings(&self, member: usize) -> BrokerConfig {
+        self.cluster.members[member].config(0)
     }
 
     fn wipe(&self, member: usize) {

@@ -50,7 +50,6 @@ pub(super) fn complete(
 
 impl BrokerConfig {
     /// Whether this is a group of one whose Raft address no other machine can reach.
-    #[doc(hidden)]
     pub fn is_standalone(&self) -> bool {
         let is_implied =
             |own: &PeerAddress| own.host == LOCAL && own.port == raft_port(self.listen_port);

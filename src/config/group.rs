@@ -1,12 +1,12 @@
 //! The settings that decide what a group keeps and accepts. They belong to the group, not to the member that leads.
 //!
-//! One row below makes a key such a setting: it is stored in the log, adopted from the files, and can be changed at run
-//! time.
+//! Each key with the trait `Group` has a row below. It is stored in the log, adopted from the files, and can be changed
+//! at run time.
 
 use std::cmp::{max, max_by_key, min};
 use std::collections::BTreeMap;
 
-use super::{BrokerSettings, Setting, TieredStorageLevel};
+use super::{BrokerConfig, Setting, TieredStorageLevel};
 
 /// Whether the group has an archive. No file has this key: it follows from those that name the archive.
 pub const HAS_ARCHIVE: &str = "hasArchive";
@@ -22,7 +22,7 @@ macro_rules! group_settings {
 
         impl GroupSettings {
             /// The values in one member's file.
-            pub fn of($file: &BrokerSettings) -> GroupSettings {
+            pub fn of($file: &BrokerConfig) -> GroupSettings {
                 GroupSettings { $($field: $value,)* }
             }
 
@@ -56,23 +56,23 @@ macro_rules! group_settings {
 }
 
 group_settings! { |file|
-    broker_permission: i32 = "brokerPermission", file.config.broker_permission, first;
-    auto_create_topic_enable: bool = "autoCreateTopicEnable", file.config.auto_create_topic_enable, first;
+    broker_permission: i32 = "brokerPermission", file.broker_permission, first;
+    auto_create_topic_enable: bool = "autoCreateTopicEnable", file.auto_create_topic_enable, first;
     auto_create_subscription_group: bool = "autoCreateSubscriptionGroup",
-        file.config.auto_create_subscription_group, first;
-    long_polling_enable: bool = "longPollingEnable", file.config.long_polling_enable, first;
-    file_reserved_time_hours: u64 = "fileReservedTime", file.config.file_reserved_time_hours, max;
-    clean_file_forcibly_enable: bool = "cleanFileForciblyEnable", file.extras.added.clean_file_forcibly_enable, min;
+        file.auto_create_subscription_group, first;
+    long_polling_enable: bool = "longPollingEnable", file.long_polling_enable, first;
+    file_reserved_time_hours: u64 = "fileReservedTime", file.file_reserved_time_hours, max;
+    clean_file_forcibly_enable: bool = "cleanFileForciblyEnable", file.clean_file_forcibly_enable, min;
     has_archive: bool = HAS_ARCHIVE, file.archive_location().is_some(), max;
-    archive_reserved_time_hours: i64 = "archiveReservedTime", file.extras.added.archive_reserved_time_hours, longer;
-    tiered_storage_level: TieredStorageLevel = "tieredStorageLevel", file.extras.added.tiered_storage_level, higher;
+    archive_reserved_time_hours: i64 = "archiveReservedTime", file.archive_reserved_time_hours, longer;
+    tiered_storage_level: TieredStorageLevel = "tieredStorageLevel", file.tiered_storage_level, higher;
     tiered_store_file_reserved_time_hours: i64 = "tieredStoreFileReservedTime",
-        file.extras.added.tiered_store_file_reserved_time_hours, longer;
+        file.tiered_store_file_reserved_time_hours, longer;
     compaction_deletion_reserved_ms: i64 = "compactionDeletionReservedMs",
-        file.extras.added.compaction_deletion_reserved_ms, max;
-    compaction_live_bytes_max: u64 = "compactionLiveBytesMax", file.extras.added.compaction_live_bytes_max, first;
-    exactly_once_bytes_max: u64 = "exactlyOnceBytesMax", file.extras.added.exactly_once_bytes_max, first;
-    gateway_state_bytes_max: usize = "gatewayStateBytesMax", file.extras.added.gateway_state_bytes_max, first;
+        file.compaction_deletion_reserved_ms, max;
+    compaction_live_bytes_max: u64 = "compactionLiveBytesMax", file.compaction_live_bytes_max, first;
+    exactly_once_bytes_max: u64 = "exactlyOnceBytesMax", file.exactly_once_bytes_max, first;
+    gateway_state_bytes_max: usize = "gatewayStateBytesMax", file.gateway_state_bytes_max, first;
 }
 
 fn first<T>(one: T, _other: T) -> T {

@@ -32,24 +32,6 @@ const TLS_FILE: IgnoredKeys = IgnoredKeys {
 /// Keys of proxy files.
 pub const PROXY_KEYS: &[IgnoredKeys] = &[TLS_ALWAYS_SO, TLS_FILE];
 
-/// If one of these keys is lost or mistyped, messages are not where, or not kept as, the operator expects.
-pub const COSTLY_KEYS: &[&str] = &[
-    "cleanFileForciblyEnable",
-    "diskSpaceCleanForciblyRatio",
-    "encryptionKeyFile",
-    "fileReservedTime",
-    "flushDiskType",
-    "messageStorePlugIn",
-    "objectStoreBucket",
-    "readOnlyCommitLogStorePaths",
-    "storePathCommitLog",
-    "storePathDLedgerCommitLog",
-    "storePathRootDir",
-    "tieredStorageLevel",
-    "tieredStoreFilePath",
-    "tieredStoreFileReservedTime",
-];
-
 /// Switches that are always on here.
 const ALWAYS_ON: &[&str] = &[
     "brokerTopicEnable",

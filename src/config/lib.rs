@@ -1,6 +1,6 @@
 //! Reads RocketMQ's properties files into typed settings.
 //!
-//! Every key is one row of a table (`broker.rs`, `settings.rs`, `namesrv.rs`). The row defines the typed field, the
+//! Every key is one row of a table (`broker.rs`, `namesrv.rs`, `proxy.rs`). The row defines the typed field, the
 //! range check and the entry in the reference under `conf/`, and makes the key known, so that unknown keys get a
 //! warning. Files of RocketMQ users work unchanged: keys that have no effect here are logged and skipped. Only a key
 //! that would be unsafe to skip is refused.
@@ -26,6 +26,7 @@ use raftmq_base::text_file;
 mod access;
 mod alone;
 mod broker;
+mod broker_file;
 mod broker_rules;
 mod budget;
 mod delay_levels;
@@ -39,15 +40,16 @@ mod options;
 mod properties;
 mod proxy;
 mod reference;
+pub mod released;
 mod remark;
 mod setting;
-mod settings;
 mod storage;
 mod table;
 mod tls;
 mod tolerated;
 
-pub use broker::{BrokerConfig, IMPORTANT_KEYS, MEMBER_KEYS, ROLE_FACTS};
+pub use broker::BrokerConfig;
+pub use broker_file::ROLE_FACTS;
 pub use budget::MemoryShares;
 pub use delay_levels::DelayLevels;
 pub use environment::Environment;
@@ -61,9 +63,8 @@ pub use remark::Remark;
 pub use setting::{
     FlushDiskType, Hours, MemberIds, MetricsExporterType, PeerAddress, Setting, split_host_port,
 };
-pub use settings::{AddedConfig, BrokerSettings, Extras};
 pub use storage::{Paths, TieredStorageLevel};
-pub use table::{Allowed, KeySpec};
+pub use table::{Allowed, KeySpec, KeyTrait};
 
 pub use raftmq_net::tls_settings::{
     CertificateFiles, ClientAuth, DialSettings, KeyPassword, KeyPasswords, MemberTls, TlsMode,
@@ -108,26 +109,6 @@ pub trait Configuration: Sized {
     /// The configuration without a file: defaults and `overrides`.
     fn without_file(overrides: &[(&str, &str)]) -> Result<Self, ConfigError> {
         read("command line", "", overrides, &Environment::of_process())
-    }
-}
-
-impl Configuration for BrokerConfig {
-    fn keys() -> &'static [KeySpec] {
-        Self::KEYS
-    }
-
-    fn from_properties(
-        properties: &Properties,
-        environment: &Environment,
-    ) -> Result<(Self, Vec<Finding>), Problem> {
-        BrokerConfig::from_properties(properties, environment)
-    }
-
-    fn with_remarks(
-        properties: &Properties,
-        environment: &Environment,
-    ) -> Result<(Self, Vec<Remark>), Problem> {
-        BrokerConfig::read_among(Self::KEYS, properties, environment)
     }
 }
 

@@ -6,12 +6,11 @@ use raft_log::{LogError, LogOptions, SpreadDisk};
 use raftmq_engine::host::Host;
 use raftmq_replication::{FlushMode, Listen, ReplicaOptions, ScrubPace};
 
-use crate::{BrokerConfig, BrokerSettings, FlushDiskType};
+use crate::{BrokerConfig, FlushDiskType};
 
 impl BrokerConfig {
-    /// The settings of this member's log. `boot` names the machine's boot.
-    #[doc(hidden)]
-    pub fn log_options(&self, boot: String) -> LogOptions {
+    /// The settings of this member's log.
+    pub fn log_options(&self, host: &impl Host) -> LogOptions {
         let cluster = &self.broker_cluster_name;
         let mut options =
             LogOptions::new(cluster, &self.dleger_group, self.member_id(), self.voters());
@@ -22,12 +21,11 @@ impl BrokerConfig {
         options.tail_bytes_max = threshold!(TailBytes, self.memory_shares().tail_bytes);
         mistake!(KeepsWholeTail => options.tail_bytes_max = usize::MAX / 2);
         mistake!(CutsUnreadableTail => options.cuts_unreadable_tail = true);
-        options.boot = boot;
+        options.boot = host.boot();
         options
     }
 
     /// The settings of this member's replica.
-    #[doc(hidden)]
     pub fn replica_options(&self, listen: Listen) -> ReplicaOptions {
         let own = self.raft_id();
         let peers = self.dleger_peers.iter().filter(|peer| peer.raft_id() != own);
@@ -65,13 +63,6 @@ impl BrokerConfig {
                 raftmq_base::hooks::buggify::appends(usual);
         }
         options
-    }
-}
-
-impl BrokerSettings {
-    /// The settings of this member's log.
-    pub fn log_options(&self, host: &impl Host) -> LogOptions {
-        self.config.log_options(host.boot())
     }
 
     /// The disk on which the log finds the segments of all its directories.

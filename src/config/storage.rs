@@ -7,7 +7,7 @@ use raftmq_archive::{Archive, Bucket, Location};
 use raftmq_encryption::Cipher;
 
 use super::broker_rules::given;
-use super::{BrokerConfig, BrokerSettings, Finding, Problem, Properties, Remark, Setting};
+use super::{BrokerConfig, Finding, Problem, Properties, Remark, Setting};
 
 const DLEDGER_PATHS: &str = "storePathDLedgerCommitLog";
 const PATHS: &str = "storePathCommitLog";
@@ -82,13 +82,12 @@ pub(super) fn check_separators(properties: &Properties) -> Result<(), Problem> {
 /// The directories that a file names for new segments; none if the log has only its own directory.
 pub(super) fn segment_paths(
     config: &BrokerConfig,
-    added: &super::settings::AddedConfig,
     properties: &Properties,
     remarks: &mut Vec<Remark>,
 ) -> Paths {
     let dledger =
         Paths::parse(properties.get(DLEDGER_PATHS).unwrap_or_default()).unwrap_or_default();
-    let paths = added.store_path_commit_log.clone();
+    let paths = config.store_path_commit_log.clone();
     // RocketMQ's own examples name one directory below the root, where the log is here too.
     let is_usual = match &paths.0[..] {
         [only] => only.starts_with(&config.store_path_root_dir),
@@ -109,56 +108,53 @@ pub(super) fn segment_paths(
     dledger
 }
 
-impl BrokerSettings {
+impl BrokerConfig {
     /// The log's directory within one that the file names. RocketMQ's own files have the names of segments, and
     /// several brokers may name one directory. So only the first directory is used as it is.
     pub fn log_directory_in(&self, named: &Path) -> PathBuf {
-        let config = &self.config;
-        match named == config.store_path_dledger_commit_log {
+        match named == self.store_path_dledger_commit_log {
             true => named.to_owned(),
-            false => named.join(format!("dledger-{}-{}", config.dleger_group, config.member_id())),
+            false => named.join(format!("dledger-{}-{}", self.dleger_group, self.member_id())),
         }
     }
 
     /// The directories of the log.
     pub fn directories(&self) -> Directories {
-        let first = self.config.store_path_dledger_commit_log.clone();
+        let first = self.store_path_dledger_commit_log.clone();
         let own =
             |paths: &Paths| Vec::from_iter(paths.0.iter().map(|it| self.log_directory_in(it)));
-        let mut writable = own(&self.extras.segment_paths);
+        let mut writable = own(&self.segment_paths);
         if writable.is_empty() {
             writable.push(first.clone());
         }
-        Directories::new(first, writable, own(&self.extras.added.read_only_commit_log_store_paths))
+        Directories::new(first, writable, own(&self.read_only_commit_log_store_paths))
     }
 
     /// A bucket of the configured store.
     pub fn bucket(&self, name: &str) -> Location {
-        let added = &self.extras.added;
         Location::Bucket(Bucket {
-            endpoint: added.object_store_endpoint.clone(),
-            region: added.object_store_region.clone(),
+            endpoint: self.object_store_endpoint.clone(),
+            region: self.object_store_region.clone(),
             name: name.to_owned(),
-            access_key: added.object_store_access_key.clone(),
-            secret_key: added.object_store_secret_key.expose().to_owned(),
-            is_virtual_hosted: added.object_store_virtual_hosted,
-            may_ask_metadata: added.object_store_metadata_enable,
+            access_key: self.object_store_access_key.clone(),
+            secret_key: self.object_store_secret_key.expose().to_owned(),
+            is_virtual_hosted: self.object_store_virtual_hosted,
+            may_ask_metadata: self.object_store_metadata_enable,
         })
     }
 
     /// Where the archive is, if there is one.
     pub fn archive_location(&self) -> Option<Location> {
-        let added = &self.extras.added;
-        if !added.object_store_bucket.is_empty() {
-            return Some(self.bucket(&added.object_store_bucket));
+        if !self.object_store_bucket.is_empty() {
+            return Some(self.bucket(&self.object_store_bucket));
         }
-        let path = &added.tiered_store_file_path;
+        let path = &self.tiered_store_file_path;
         (!path.as_os_str().is_empty()).then(|| Location::Directory(path.clone()))
     }
 
     /// This group's archive at a location.
     pub fn archive_at(&self, location: &Location) -> Archive {
-        Archive::new(location.store(), &self.config.broker_cluster_name, &self.config.dleger_group)
+        Archive::new(location.store(), &self.broker_cluster_name, &self.dleger_group)
     }
 }
 
@@ -187,11 +183,7 @@ mod tests {
             let text = format!("brokerName=g\nstorePathRootDir=/store\n{lines}");
             let paths = |all: &[&str]| all.iter().map(PathBuf::from).collect();
             let expected = Directories::new(first.into(), paths(writable), paths(read_only));
-            assert_eq!(
-                BrokerSettings::from_text(&text).unwrap().directories(),
-                expected,
-                "{lines}"
-            );
+            assert_eq!(BrokerConfig::from_text(&text).unwrap().directories(), expected, "{lines}");
         }
     }
 }

@@ -18,6 +18,21 @@ pub enum Allowed {
     Between(i64, i64),
 }
 
+/// What a broker's row says of its key beside the [`KeySpec`]. A key is secret if its type is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyTrait {
+    /// An address, path or credential of one member.
+    Member,
+    /// Each member goes by its own file, and `doctor` names files that differ.
+    Equal,
+    /// The value is in the group's log, and can be changed at run time: see [`crate::group`].
+    Group,
+    /// `-m` prints it.
+    Important,
+    /// If the key is lost or mistyped, messages are not where, or not kept as, the operator expects.
+    Costly,
+}
+
 /// One row of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeySpec {
@@ -71,12 +86,13 @@ impl KeySpec {
 }
 
 /// Declares a typed configuration and its table in one place. A row reads
-/// `field: Type = "key" | "alias", "default", "unit", allowed, "meaning";`.
+/// `[traits] field: Type = "key" | "alias", "default", "unit", allowed, "meaning";`. Fields in braces behind the name
+/// have no key.
 macro_rules! settings {
     (
-        $(#[$attribute:meta])* $name:ident;
+        $(#[$attribute:meta])* $name:ident $({ $($(#[$doc:meta])* $derived:ident: $derived_kind:ty,)* })?;
         $($section:literal => {
-            $($field:ident: $kind:ty = $key:literal $(| $alias:literal)*, $default:literal,
+            $($([$($trait:ident),+])? $field:ident: $kind:ty = $key:literal $(| $alias:literal)*, $default:literal,
                 $unit:literal, $allowed:expr, $meaning:literal;)*
         })*
     ) => {
@@ -84,6 +100,7 @@ macro_rules! settings {
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub struct $name {
             $($(#[doc = $meaning] pub $field: $kind,)*)*
+            $($($(#[$doc])* pub $derived: $derived_kind,)*)?
         }
 
         impl $name {
@@ -102,8 +119,13 @@ macro_rules! settings {
                 },)*)*
             ];
 
+            /// The traits of each of these keys.
+            #[allow(dead_code, reason = "only a broker's keys have traits")]
+            pub(crate) const TRAITS: &'static [&'static [$crate::KeyTrait]] =
+                &[$($(&[$($($crate::KeyTrait::$trait),+)?],)*)*];
+
             /// Reads every field, without checking the rules between keys.
-            fn read(
+            pub(crate) fn read(
                 properties: &$crate::Properties,
             ) -> Result<$name, $crate::Problem> {
                 let mut rows = Self::KEYS.iter();
@@ -111,7 +133,7 @@ macro_rules! settings {
                     .next()
                     .expect("the table has one row for each field")
                     .read(properties)?;)*)*
-                Ok($name { $($($field,)*)* })
+                Ok($name { $($($field,)*)* $($($derived: Default::default(),)*)? })
             }
 
             /// Every key with the value in effect, in the order of the reference.

@@ -400,7 +400,7 @@ fn the_environment_fills_in_what_the_file_leaves_out() {
 
 #[test]
 fn no_key_is_both_effective_and_without_effect() {
-    let tables = [(BrokerConfig::KEYS, BROKER_KEYS), (NamesrvConfig::KEYS, NAMESRV_KEYS)];
+    let tables = [(released::BrokerConfig::KEYS, BROKER_KEYS), (NamesrvConfig::KEYS, NAMESRV_KEYS)];
     for (known, ignored) in tables {
         let mut seen = BTreeSet::new();
         let effective = known.iter().flat_map(KeySpec::names);
@@ -414,12 +414,12 @@ fn no_key_is_both_effective_and_without_effect() {
 #[test]
 fn every_documented_key_is_read_by_code() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let tables = ["config/broker.rs", "config/settings.rs", "config/namesrv.rs", "config/tests.rs"];
+    let tables = ["config/broker.rs", "config/released.rs", "config/namesrv.rs", "config/tests.rs"];
     let files = files_below(&source);
     let code = files.iter().filter(|path| !tables.iter().any(|table| path.ends_with(table)));
     let code: String = code.map(|path| std::fs::read_to_string(path).unwrap()).collect();
     let ends = |rest: &str| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    for spec in BrokerSettings::keys().iter().chain(NamesrvConfig::KEYS) {
+    for spec in BrokerConfig::keys().iter().chain(NamesrvConfig::KEYS) {
         let access = format!(".{}", spec.field);
         let read = code.match_indices(&access).any(|(at, _)| ends(&code[at + access.len()..]));
         assert!(read, "{} is documented, but nothing reads {}", spec.key, spec.field);
@@ -427,10 +427,20 @@ fn every_documented_key_is_read_by_code() {
 }
 
 #[test]
-fn important_keys_exist() {
-    for key in IMPORTANT_KEYS {
-        assert!(BrokerConfig::KEYS.iter().any(|spec| spec.key == *key), "{key}");
-    }
+fn the_keys_of_the_group_are_those_in_its_log() {
+    let mut stored = group::GroupSettings::of(&BrokerConfig::from_text("").unwrap()).texts();
+    stored.remove(group::HAS_ARCHIVE);
+    let keys = BrokerConfig::KEYS.iter().map(|spec| spec.key);
+    let marked = BTreeSet::from_iter(keys.filter(|key| KeyTrait::Group.applies_to(key)));
+    assert_eq!(marked, stored.into_keys().collect());
+}
+
+#[test]
+fn the_released_shape_converts_without_loss() {
+    let released = released::BrokerConfig::from_text(&with("mqttPort=unread")).unwrap();
+    let current = BrokerConfig::from_text(&with("storePathCommitLog=")).unwrap();
+    assert!(released.effective().iter().all(|row| current.effective().contains(row)));
+    assert_eq!(BrokerConfig::from(released), current);
 }
 
 #[test]
@@ -479,7 +489,7 @@ fn every_sample_file_reads_without_a_remark() {
             continue;
         } else {
             brokers += 1;
-            BrokerSettings::from_properties(&properties, &Environment::fixed()).unwrap().1
+            BrokerConfig::from_properties(&properties, &Environment::fixed()).unwrap().1
         };
         assert_eq!(found, [], "{}", path.display());
     }
@@ -510,7 +520,7 @@ fn three_nodes_times_three_groups_fit_together() {
 #[test]
 fn the_reference_files_are_what_the_table_says() {
     let cases = [
-        ("broker-reference.conf", reference("Every key of a broker", BrokerSettings::keys())),
+        ("broker-reference.conf", reference("Every key of a broker", BrokerConfig::keys())),
         ("namesrv-reference.conf", reference("Every key of a name server", NamesrvConfig::KEYS)),
         ("proxy-reference.conf", reference("Every key of a proxy", ProxyConfig::KEYS)),
     ];
@@ -547,8 +557,8 @@ fn findings_are_those_that_programs_match() {
 
 #[test]
 fn every_port_belongs_to_one_member() {
-    for spec in BrokerSettings::keys().iter().filter(|spec| spec.key.ends_with("Port")) {
-        assert!(MEMBER_KEYS.contains(&spec.key), "{}", spec.key);
+    for spec in BrokerConfig::keys().iter().filter(|spec| spec.key.ends_with("Port")) {
+        assert!(KeyTrait::Member.applies_to(spec.key), "{}", spec.key);
     }
 }
 
@@ -556,7 +566,7 @@ fn every_port_belongs_to_one_member() {
 fn directories_with_semicolons_are_refused_unless_a_log_may_be_there() {
     let directory = tempfile::tempdir().unwrap();
     let list = format!("{}/disk1;/disk2", directory.path().display());
-    let read = |key| BrokerSettings::from_text(&format!("{key}={list}"));
+    let read = |key| BrokerConfig::from_text(&format!("{key}={list}"));
     for key in ["storePathCommitLog", "storePathDLedgerCommitLog", "readOnlyCommitLogStorePaths"] {
         assert!(read(key).unwrap_err().to_string().contains("commas"), "{key}");
     }

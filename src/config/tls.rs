@@ -128,51 +128,53 @@ pub(super) fn check_authority(
 
 /// Like `settings!`, with the keys of TLS as the last section.
 macro_rules! settings_with_tls {
-    ($(#[$attribute:meta])* $name:ident; $($section:literal => $rows:tt)*) => {
+    ($(#[$attribute:meta])* $name:ident $({ $($derived:tt)* })?; $($section:literal => $rows:tt)*) => {
         $crate::table::settings! {
-            $(#[$attribute])* $name;
+            $(#[$attribute])* $name $({ $($derived)* })?;
             $($section => $rows)*
 
             "TLS" => {
-                tls_server_mode: $crate::TlsMode = "tls.server.mode", "permissive", "", Any,
+                [Equal] tls_server_mode: $crate::TlsMode = "tls.server.mode", "permissive", "", Any,
                     "What this server's ports for clients take: disabled only plain text, permissive both, enforcing \
                      only TLS.";
-                tls_server_cert_path: std::path::PathBuf = "tls.server.certPath", "", "", Any,
+                [Member] tls_server_cert_path: std::path::PathBuf = "tls.server.certPath", "", "", Any,
                     "This server's certificate, in PEM, with those that signed it. Certificates and keys are read \
                      again when their files change. Default: one that is made at every start; clients that check \
                      certificates refuse it.";
-                tls_server_key_path: std::path::PathBuf = "tls.server.keyPath", "", "", Any,
+                [Member] tls_server_key_path: std::path::PathBuf = "tls.server.keyPath", "", "", Any,
                     "The private key of this certificate, in PEM.";
-                tls_server_key_password: raftmq_protocol::credentials::Secret = "tls.server.keyPassword", "", "", Any,
+                [Member] tls_server_key_password: raftmq_protocol::credentials::Secret = "tls.server.keyPassword",
+                    "", "", Any,
                     "The password of this key, if it has one.";
-                tls_server_need_client_auth: $crate::ClientAuth = "tls.server.need.client.auth", "none",
+                [Equal] tls_server_need_client_auth: $crate::ClientAuth = "tls.server.need.client.auth", "none",
                     "", Any,
                     "Whether clients need a certificate: none, optional or require. With optional, a client may have \
                      none, but not one of another authority.";
-                tls_server_trust_cert_path: std::path::PathBuf = "tls.server.trustCertPath", "", "", Any,
+                [Member] tls_server_trust_cert_path: std::path::PathBuf = "tls.server.trustCertPath", "", "", Any,
                     "The certificates of the authorities that sign those of clients, in PEM.";
-                tls_protocols: $crate::TlsProtocols = "tls.protocols", "TLSv1.2,TLSv1.3", "", Any,
+                [Equal] tls_protocols: $crate::TlsProtocols = "tls.protocols", "TLSv1.2,TLSv1.3", "", Any,
                     "The versions of TLS that this server speaks.";
-                tls_ciphers: String = "tls.ciphers", "", "", Any,
+                [Equal] tls_ciphers: String = "tls.ciphers", "", "", Any,
                     "The cipher suites of this server, separated by commas, such as TLS_AES_128_GCM_SHA256. Default: \
                      all that are safe.";
-                tls_enable: Option<bool> = "tls.enable", "", "", Any,
+                [Equal] tls_enable: Option<bool> = "tls.enable", "", "", Any,
                     "Whether this process connects to name servers and brokers with TLS. Default: true if \
                      tls.server.mode is enforcing. (RocketMQ's default is false.)";
-                tls_client_trust_cert_path: std::path::PathBuf = "tls.client.trustCertPath", "", "", Any,
+                [Member] tls_client_trust_cert_path: std::path::PathBuf = "tls.client.trustCertPath", "", "", Any,
                     "The certificates of the authorities that sign those of name servers and brokers, in PEM.";
-                tls_client_auth_server: Option<bool> = "tls.client.authServer", "", "", Any,
+                [Equal] tls_client_auth_server: Option<bool> = "tls.client.authServer", "", "", Any,
                     "Whether this process checks the certificates of name servers and brokers. Default: true if \
                      tls.client.trustCertPath is set. (RocketMQ's default is false.)";
-                tls_client_auth_server_name: bool = "tls.client.authServerName", "false", "", Any,
+                [Equal] tls_client_auth_server_name: bool = "tls.client.authServerName", "false", "", Any,
                     "Whether the certificates of name servers and brokers must also have the host name or address at \
                      which this process reaches them. (Not a key of RocketMQ.)";
-                tls_client_cert_path: std::path::PathBuf = "tls.client.certPath", "", "", Any,
+                [Member] tls_client_cert_path: std::path::PathBuf = "tls.client.certPath", "", "", Any,
                     "The certificate that this process shows to name servers and brokers that ask for one, in PEM. \
                      Default: that of tls.server.certPath.";
-                tls_client_key_path: std::path::PathBuf = "tls.client.keyPath", "", "", Any,
+                [Member] tls_client_key_path: std::path::PathBuf = "tls.client.keyPath", "", "", Any,
                     "The private key of this certificate, in PEM.";
-                tls_client_key_password: raftmq_protocol::credentials::Secret = "tls.client.keyPassword", "", "", Any,
+                [Member] tls_client_key_password: raftmq_protocol::credentials::Secret = "tls.client.keyPassword",
+                    "", "", Any,
                     "The password of this key, if it has one.";
             }
         }

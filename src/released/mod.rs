@@ -56,11 +56,10 @@ pub mod bench {
 
 pub mod broker {
     pub use super::engine as group;
+    pub use raftmq_server::broker::released::keep;
     #[cfg(not(madsim))]
-    pub use raftmq_server::broker::run;
-    pub use raftmq_server::broker::{
-        Broker, BrokerError, DiskSpace, Distrust, Host, ThisMachine, keep,
-    };
+    pub use raftmq_server::broker::released::run;
+    pub use raftmq_server::broker::{Broker, BrokerError, DiskSpace, Distrust, Host, ThisMachine};
 }
 
 pub mod clock {
@@ -68,14 +67,16 @@ pub mod clock {
 }
 
 pub mod config {
+    pub use raftmq_server::config::released::{
+        BrokerConfig, IMPORTANT_KEYS, MEMBER_KEYS, check_together,
+    };
     pub use raftmq_server::config::{
-        Allowed, BrokerConfig, CertificateFiles, ClientAuth, ConfigError, Configuration,
-        DelayLevels, DialSettings, Environment, Finding, FlushDiskType, Hours, IMPORTANT_KEYS,
-        KeyPassword, KeyPasswords, KeySpec, LOCKED_KEYS, MEMBER_KEYS, MemberIds, MemberTls,
-        MemoryShares, MetricsExporterType, NamesrvConfig, PeerAddress, Problem, Properties,
-        PropertiesError, ProxyConfig, RESTART_KEYS, ROLE_FACTS, Remark, Setting, TlsMode,
-        TlsProtocols, TlsRules, TlsSettings, check_together, effective, reference, replace_line,
-        split_host_port,
+        Allowed, CertificateFiles, ClientAuth, ConfigError, Configuration, DelayLevels,
+        DialSettings, Environment, Finding, FlushDiskType, Hours, KeyPassword, KeyPasswords,
+        KeySpec, LOCKED_KEYS, MemberIds, MemberTls, MemoryShares, MetricsExporterType,
+        NamesrvConfig, PeerAddress, Problem, Properties, PropertiesError, ProxyConfig,
+        RESTART_KEYS, ROLE_FACTS, Remark, Setting, TlsMode, TlsProtocols, TlsRules, TlsSettings,
+        effective, reference, replace_line, split_host_port,
     };
 }
 

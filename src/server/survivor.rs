@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use raft_log::{
     Disk, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, SpreadDisk, Standing, Term,
 };
-use raftmq_config::BrokerSettings;
+use raftmq_config::BrokerConfig;
 use raftmq_engine::host::Host;
 use raftmq_engine::store_timestamp_ms;
 use raftmq_net::tls::{Members, TlsError};
@@ -64,17 +64,13 @@ impl<D: Disk> Survivor<D> {
     ///
     /// # Errors
     /// When the member runs, is fenced, or its log is empty or damaged.
-    pub fn open<H: Host<Disk = D>>(
-        host: &H,
-        settings: &BrokerSettings,
-    ) -> Result<Self, RecoverError> {
-        let config = &settings.config;
+    pub fn open<H: Host<Disk = D>>(host: &H, config: &BrokerConfig) -> Result<Self, RecoverError> {
         let dir = &config.store_path_dledger_commit_log;
         // Opening would create a log.
         if !host.disk().exists(&dir.join("identity")).unwrap_or(true) {
             return Err(RecoverError::Empty(dir.clone()));
         }
-        let log = Log::open(settings.log_disk(host)?, dir, settings.log_options(host))?;
+        let log = Log::open(config.log_disk(host)?, dir, config.log_options(host))?;
         if log.last_index() == LogIndex(0) {
             return Err(RecoverError::Empty(dir.clone()));
         }
@@ -88,7 +84,7 @@ impl<D: Disk> Survivor<D> {
         options.tls = Members::of_rules(config.member_tls_rules())?;
         Ok(Survivor {
             log,
-            keys: KeyFile::open(host.disk(), settings).ok(),
+            keys: KeyFile::open(host.disk(), config).ok(),
             options,
             address,
             record,
@@ -136,9 +132,9 @@ impl<D: Disk> Survivor<D> {
 }
 
 /// Creates the store of a member that founds its group, whatever name servers and other processes say of that name.
-pub fn declare_new<H: Host>(host: &H, settings: &BrokerSettings) -> Result<(), RecoverError> {
-    let dir = &settings.config.store_path_dledger_commit_log;
-    let mut log = Log::open(settings.log_disk(host)?, dir, settings.log_options(host))?;
+pub fn declare_new<H: Host>(host: &H, config: &BrokerConfig) -> Result<(), RecoverError> {
+    let dir = &config.store_path_dledger_commit_log;
+    let mut log = Log::open(config.log_disk(host)?, dir, config.log_options(host))?;
     let has_past = log.history_file().load()?.is_some() || log.members_file().load()?.is_some();
     if has_past || log.claim().term > 0 {
         return Err(RecoverError::NotEmpty(dir.clone()));

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use raft_log::{LogError, RealDisk};
 use raftmq_base::output;
 use raftmq_engine::host::{Host as _, ThisMachine};
-use raftmq_server::config::{BrokerSettings, ConfigError, Configuration as _};
+use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
 
 const EXIT_CONFIGURATION: u8 = 78;
 
@@ -51,12 +51,12 @@ enum Error {
 pub fn run(arguments: &DiskArgs) -> ExitCode {
     let (DiskCommand::Drain { config } | DiskCommand::Replace { config, .. }) = &arguments.command;
     let outcome =
-        BrokerSettings::load(config, &[]).map_err(Error::from).and_then(
-            |settings| match &arguments.command {
-                DiskCommand::Drain { .. } => drain(&settings),
-                DiskCommand::Replace { directories, .. } => replace(&settings, directories),
-            },
-        );
+        BrokerConfig::load(config, &[]).map_err(Error::from).and_then(|settings| match &arguments
+            .command
+        {
+            DiskCommand::Drain { .. } => drain(&settings),
+            DiskCommand::Replace { directories, .. } => replace(&settings, directories),
+        });
     let Err(error) = outcome else { return ExitCode::SUCCESS };
     output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
     match error {
@@ -65,7 +65,7 @@ pub fn run(arguments: &DiskArgs) -> ExitCode {
     }
 }
 
-fn drain(settings: &BrokerSettings) -> Result<(), Error> {
+fn drain(settings: &BrokerConfig) -> Result<(), Error> {
     let (directories, options) = (settings.directories(), settings.log_options(&ThisMachine));
     if directories.writable.is_empty() || directories.further().is_empty() {
         let reason =
@@ -84,7 +84,7 @@ fn drain(settings: &BrokerSettings) -> Result<(), Error> {
     Ok(())
 }
 
-fn replace(settings: &BrokerSettings, named: &[PathBuf]) -> Result<(), Error> {
+fn replace(settings: &BrokerConfig, named: &[PathBuf]) -> Result<(), Error> {
     let directories = settings.directories();
     let (first, further) = (&directories.first, directories.further());
     let mut replaced = Vec::new();
@@ -102,11 +102,11 @@ fn replace(settings: &BrokerSettings, named: &[PathBuf]) -> Result<(), Error> {
         };
         replaced.push(own);
     }
-    if settings.config.dleger_peers.len() < 2 {
+    if settings.dleger_peers.len() < 2 {
         let reason = "the file names no other member that has the segments: use raftmq restore";
         return Err(Error::Refused(reason.to_owned()));
     }
-    let member = settings.config.member_id();
+    let member = settings.member_id();
     match directories.replace(&RealDisk::new(), &settings.log_options(&ThisMachine), &replaced)? {
         Some(count) => output::announce(format_args!(
             "Start {member}. It fetches {count} segments from the other members before it serves."

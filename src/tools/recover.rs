@@ -13,7 +13,7 @@ use raft_log::RealDisk;
 use raftmq_base::{open_files, output};
 use raftmq_engine::host::ThisMachine;
 use raftmq_replication::MemberName;
-use raftmq_server::config::{BrokerConfig, BrokerSettings, ConfigError, Configuration as _};
+use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_server::survivor::{RecoverError, Survivor, declare_new};
 
 const EXIT_CONFIGURATION: u8 = 78;
@@ -69,15 +69,14 @@ pub fn run(arguments: &RecoverArgs) -> ExitCode {
 /// Creates the stores of a new group's first members.
 pub fn init(arguments: &InitArgs) -> ExitCode {
     let declare = |path: &PathBuf| {
-        let settings = load(path)?;
-        let config = &settings.config;
+        let config = load(path)?;
         if config.raft_joins_group {
             let path = path.display();
             return Err(Error::Refused(format!(
                 "{path} has raftJoinsGroup=true: remove that line"
             )));
         }
-        declare_new(&ThisMachine, &settings)?;
+        declare_new(&ThisMachine, &config)?;
         let (member, group) = (config.member_id(), &config.dleger_group);
         output::announce(format_args!("{member} founds group {group} at its next start."));
         Ok(())
@@ -94,16 +93,16 @@ fn finish(outcome: Result<(), Error>) -> ExitCode {
     }
 }
 
-fn load(path: &Path) -> Result<BrokerSettings, Error> {
-    Ok(BrokerSettings::load(path, &[])?)
+fn load(path: &Path) -> Result<BrokerConfig, Error> {
+    Ok(BrokerConfig::load(path, &[])?)
 }
 
 async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
     let mut members: Vec<Member> = Vec::new();
     for path in &arguments.config {
-        let settings = load(path)?;
-        let survivor = Survivor::open(&ThisMachine, &settings)?;
-        members.push((settings.config, survivor));
+        let config = load(path)?;
+        let survivor = Survivor::open(&ThisMachine, &config)?;
+        members.push((config, survivor));
     }
     // The furthest log comes first. An interrupted recovery has begun a successor already.
     members.sort_by_key(|(_, survivor)| {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use raftmq_replication::{Listen, ReplicaStatus};
 use raftmq_server::broker::Broker;
-use raftmq_server::config::{BrokerSettings, Configuration};
+use raftmq_server::broker::StartOptions;
+use raftmq_server::config::{BrokerConfig, Configuration};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -119,12 +120,12 @@ impl Cluster {
 
     /// The directory of a member's log.
     pub fn log_directory(&self, n: usize) -> std::path::PathBuf {
-        BrokerSettings::from_text(&self.configs[n]).unwrap().directories().first
+        BrokerConfig::from_text(&self.configs[n]).unwrap().directories().first
     }
 
     async fn start_node(&self, n: usize) -> Node {
         assert!(self.directories[n].path().exists());
-        let settings = BrokerSettings::from_text(&self.configs[n]).unwrap();
+        let settings = BrokerConfig::from_text(&self.configs[n]).unwrap();
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -132,8 +133,9 @@ impl Cluster {
             .unwrap();
         let machine = self.machines[n];
         let started = runtime.spawn(async move {
-            let listen = Listen::Address(settings.config.own_peer().address());
-            Broker::start_as_set(&machine, settings, listen).await.unwrap()
+            let listen = Listen::Address(settings.own_peer().address());
+            let options = StartOptions { listen: Some(listen), ..StartOptions::default() };
+            raftmq_server::broker::start(&machine, settings, options).await.unwrap()
         });
         let broker = started.await.unwrap();
         Node { runtime, address: broker.address().to_string(), status: broker.status(), broker }

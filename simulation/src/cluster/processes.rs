@@ -7,9 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures_util::future::join_all;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
-use raftmq_replication::Listen;
 use raftmq_server::broker::{Broker, Distrust, keep};
-use raftmq_server::config::{BrokerConfig, BrokerSettings, Configuration, NamesrvConfig};
+use raftmq_server::config::{BrokerConfig, Configuration, NamesrvConfig};
 use raftmq_server::namesrv::NameServer;
 use tokio::sync::watch;
 
@@ -93,16 +92,15 @@ async fn serve(
 ) {
     let slot = || slot.lock().unwrap_or_else(PoisonError::into_inner);
     let mut brokers = Vec::new();
-    let extras = BrokerSettings::from_text(more_settings).expect("the settings are right").extras;
     let live = |broker: &Broker| Live {
         status: broker.status(),
         view: broker.view().clone(),
         members: broker.members(),
     };
     for config in &configs {
-        let listen = Listen::Address(config.own_peer().address());
-        let settings = BrokerSettings { config: config.clone(), extras: extras.clone() };
-        match Broker::start_as_set(&machine.boot(), settings, listen).await {
+        match raftmq_server::broker::start(&machine.boot(), config.clone(), Default::default())
+            .await
+        {
             Ok(broker) => {
                 slot().live.push(live(&broker));
                 brokers.push(broker);

@@ -18,7 +18,7 @@ use super::core::Core;
 pub fn addresses(core: &Core) -> Vec<String> {
     let status = core.status.borrow();
     let has_aliases =
-        status.serving && core.extras.added.route_alias_enable && core.group_address().is_none();
+        status.serving && core.config.route_alias_enable && core.group_address().is_none();
     let reached = status.peers.iter().filter(|peer| has_aliases && peer.connected);
     reached.filter_map(|peer| peer.client_addr.clone()).collect()
 }
@@ -49,7 +49,7 @@ pub async fn answer_repetition(core: &Core, command: &RemotingCommand) -> Option
 }
 
 async fn is_repetition(core: &Core, command: &RemotingCommand) -> bool {
-    let may_be = core.extras.added.route_alias_enable
+    let may_be = core.config.route_alias_enable
         && command.ext_fields.get(alias::WITHOUT).is_none()
         && core.leader_elsewhere().is_some();
     let Some(topic) = command.ext_fields.get("topic").filter(|_| may_be) else { return false };

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_log::Term;
-use raftmq_config::{BrokerConfig, Extras};
+use raftmq_config::BrokerConfig;
 use raftmq_engine::access::Guard;
 use raftmq_engine::access::quota::Quotas;
 use raftmq_engine::state::Command;
@@ -62,8 +62,6 @@ pub struct Identity {
 pub struct Core {
     /// The settings from the configuration file.
     pub config: BrokerConfig,
-    /// What that file says beside them.
-    pub extras: Extras,
     /// See [`Core::settings`].
     pub live: LiveSettings,
     /// Checks who sends requests.
@@ -156,7 +154,7 @@ impl Core {
 
     /// The address of the group's balancer, if it has one.
     pub fn group_address(&self) -> Option<&str> {
-        self.extras.added.group_address.0.as_deref()
+        self.config.group_address.0.as_deref()
     }
 
     /// Whether a consumer may be connected to one member only. Otherwise it sends heartbeats to all. This does not go

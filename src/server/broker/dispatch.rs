@@ -74,7 +74,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         Ok(admitted) => admitted,
         Err(failure) => return refuse(request.responder, &failure),
     };
-    core.drain.note(command, &request.connection, core.extras.added.route_alias_enable);
+    core.drain.note(command, &request.connection, core.config.route_alias_enable);
     if matches!(
         command.code,
         request::PULL_MESSAGE | request::LITE_PULL_MESSAGE | request::UPDATE_CONSUMER_OFFSET

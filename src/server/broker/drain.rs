@@ -59,7 +59,7 @@ pub(super) fn connections(core: &Core) -> Vec<Arc<Connection>> {
 
 /// Returns when this member, which has left the routes, may stop.
 pub(super) async fn wait(core: &Core) {
-    let timeout_ms = core.extras.added.drain_timeout_ms;
+    let timeout_ms = core.config.drain_timeout_ms;
     let (began, mut led_at) = (Instant::now(), Instant::now());
     while began.elapsed() < Duration::from_millis(timeout_ms) {
         if core.leader_elsewhere().is_some() {

@@ -181,13 +181,13 @@ async fn files_of_other_voters(core: &Core) -> Option<Vec<GroupSettings>> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use raftmq_config::{BrokerSettings, Configuration as _};
+    use raftmq_config::{BrokerConfig, Configuration as _};
 
     const YEAR: &str = "tieredStoreFilePath=/a\ntieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime=8760\n\
                         cleanFileForciblyEnable=false\nfileReservedTime=100";
 
     fn file(lines: &str) -> GroupSettings {
-        GroupSettings::of(&BrokerSettings::from_text(lines).unwrap())
+        GroupSettings::of(&BrokerConfig::from_text(lines).unwrap())
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use raftmq_config::{BrokerConfig, BrokerSettings, CertificateFiles};
+use raftmq_config::{BrokerConfig, CertificateFiles};
 use raftmq_front::grpc::{self, Options, Security, Server, Signatures};
 use raftmq_net::remoting::listen_if_free;
 use raftmq_net::spare_port::{self, Calls};
@@ -21,9 +21,9 @@ const PORT_DEFAULT: u16 = 8081;
 ///
 /// # Errors
 /// When a configured port or certificate cannot be used.
-pub(super) async fn open(settings: &BrokerSettings) -> Result<Option<Server>, BrokerError> {
-    let balancers = &settings.extras.added.proxy_protocol_addresses;
-    Ok(listen(&settings.config).await?.inspect(|server| server.trust(balancers.clone())))
+pub(super) async fn open(config: &BrokerConfig) -> Result<Option<Server>, BrokerError> {
+    let balancers = &config.proxy_protocol_addresses;
+    Ok(listen(config).await?.inspect(|server| server.trust(balancers.clone())))
 }
 
 async fn listen(config: &BrokerConfig) -> Result<Option<Server>, BrokerError> {

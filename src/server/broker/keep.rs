@@ -4,12 +4,12 @@
 //! majority has confirmed.
 
 use futures_util::future::select_all;
-use raftmq_config::{BrokerConfig, BrokerSettings};
+use raftmq_config::BrokerConfig;
 use raftmq_engine::host::Host;
 use tokio::time::{Duration, sleep};
 
 use super::lead::agreement::Distrust;
-use super::lifecycle::Broker;
+use super::lifecycle::{Broker, StartOptions, start};
 
 /// The pause before a failed restart is repeated.
 const STARTED_AGAIN_AFTER: Duration = Duration::from_secs(5);
@@ -30,11 +30,11 @@ pub async fn keep<H: Host>(
             distrusted = select_all(distrusted) => distrusted,
             () = &mut stop_requested => return,
         };
-        let settings =
-            BrokerSettings { config: configs[number].clone(), extras: brokers[number].extras() };
         brokers.remove(number).shutdown().await;
         let broker = loop {
-            match Broker::start_among(host, configs, settings.clone(), Some(distrust)).await {
+            let options =
+                StartOptions { listen: None, distrust: Some(distrust), in_process: configs };
+            match start(host, configs[number].clone(), options).await {
                 Ok(broker) => break broker,
                 Err(error) => {
                     let broker = &configs[number].broker_name;

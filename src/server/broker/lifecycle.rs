@@ -12,9 +12,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
 use raft_log::Membership;
+use raftmq_config::BrokerConfig;
 use raftmq_config::group::GroupSettings;
-use raftmq_config::{BrokerConfig, BrokerSettings, Extras};
-use raftmq_engine::host::{Host, ThisMachine};
+use raftmq_engine::host::Host;
 use raftmq_engine::{Group, GroupView};
 use raftmq_net::remoting::limits::{FRAME_BYTES_MAX, HEADER_ROOM_BYTES};
 use raftmq_net::remoting::{
@@ -106,261 +106,205 @@ impl RequestHandler for LateHandler {
     }
 }
 
-impl Broker {
-    /// Starts a broker.
-    ///
-    /// # Errors
-    /// Why the broker cannot start, and what to do about it.
-    pub async fn start(config: BrokerConfig) -> Result<Broker, BrokerError> {
-        let listen = Listen::Address(config.own_peer().address());
-        Self::start_with(config, listen).await
+/// How a broker starts, beside what its file says.
+#[derive(Default)]
+pub struct StartOptions<'a> {
+    /// Where its peers reach it; by default its address in `dLegerPeers`.
+    pub listen: Option<Listen>,
+    /// Its state was distrusted, and is rebuilt from the log.
+    pub distrust: Option<Distrust>,
+    /// All brokers of the process. Those on one disk share its reserve.
+    pub in_process: &'a [BrokerConfig],
+}
+
+/// Starts a broker.
+///
+/// # Errors
+/// Why the broker cannot start, and what to do about it.
+pub async fn start<H: Host>(
+    host: &H,
+    config: BrokerConfig,
+    options: StartOptions<'_>,
+) -> Result<Broker, BrokerError> {
+    let StartOptions { listen, distrust, in_process } = options;
+    let listen = listen.unwrap_or_else(|| Listen::Address(config.own_peer().address()));
+    let members_on_disk = disk_reserve::members_on_disk(host, in_process, &config);
+    // Started first, so that monitoring gets answers while the log is being read.
+    #[cfg(not(madsim))]
+    let exporter = Exporter::start(&config).await?;
+    // It needs only the other brokers, so its clients need not wait for this one.
+    #[cfg(not(madsim))]
+    let grpc = grpc_port::open(&config).await?;
+    open::check_root(host, &config)?;
+    let secured = Secured::as_configured(&config)?;
+    let mut options = config.replica_options(listen);
+    options.tls = secured.members;
+    options.on_fatal = host.on_fatal();
+    #[cfg(not(madsim))]
+    {
+        options.on_fatal = last_words::before(&config, secured.servers.clone(), options.on_fatal);
+    }
+    let long_polling = Arc::new(LongPolling::new(config.long_polling_requests_max));
+    let lite: Arc<LiteSubscriptions> = Arc::default();
+    let waiting_pops =
+        Arc::new(WaitingPops::new(config.max_pop_polling_size, config.pop_polling_size));
+    let registrar = Arc::new(Registrar::new(&config));
+    let effects = Effects {
+        long_polling: long_polling.clone(),
+        waiting_pops: waiting_pops.clone(),
+        lite: lite.clone(),
+        gateways: Arc::default(),
+        registrar: registrar.clone(),
+    };
+    let open::Store { mut log, group, storage, key_file } =
+        open::open(host, &config, &effects, &mut options, distrust).await?;
+    let gateway_ports = gateways::listen(&config, secured.clients.clone()).await?;
+    let live = LiveSettings::new(GroupSettings::of(&config));
+    let root = &config.store_path_root_dir;
+    // Removed entries are deleted before anything else is written, because the disk may be full.
+    log.compact_to(group.view.local_position()).map_err(StartError::from)?;
+    let disk_bytes = host.disk_space()(root).map(|space| space.total_bytes / members_on_disk);
+    log.set_reserve_bytes(disk_reserve::reserve_bytes(
+        disk_bytes,
+        config.memory_shares().uncommitted_bytes,
+    ));
+    let (Group { sequencer, machine, view }, reader) = (group, log.reader());
+    let archived = (log.reader(), log.snapshots());
+
+    let handler = Arc::new(LateHandler { dispatcher: OnceLock::new() });
+    let server = bind(&config, secured.clients, handler.clone()).await?;
+    server.trust(config.proxy_protocol_addresses.clone());
+    let address = resolved(&config, server.local_addr().port()).await?;
+    let told_address = told_address(&config, address);
+
+    #[cfg(not(madsim))]
+    if let Some(grpc) = &grpc {
+        grpc.take_shortcut(server.shortcut(&told_address));
     }
 
-    /// Starts a broker whose peers reach it at `listen`. This is for programs that embed the broker and bind the
-    /// port first.
-    ///
-    /// # Errors
-    /// As [`Broker::start`].
-    pub async fn start_with(config: BrokerConfig, listen: Listen) -> Result<Broker, BrokerError> {
-        Self::start_on(&ThisMachine, config, listen).await
-    }
-
-    /// Starts a broker on `host`.
-    ///
-    /// # Errors
-    /// As [`Broker::start`].
-    pub async fn start_on<H: Host>(
-        host: &H,
-        config: BrokerConfig,
-        listen: Listen,
-    ) -> Result<Broker, BrokerError> {
-        Self::start_as_set(host, config.into(), listen).await
-    }
-
-    /// As [`Broker::start_on`], with all keys that a file may have.
-    #[doc(hidden)]
-    pub async fn start_as_set<H: Host>(
-        host: &H,
-        settings: BrokerSettings,
-        listen: Listen,
-    ) -> Result<Broker, BrokerError> {
-        Self::start_from(host, settings, listen, None, 1).await
-    }
-
-    /// Starts one of several brokers of a process, or starts it again after its state was distrusted.
-    pub(super) async fn start_among<H: Host>(
-        host: &H,
-        all: &[BrokerConfig],
-        one: BrokerSettings,
-        distrust: Option<Distrust>,
-    ) -> Result<Broker, BrokerError> {
-        let listen = Listen::Address(one.config.own_peer().address());
-        let members_on_disk = disk_reserve::members_on_disk(host, all, &one.config);
-        Self::start_from(host, one, listen, distrust, members_on_disk).await
-    }
-
-    /// Starts a broker again after its state was distrusted and it was shut down. Rebuilds its state from the log.
-    ///
-    /// # Errors
-    /// As [`Broker::start`].
-    pub async fn start_again<H: Host>(
-        host: &H,
-        config: BrokerConfig,
-        distrust: Distrust,
-    ) -> Result<Broker, BrokerError> {
-        Self::start_among(host, &[], config.into(), Some(distrust)).await
-    }
-
-    async fn start_from<H: Host>(
-        host: &H,
-        settings: BrokerSettings,
-        listen: Listen,
-        distrust: Option<Distrust>,
-        members_on_disk: u64,
-    ) -> Result<Broker, BrokerError> {
-        let config = &settings.config;
-        // Started first, so that monitoring gets answers while the log is being read.
+    options.client_addr.clone_from(&told_address);
+    let replica = Replica::start_as(Founding::Waits, options, log, sequencer, machine).await?;
+    let agreement = Agreement::new(replica.status(), distrust.is_some());
+    let status = agreement.confirmed_role();
+    let identity = Identity {
+        address,
+        told_address,
         #[cfg(not(madsim))]
-        let exporter = Exporter::start(config).await?;
-        // It needs only the other brokers, so its clients need not wait for this one.
-        #[cfg(not(madsim))]
-        let grpc = grpc_port::open(&settings).await?;
-        open::check_root(host, config)?;
-        let secured = Secured::as_configured(config)?;
-        let mut options = config.replica_options(listen);
-        options.tls = secured.members;
-        options.on_fatal = host.on_fatal();
-        #[cfg(not(madsim))]
-        {
-            options.on_fatal =
-                last_words::before(config, secured.servers.clone(), options.on_fatal);
-        }
-        let long_polling = Arc::new(LongPolling::new(config.long_polling_requests_max));
-        let lite: Arc<LiteSubscriptions> = Arc::default();
-        let waiting_pops =
-            Arc::new(WaitingPops::new(config.max_pop_polling_size, config.pop_polling_size));
-        let registrar = Arc::new(Registrar::new(config));
-        let effects = Effects {
-            long_polling: long_polling.clone(),
-            waiting_pops: waiting_pops.clone(),
-            lite: lite.clone(),
-            gateways: Arc::default(),
-            registrar: registrar.clone(),
-        };
-        let open::Store { mut log, group, storage, key_file } =
-            open::open(host, &settings, &effects, &mut options, distrust).await?;
-        let gateway_ports = gateways::listen(&settings, secured.clients.clone()).await?;
-        let live = LiveSettings::new(GroupSettings::of(&settings));
-        let BrokerSettings { config, extras } = settings;
-        let root = &config.store_path_root_dir;
-        // Removed entries are deleted before anything else is written, because the disk may be full.
-        log.compact_to(group.view.local_position()).map_err(StartError::from)?;
-        let disk_bytes = host.disk_space()(root).map(|space| space.total_bytes / members_on_disk);
-        log.set_reserve_bytes(disk_reserve::reserve_bytes(
-            disk_bytes,
-            config.memory_shares().uncommitted_bytes,
-        ));
-        let (Group { sequencer, machine, view }, reader) = (group, log.reader());
-        let archived = (log.reader(), log.snapshots());
-
-        let handler = Arc::new(LateHandler { dispatcher: OnceLock::new() });
-        let server = bind(&config, secured.clients, handler.clone()).await?;
-        server.trust(extras.added.proxy_protocol_addresses.clone());
-        let address = resolved(&config, server.local_addr().port()).await?;
-        let told_address = told_address(&config, address);
-
-        #[cfg(not(madsim))]
-        if let Some(grpc) = &grpc {
-            grpc.take_shortcut(server.shortcut(&told_address));
-        }
-
-        options.client_addr.clone_from(&told_address);
-        let replica = Replica::start_as(Founding::Waits, options, log, sequencer, machine).await?;
-        let agreement = Agreement::new(replica.status(), distrust.is_some());
-        let status = agreement.confirmed_role();
-        let identity = Identity {
-            address,
-            told_address,
-            #[cfg(not(madsim))]
-            metrics_address: exporter.as_ref().map(Exporter::address),
-            #[cfg(madsim)]
-            metrics_address: None,
-            started_at_ms: raftmq_base::clock::now_ms(),
-            started_at: Instant::now(),
-        };
-        let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
-        let security = Security { credentials, tls: secured.servers };
-        let core = Arc::new(Core {
-            guard: auth::guard(&config),
-            current_accounts: CurrentAccounts::default(),
-            quotas: auth::quotas(&config),
-            seen_users: SeenUsers::default(),
-            denied_log: DeniedLog::default(),
-            live,
-            disks: replica.disks(),
-            identity,
-            view,
-            replica,
-            agreement,
-            status,
-            clients: ClientManager::new(true),
-            front_ends: FrontEnds::default(),
-            gateways: effects.gateways,
-            known_lists: KnownLists::default(),
-            lost_pulls: LostPulls::default(),
-            admission: server.admission(),
-            producing: Producing::new(address),
-            consuming: Consuming::new(&config, host, long_polling, waiting_pops, lite),
-            kept_topics: KeptTopics::default(),
-            static_topics: GroupAddresses::default(),
-            disk: LogDisk::new(host.disk_space()),
-            client: RemotingClient::secured(
-                ClientOptions {
-                    frame_bytes_max: frame_bytes_max(&config),
-                    ..ClientOptions::default()
-                },
-                security.clone(),
-                None,
-            ),
-            registrar,
-            storage,
-            stats: BrokerStats::new(raftmq_base::clock::now_ms()),
-            drain: Drain::default(),
-            failover: Failover::default(),
-            stopping: watch::channel(false).0,
-            config,
-            extras,
-        });
-        if handler.dispatcher.set(Dispatcher::new(core.clone())).is_err() {
-            unreachable!("the dispatcher is set once, here");
-        }
-        #[cfg(not(madsim))]
-        if let Some(exporter) = &exporter {
-            exporter.speaks_for(&core);
-        }
-        let heartbeats = RemotingClient::secured(ClientOptions::default(), security, None);
-        let mut tasks = name_servers::start(&core, &heartbeats);
-        tasks.extend([
-            tokio::spawn(pull::answer_woken(core.clone())),
-            tokio::spawn(forwarding::run(core.clone())),
-            tokio::spawn(duties::sweep(core.clone())),
-            tokio::spawn(notify::tell_consumers(core.clone())),
-            tokio::spawn(duties::doubt_indexes(core.clone())),
-            tokio::spawn(flush::flush_commits(core.clone())),
-            tokio::spawn(duties::follow_role(core.clone())),
-            tokio::spawn(history::allow(core.clone())),
-            tokio::spawn(comparison::keep(core.clone())),
-            tokio::spawn(preferred_leader::keep_preferred(core.clone())),
-            tokio::spawn(feature_level::raise_in_time(core.clone())),
-            tokio::spawn(retention::run(
-                core.clone(),
-                reader,
-                host.disk_gauge(),
-                disk_bytes,
-                host.hour_of_day(),
-            )),
-        ]);
-        #[cfg(not(madsim))]
-        let front = grpc.as_ref().map(grpc::Server::front);
+        metrics_address: exporter.as_ref().map(Exporter::address),
         #[cfg(madsim)]
-        let front = None;
-        tasks.push(tokio::spawn(failover::follow_leader(core.clone(), front.clone())));
-        tasks.extend(front.map(|it| tokio::spawn(failover::shed_grpc_clients(core.clone(), it))));
-        tasks.extend(storage::start(&core, archived, key_file));
-        tasks.extend(gateway_ports.serve(&core));
-        if core.guard.authenticates() {
-            tasks.push(tokio::spawn(current_accounts::confirm(core.clone())));
-        }
-        if core.extras.added.route_alias_enable {
-            tasks.push(tokio::spawn(aliases::keep_registered(core.clone())));
-        }
-        // Opened last, after this broker has all its configured ports.
-        #[cfg(not(madsim))]
-        vip_port::open(&core.config, &host.disk(), &server).await;
-        #[cfg(not(madsim))]
-        tasks.push(tokio::spawn(super::loopback::warn(core.clone())));
-        auth::tell_if_open(&core);
-        tracing::info!(
-            broker = core.config.broker_name,
-            member = core.config.dleger_self_id,
-            address = core.identity.told_address,
-            applied = %core.view.applied(),
-            "broker started"
-        );
-        Ok(Broker {
-            core,
-            server,
-            tasks,
-            #[cfg(not(madsim))]
-            exporter,
-            #[cfg(not(madsim))]
-            grpc,
-        })
+        metrics_address: None,
+        started_at_ms: raftmq_base::clock::now_ms(),
+        started_at: Instant::now(),
+    };
+    let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
+    let security = Security { credentials, tls: secured.servers };
+    let core = Arc::new(Core {
+        guard: auth::guard(&config),
+        current_accounts: CurrentAccounts::default(),
+        quotas: auth::quotas(&config),
+        seen_users: SeenUsers::default(),
+        denied_log: DeniedLog::default(),
+        live,
+        disks: replica.disks(),
+        identity,
+        view,
+        replica,
+        agreement,
+        status,
+        clients: ClientManager::new(true),
+        front_ends: FrontEnds::default(),
+        gateways: effects.gateways,
+        known_lists: KnownLists::default(),
+        lost_pulls: LostPulls::default(),
+        admission: server.admission(),
+        producing: Producing::new(address),
+        consuming: Consuming::new(&config, host, long_polling, waiting_pops, lite),
+        kept_topics: KeptTopics::default(),
+        static_topics: GroupAddresses::default(),
+        disk: LogDisk::new(host.disk_space()),
+        client: RemotingClient::secured(
+            ClientOptions { frame_bytes_max: frame_bytes_max(&config), ..ClientOptions::default() },
+            security.clone(),
+            None,
+        ),
+        registrar,
+        storage,
+        stats: BrokerStats::new(raftmq_base::clock::now_ms()),
+        drain: Drain::default(),
+        failover: Failover::default(),
+        stopping: watch::channel(false).0,
+        config,
+    });
+    if handler.dispatcher.set(Dispatcher::new(core.clone())).is_err() {
+        unreachable!("the dispatcher is set once, here");
     }
+    #[cfg(not(madsim))]
+    if let Some(exporter) = &exporter {
+        exporter.speaks_for(&core);
+    }
+    let heartbeats = RemotingClient::secured(ClientOptions::default(), security, None);
+    let mut tasks = name_servers::start(&core, &heartbeats);
+    tasks.extend([
+        tokio::spawn(pull::answer_woken(core.clone())),
+        tokio::spawn(forwarding::run(core.clone())),
+        tokio::spawn(duties::sweep(core.clone())),
+        tokio::spawn(notify::tell_consumers(core.clone())),
+        tokio::spawn(duties::doubt_indexes(core.clone())),
+        tokio::spawn(flush::flush_commits(core.clone())),
+        tokio::spawn(duties::follow_role(core.clone())),
+        tokio::spawn(history::allow(core.clone())),
+        tokio::spawn(comparison::keep(core.clone())),
+        tokio::spawn(preferred_leader::keep_preferred(core.clone())),
+        tokio::spawn(feature_level::raise_in_time(core.clone())),
+        tokio::spawn(retention::run(
+            core.clone(),
+            reader,
+            host.disk_gauge(),
+            disk_bytes,
+            host.hour_of_day(),
+        )),
+    ]);
+    #[cfg(not(madsim))]
+    let front = grpc.as_ref().map(grpc::Server::front);
+    #[cfg(madsim)]
+    let front = None;
+    tasks.push(tokio::spawn(failover::follow_leader(core.clone(), front.clone())));
+    tasks.extend(front.map(|it| tokio::spawn(failover::shed_grpc_clients(core.clone(), it))));
+    tasks.extend(storage::start(&core, archived, key_file));
+    tasks.extend(gateway_ports.serve(&core));
+    if core.guard.authenticates() {
+        tasks.push(tokio::spawn(current_accounts::confirm(core.clone())));
+    }
+    if core.config.route_alias_enable {
+        tasks.push(tokio::spawn(aliases::keep_registered(core.clone())));
+    }
+    // Opened last, after this broker has all its configured ports.
+    #[cfg(not(madsim))]
+    vip_port::open(&core.config, &host.disk(), &server).await;
+    #[cfg(not(madsim))]
+    tasks.push(tokio::spawn(super::loopback::warn(core.clone())));
+    auth::tell_if_open(&core);
+    tracing::info!(
+        broker = core.config.broker_name,
+        member = core.config.dleger_self_id,
+        address = core.identity.told_address,
+        applied = %core.view.applied(),
+        "broker started"
+    );
+    Ok(Broker {
+        core,
+        server,
+        tasks,
+        #[cfg(not(madsim))]
+        exporter,
+        #[cfg(not(madsim))]
+        grpc,
+    })
+}
 
-    /// What this broker's file says beside its [`BrokerConfig`].
-    pub(super) fn extras(&self) -> Extras {
-        self.core.extras.clone()
+impl Broker {
+    pub(super) fn config(&self) -> &BrokerConfig {
+        &self.core.config
     }
 
     /// The address for clients.

@@ -60,6 +60,7 @@ mod operate;
 #[cfg(not(madsim))]
 mod own_member;
 mod produce;
+pub mod released;
 mod repair_wait;
 mod requests;
 mod rights;
@@ -75,10 +76,10 @@ mod vip_port;
 pub use self::error::BrokerError;
 pub use self::keep::keep;
 pub use self::lead::agreement::Distrust;
-pub use self::lifecycle::Broker;
+pub use self::lifecycle::{Broker, StartOptions, start};
 #[cfg(not(madsim))]
 pub use self::own_member::ask_own_status;
 #[cfg(not(madsim))]
-pub use self::run::{run, run_with};
+pub use self::run::run;
 pub use raftmq_engine as group;
 pub use raftmq_engine::host::{DiskSpace, Host, ThisMachine};

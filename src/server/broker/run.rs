@@ -1,7 +1,7 @@
 //! Runs brokers as a process: starts one for each configuration, and stops them together.
 
 use raftmq_base::output;
-use raftmq_config::{BrokerConfig, BrokerSettings};
+use raftmq_config::BrokerConfig;
 use raftmq_engine::host::ThisMachine;
 use raftmq_net::tls::Dialer;
 
@@ -9,7 +9,7 @@ use super::console;
 use super::error::BrokerError;
 use super::keep::keep;
 use super::last_words;
-use super::lifecycle::Broker;
+use super::lifecycle::{Broker, StartOptions, start};
 
 /// Runs the brokers until a stop is requested.
 ///
@@ -19,21 +19,10 @@ pub async fn run(
     configs: Vec<BrokerConfig>,
     stop_requested: impl Future<Output = ()>,
 ) -> Result<(), BrokerError> {
-    run_with(configs.into_iter().map(Into::into).collect(), stop_requested).await
-}
-
-/// As [`run`], with all keys that a file may have.
-///
-/// # Errors
-/// As [`run`].
-pub async fn run_with(
-    settings: Vec<BrokerSettings>,
-    stop_requested: impl Future<Output = ()>,
-) -> Result<(), BrokerError> {
-    let configs = Vec::from_iter(settings.iter().map(|one| one.config.clone()));
     let mut brokers = Vec::new();
-    for (one, config) in settings.into_iter().zip(&configs) {
-        match Broker::start_among(&ThisMachine, &configs, one, None).await {
+    for config in &configs {
+        let options = StartOptions { in_process: &configs, ..StartOptions::default() };
+        match start(&ThisMachine, config.clone(), options).await {
             Ok(broker) => {
                 output::announce(broker.boot_line());
                 brokers.push(broker);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::{Disk, DiskFile as _, FormerKeysFile, LogError};
 use raftmq_base::text_file;
-use raftmq_config::BrokerSettings;
+use raftmq_config::BrokerConfig;
 use raftmq_encryption::{Cipher, KeyError, Keys, Seal};
 use raftmq_replication::machine::FormerKeys;
 
@@ -46,13 +46,11 @@ impl<D: Disk> KeyFile<D> {
     ///
     /// # Errors
     /// When a key file is configured and cannot be used.
-    pub fn open(disk: D, settings: &BrokerSettings) -> Result<KeyFile<D>, KeyFileError> {
-        let added = &settings.extras.added;
-        let path = Some(added.encryption_key_file.clone()).filter(|it| !it.as_os_str().is_empty());
-        let former =
-            FormerKeysFile::new(disk.clone(), &settings.config.store_path_dledger_commit_log);
+    pub fn open(disk: D, config: &BrokerConfig) -> Result<KeyFile<D>, KeyFileError> {
+        let path = Some(config.encryption_key_file.clone()).filter(|it| !it.as_os_str().is_empty());
+        let former = FormerKeysFile::new(disk.clone(), &config.store_path_dledger_commit_log);
         let stored = Mutex::new(if path.is_some() { former.load()? } else { Vec::new() });
-        let (cipher, keys) = (added.encryption_cipher, Arc::default());
+        let (cipher, keys) = (config.encryption_cipher, Arc::default());
         let file = KeyFile { disk, path, cipher, keys, former, stored };
         file.read()?;
         Ok(file)

@@ -17,7 +17,7 @@ use raft_log::{
     Membership, StoredEntry,
 };
 use raftmq_archive::{ArchiveError, Mark, Moment};
-use raftmq_config::BrokerSettings;
+use raftmq_config::BrokerConfig;
 use raftmq_encryption::{Envelope, KeyError, Keys, Seal};
 use raftmq_engine::host::Host;
 use raftmq_engine::state::{Command, CommandBatch, Kind, LEVEL, MarkRestored, payload};
@@ -83,13 +83,12 @@ pub fn refuse_unfinished(disk: &impl Disk, root: &Path) -> io::Result<()> {
 /// See [`RestoreError`]. The store's directories are empty then, unless they were not before.
 pub async fn restore<H: Host>(
     host: &H,
-    settings: &BrokerSettings,
+    config: &BrokerConfig,
     plan: &Plan,
     position: &AtomicU64,
 ) -> Result<Restored, RestoreError> {
-    let (disk, root) = (host.disk(), &settings.config.store_path_root_dir);
-    let (archived, own) =
-        (plan.head.manifest.segment_bytes, settings.config.mapped_file_size_commit_log);
+    let (disk, root) = (host.disk(), &config.store_path_root_dir);
+    let (archived, own) = (plan.head.manifest.segment_bytes, config.mapped_file_size_commit_log);
     if archived != own {
         return Err(RestoreError::Refused(format!(
             "the archived log has segments of another size: set mappedFileSizeCommitLog={archived}"
@@ -98,10 +97,10 @@ pub async fn restore<H: Host>(
     let marker = root.join(MARKER);
     let in_root = |error| RestoreError::Directory(root.clone(), error);
     match disk.exists(&marker).map_err(in_root)? {
-        true => empty(&disk, settings)?,
-        false => refuse_used(&disk, settings)?,
+        true => empty(&disk, config)?,
+        false => refuse_used(&disk, config)?,
     }
-    let keys = KeyFile::open(disk.clone(), settings)?;
+    let keys = KeyFile::open(disk.clone(), config)?;
     keys.keys().hear(&plan.former_keys);
     let mark = || {
         disk.create_dir_all(root)?;
@@ -111,16 +110,16 @@ pub async fn restore<H: Host>(
         disk.sync_dir(root)
     };
     mark().map_err(in_root)?;
-    let restored = write(host, settings, plan, &keys, position).await;
+    let restored = write(host, config, plan, &keys, position).await;
     if restored.is_err() {
-        empty(&disk, settings)?;
+        empty(&disk, config)?;
     }
     disk.remove(&marker).and_then(|()| disk.sync_dir(root)).map_err(in_root)?;
     restored
 }
 
-fn log_directories(settings: &BrokerSettings) -> Vec<PathBuf> {
-    let directories = settings.directories();
+fn log_directories(config: &BrokerConfig) -> Vec<PathBuf> {
+    let directories = config.directories();
     [directories.further(), vec![directories.first]].concat()
 }
 
@@ -135,20 +134,20 @@ fn files_in(disk: &impl Disk, dir: &Path) -> Result<Vec<String>, RestoreError> {
     }
 }
 
-fn refuse_used(disk: &impl Disk, settings: &BrokerSettings) -> Result<(), RestoreError> {
+fn refuse_used(disk: &impl Disk, config: &BrokerConfig) -> Result<(), RestoreError> {
     let refused = |dir: &Path| {
         let dir = dir.display();
         RestoreError::Refused(format!(
             "{dir} is not empty: move it away, or name another directory"
         ))
     };
-    for dir in log_directories(settings) {
+    for dir in log_directories(config) {
         if !files_in(disk, &dir)?.is_empty() {
             return Err(refused(&dir));
         }
     }
     // The state of another log might seem to fit the restored one.
-    for dir in DERIVED.map(|name| settings.config.store_path_root_dir.join(name)) {
+    for dir in DERIVED.map(|name| config.store_path_root_dir.join(name)) {
         if !files_in(disk, &dir)?.is_empty() {
             return Err(refused(&dir));
         }
@@ -157,8 +156,8 @@ fn refuse_used(disk: &impl Disk, settings: &BrokerSettings) -> Result<(), Restor
 }
 
 /// Removes what a restore has written.
-fn empty(disk: &impl Disk, settings: &BrokerSettings) -> Result<(), RestoreError> {
-    let first = &settings.config.store_path_dledger_commit_log;
+fn empty(disk: &impl Disk, config: &BrokerConfig) -> Result<(), RestoreError> {
+    let first = &config.store_path_dledger_commit_log;
     let _lock = match disk.lock(&first.join("lock")) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
             return Err(LogError::Locked { dir: first.clone() }.into());
@@ -166,7 +165,7 @@ fn empty(disk: &impl Disk, settings: &BrokerSettings) -> Result<(), RestoreError
         // Without the directory, no other restore runs.
         locked => locked.ok(),
     };
-    for dir in log_directories(settings) {
+    for dir in log_directories(config) {
         let names = files_in(disk, &dir)?;
         let removed = names.iter().try_for_each(|name| disk.remove(&dir.join(name)));
         let synced =
@@ -178,18 +177,17 @@ fn empty(disk: &impl Disk, settings: &BrokerSettings) -> Result<(), RestoreError
 
 async fn write<H: Host>(
     host: &H,
-    settings: &BrokerSettings,
+    config: &BrokerConfig,
     plan: &Plan,
     keys: &KeyFile<H::Disk>,
     position: &AtomicU64,
 ) -> Result<Restored, RestoreError> {
-    let config = &settings.config;
-    let (disk, options) = (settings.log_disk(host)?, settings.log_options(host));
+    let (disk, options) = (config.log_disk(host)?, config.log_options(host));
     let mut log = Log::open(disk, &config.store_path_dledger_commit_log, options)?;
     keys.store()?;
     let mut cut = Cut::new(plan, keys.keys());
     copy(&mut log, &mut cut, position).await?;
-    refuse_other_archive(settings, &cut.tiers).await?;
+    refuse_other_archive(config, &cut.tiers).await?;
 
     let (index, term) = (log.last_index().0 + 1, log.last_term().0.max(1));
     log.append(&[Entry { index, term, data: cut.last_payload(index)?, ..Entry::default() }])?;
@@ -259,11 +257,11 @@ async fn copy<D: Disk>(
 
 /// Messages that had left the members' disks are not copied, so the member has to find them in its own archive.
 async fn refuse_other_archive(
-    settings: &BrokerSettings,
+    config: &BrokerConfig,
     tiers: &BTreeSet<String>,
 ) -> Result<(), RestoreError> {
-    let runs = match settings.archive_location() {
-        Some(location) if !tiers.is_empty() => settings.archive_at(&location).runs().await?,
+    let runs = match config.archive_location() {
+        Some(location) if !tiers.is_empty() => config.archive_at(&location).runs().await?,
         _ => Vec::new(),
     };
     match tiers.iter().find(|tier| !runs.iter().any(|run| run.name() == *tier)) {

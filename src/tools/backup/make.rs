@@ -13,7 +13,7 @@ use raftmq_base::{clock, output};
 use raftmq_encryption::Keys;
 use raftmq_engine::store_timestamp_ms;
 use raftmq_server::broker::ask_own_status;
-use raftmq_server::config::BrokerSettings;
+use raftmq_server::config::BrokerConfig;
 use raftmq_server::store::restore::time_text;
 use raftmq_server::store::{KeyFile, state_facts};
 
@@ -26,15 +26,15 @@ fn refused(reason: impl ToString) -> Error {
     Error::Refused(reason.to_string())
 }
 
-pub(super) async fn make(settings: &BrokerSettings, to: &Location) -> Result<(), Error> {
-    if settings.archive_location().is_some_and(|own| is_same(&own, to)) {
+pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Error> {
+    if config.archive_location().is_some_and(|own| is_same(&own, to)) {
         return Err(refused("the group's leader writes that archive: name another location"));
     }
     // The commit index is stored only with a new term and at a stop. What a member has applied is committed and stored.
-    let applied = ask_own_status(&settings.config).await.map(|status| LogIndex(status.applied));
-    let directory = &settings.config.store_path_dledger_commit_log;
+    let applied = ask_own_status(config).await.map(|status| LogIndex(status.applied));
+    let directory = &config.store_path_dledger_commit_log;
     let log = StoppedLog::open(SpreadDisk::to_read(RealDisk::new(), directory)?, directory)?;
-    let keys = KeyFile::open(RealDisk::new(), settings)?;
+    let keys = KeyFile::open(RealDisk::new(), config)?;
     let found = log.overview(Depth::End)?;
     let record = found.history.filter(|record| record.state == HistoryState::Committed);
     let (Some(record), Some(identity), Some(start), Some(hard_state)) =
@@ -64,7 +64,7 @@ pub(super) async fn make(settings: &BrokerSettings, to: &Location) -> Result<(),
     if let Location::Directory(directory) = to {
         std::fs::create_dir_all(directory)?;
     }
-    let (archive, history, term) = (settings.archive_at(to), &record.history, hard_state.term.0);
+    let (archive, history, term) = (config.archive_at(to), &record.history, hard_state.term.0);
     let crc_at = |index| chain_crc_at(&log, start, LogIndex(index)).filter(|_| index <= last.index);
     let mut writer = match archive.resume(history, term, crc_at).await? {
         Some(writer) => writer,

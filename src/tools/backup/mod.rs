@@ -14,7 +14,7 @@ use raft_log::LogError;
 use raftmq_archive::{Archive, ArchiveError, Head, Location};
 use raftmq_base::{open_files, output};
 use raftmq_engine::host::ThisMachine;
-use raftmq_server::config::{BrokerSettings, ConfigError, Configuration as _};
+use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_server::store::KeyFileError;
 use raftmq_server::store::restore::{self, Plan, RestoreError, Target, time_text};
 use serde_json::json;
@@ -132,7 +132,7 @@ fn target(text: &str) -> Result<Target, String> {
     }
 }
 
-fn location(settings: &BrokerSettings, text: &str) -> Location {
+fn location(settings: &BrokerConfig, text: &str) -> Location {
     match text.strip_prefix("s3://") {
         Some(bucket) => settings.bucket(bucket),
         None => Location::Directory(text.into()),
@@ -140,8 +140,8 @@ fn location(settings: &BrokerSettings, text: &str) -> Location {
 }
 
 impl Source {
-    fn open(&self) -> Result<(BrokerSettings, Archive), Error> {
-        let settings = BrokerSettings::load(&self.config, &[])?;
+    fn open(&self) -> Result<(BrokerConfig, Archive), Error> {
+        let settings = BrokerConfig::load(&self.config, &[])?;
         let named = self.from.as_deref().map(|text| location(&settings, text));
         let Some(location) = named.or_else(|| settings.archive_location()) else {
             let file = self.config.display();
@@ -157,7 +157,7 @@ pub fn run(arguments: &BackupArgs) -> ExitCode {
     finish(async {
         match &arguments.command {
             BackupCommand::Make { config, to } => {
-                let settings = BrokerSettings::load(config, &[])?;
+                let settings = BrokerConfig::load(config, &[])?;
                 make::make(&settings, &location(&settings, to)).await
             }
             BackupCommand::List { source, output } => list(&source.open()?.1, *output).await,
@@ -184,7 +184,7 @@ pub fn restore(arguments: &RestoreArgs) -> ExitCode {
         };
         let restoring = restore::restore(&ThisMachine, &settings, &plan, &position);
         let restored = progress::during(restoring, line).await?;
-        let (member, group) = (settings.config.member_id(), &settings.config.broker_name);
+        let (member, group) = (settings.member_id(), &settings.broker_name);
         output::announce(format_args!(
             "Restored entry {} of {} from run {}. The new history is {}, generation {}.\n\
              1. Start {member}. It takes messages {} s later, when running consumers have gone back.\n\
@@ -196,7 +196,7 @@ pub fn restore(arguments: &RestoreArgs) -> ExitCode {
             plan.head.run.name(),
             restored.history,
             restored.history.generation,
-            settings.extras.added.restore_quiet_ms / 1_000,
+            settings.restore_quiet_ms / 1_000,
         ));
         Ok(())
     })

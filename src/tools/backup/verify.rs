@@ -6,7 +6,7 @@ use raft_log::{EntryKind, RealDisk};
 use raftmq_archive::{Archive, Head};
 use raftmq_base::output;
 use raftmq_encryption::{Keys, is_encrypted};
-use raftmq_server::config::BrokerSettings;
+use raftmq_server::config::BrokerConfig;
 use raftmq_server::store::KeyFile;
 
 use super::{Error, MIB, heads};
@@ -35,8 +35,8 @@ impl Checked {
     }
 }
 
-pub(super) async fn verify(settings: &BrokerSettings, archive: &Archive) -> Result<(), Error> {
-    let (heads, keys) = (heads(archive).await?, KeyFile::open(RealDisk::new(), settings)?);
+pub(super) async fn verify(config: &BrokerConfig, archive: &Archive) -> Result<(), Error> {
+    let (heads, keys) = (heads(archive).await?, KeyFile::open(RealDisk::new(), config)?);
     heads.iter().for_each(|head| keys.keys().hear(&head.manifest.former_keys));
     let mut failed = 0;
     for head in &heads {

@@ -24,7 +24,7 @@ use std::sync::mpsc::sync_channel;
 
 use clap::Args;
 use raftmq_base::{open_files, output};
-use raftmq_server::config::{BrokerConfig, BrokerSettings, Configuration as _};
+use raftmq_server::config::{BrokerConfig, Configuration as _};
 
 use self::convert::{Bookmark, Converter};
 use self::entries::Step;
@@ -95,12 +95,11 @@ fn with_progress(arguments: ImportArgs) -> Result<(), ImportError> {
 
 /// Returns the text for the operator.
 fn import(arguments: &ImportArgs, percent: &AtomicU8) -> Result<String, ImportError> {
-    let settings = match &arguments.config {
-        Some(path) => BrokerSettings::load(path, &[])?,
-        None => BrokerSettings::without_file(&[])?,
+    let config = &match &arguments.config {
+        Some(path) => BrokerConfig::load(path, &[])?,
+        None => BrokerConfig::without_file(&[])?,
     };
-    let config = &settings.config;
-    if !settings.extras.added.encryption_key_file.as_os_str().is_empty() {
+    if !config.encryption_key_file.as_os_str().is_empty() {
         // Every member makes the same bytes by itself, and encrypted entries would differ.
         output::remark(format_args!(
             "encryptionKeyFile counts from the broker's start on: imported messages stay plain until retention \
@@ -114,12 +113,12 @@ fn import(arguments: &ImportArgs, percent: &AtomicU8) -> Result<String, ImportEr
         compare(arguments, &report)?;
         return Ok(format!("{report}Nothing was written."));
     }
-    refuse_unsafe_target(arguments, &settings)?;
+    refuse_unsafe_target(arguments, config)?;
     let (marker, start) = Marker::open(config, Bookmark::first(&source, config))?;
     if start.position > source.start {
         output::remark(format_args!("the import goes on at position {}", start.position));
     }
-    let mut target = Target::open(&settings, marker, start.written.entries)?;
+    let mut target = Target::open(config, marker, start.written.entries)?;
     let report = copy(source, config, start, &mut target, percent)?;
     compare(arguments, &report)?;
     target.finish()?;
@@ -147,13 +146,9 @@ fn copy(
     })
 }
 
-fn refuse_unsafe_target(
-    arguments: &ImportArgs,
-    settings: &BrokerSettings,
-) -> Result<(), ImportError> {
-    let config = &settings.config;
+fn refuse_unsafe_target(arguments: &ImportArgs, config: &BrokerConfig) -> Result<(), ImportError> {
     let own = [&config.store_path_root_dir, &config.store_path_dledger_commit_log];
-    for target in own.into_iter().chain(&settings.extras.segment_paths.0) {
+    for target in own.into_iter().chain(&config.segment_paths.0) {
         let target = std::path::absolute(target).map_err(ImportError::at(target))?;
         let existing = target.ancestors().find_map(|directory| directory.canonicalize().ok());
         for source in arguments.from.iter().chain(&arguments.commit_log) {

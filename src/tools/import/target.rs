@@ -18,7 +18,7 @@ use raftmq_engine::state::payload;
 use raftmq_engine::{Group, GroupOptions};
 use raftmq_protocol::record;
 use raftmq_replication::machine::Machine as _;
-use raftmq_server::config::BrokerSettings;
+use raftmq_server::config::BrokerConfig;
 
 use super::entries::Step;
 use super::error::ImportError;
@@ -43,17 +43,16 @@ pub struct Target {
 impl Target {
     /// Opens the store, to go on behind so many entries.
     pub fn open(
-        settings: &BrokerSettings,
+        config: &BrokerConfig,
         marker: Marker,
         entries: u64,
     ) -> Result<Target, ImportError> {
-        let config = &settings.config;
         let (cluster, root) = (&config.broker_cluster_name, &config.store_path_root_dir);
         let mut options =
             LogOptions::new(cluster, &config.dleger_group, config.member_id(), config.voters());
         options.segment_bytes = config.mapped_file_size_commit_log;
         let log = Log::open(
-            settings.log_disk(&ThisMachine)?,
+            config.log_disk(&ThisMachine)?,
             &config.store_path_dledger_commit_log,
             options,
         )?;

@@ -18,7 +18,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use raft_log::{Depth, LogError, LogIndex, RealDisk, SpreadDisk, StoppedLog, is_log_in_use};
 use raftmq_base::output::{self, Unwritten};
 use raftmq_encryption::KeyError;
-use raftmq_server::config::{BrokerSettings, ConfigError, Configuration as _};
+use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_server::store::{KeyFile, KeyFileError};
 
 use self::replay::Replay;
@@ -125,9 +125,9 @@ fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError>
     let (directory, keys) = match (&arguments.directory, &arguments.config) {
         (Some(directory), _) => (log_directory(directory)?, Arc::default()),
         (None, Some(file)) => {
-            let settings = BrokerSettings::load(file, &[])?;
-            let keys = Arc::clone(KeyFile::open(RealDisk::new(), &settings)?.keys());
-            (settings.config.store_path_dledger_commit_log, keys)
+            let config = BrokerConfig::load(file, &[])?;
+            let keys = Arc::clone(KeyFile::open(RealDisk::new(), &config)?.keys());
+            (config.store_path_dledger_commit_log, keys)
         }
         (None, None) => unreachable!("the command line requires one of them"),
     };

@@ -29,7 +29,7 @@ pub fn look(core: &Core) -> Vec<(GroupQueue, i64, Duration)> {
         (queue, standstill)
     };
     *seen = waiting.into_iter().map(since).collect();
-    let limit = Duration::from_millis(core.extras.added.stuck_queue_after_ms);
+    let limit = Duration::from_millis(core.config.stuck_queue_after_ms);
     let stuck = seen.iter().filter(|(_, (_, since))| now - *since >= limit);
     stuck.map(|(queue, (offset, since))| (queue.clone(), *offset, now - *since)).collect()
 }

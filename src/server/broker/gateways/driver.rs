@@ -156,7 +156,7 @@ impl<'a> Driver<'a> {
         let copy = |(key, value): (&Arc<str>, &Bytes)| (Arc::clone(key), value.clone());
         let rows =
             Rows(core.view.with_state(|state| state.rows(gateway).below("").map(copy).collect()));
-        let (shared, added) = (core.gateways.of(gateway), &core.extras.added);
+        let (shared, config) = (core.gateways.of(gateway), &core.config);
         let driver = Driver {
             core,
             gateway,
@@ -171,7 +171,7 @@ impl<'a> Driver<'a> {
         let protocol = match gateway {
             Gateway::Mqtt => {
                 let (anonymous_user, keep_alive_max_s) =
-                    (added.mqtt_anonymous_user.clone(), added.mqtt_keep_alive_max_s);
+                    (config.mqtt_anonymous_user.clone(), config.mqtt_keep_alive_max_s);
                 raftmq_mqtt::load(
                     &rows,
                     &*host,
@@ -181,7 +181,7 @@ impl<'a> Driver<'a> {
             Gateway::Amqp => {
                 // Commas separate too. A name with a comma, as earlier releases read it, stays valid.
                 let listed =
-                    added.amqp_virtual_hosts.split(';').flat_map(|it| it.split(',').chain([it]));
+                    config.amqp_virtual_hosts.split(';').flat_map(|it| it.split(',').chain([it]));
                 let names =
                     BTreeSet::from_iter(listed.map(str::trim).filter(|name| !name.is_empty()))
                         .into_iter();

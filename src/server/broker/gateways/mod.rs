@@ -94,7 +94,7 @@ impl Gateways {
 pub fn lead(core: &Arc<Core>, term: Term) {
     for gateway in Gateway::ALL {
         let has_rows = core.view.with_state(|state| state.rows(gateway).bytes() > 0);
-        if has_rows || port::number(&core.extras, gateway) > 0 {
+        if has_rows || port::number(&core.config, gateway) > 0 {
             tokio::spawn(driver::run(Arc::clone(core), gateway, term));
         }
     }

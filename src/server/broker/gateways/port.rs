@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::task::{Poll, ready};
 
 use bytes::Bytes;
-use raftmq_config::{BrokerSettings, Extras};
+use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{AddressLimit, listen_if_free};
 use raftmq_net::spare_port;
 use raftmq_net::tls::{Port, Stream};
@@ -39,10 +39,10 @@ const WRITE_MAX: Duration = Duration::from_secs(60);
 const LINGER: Duration = Duration::from_secs(2);
 
 /// The configured port of a gateway; zero for none.
-pub(super) fn number(extras: &Extras, gateway: Gateway) -> u16 {
+pub(super) fn number(config: &BrokerConfig, gateway: Gateway) -> u16 {
     match gateway {
-        Gateway::Mqtt => extras.added.mqtt_port,
-        Gateway::Amqp => extras.added.amqp_port,
+        Gateway::Mqtt => config.mqtt_port,
+        Gateway::Amqp => config.amqp_port,
     }
 }
 
@@ -53,11 +53,10 @@ pub struct Ports(Vec<(Gateway, TcpListener)>, Option<Port>);
 ///
 /// # Errors
 /// When one cannot be used.
-pub async fn listen(settings: &BrokerSettings, tls: Option<Port>) -> Result<Ports, BrokerError> {
+pub async fn listen(config: &BrokerConfig, tls: Option<Port>) -> Result<Ports, BrokerError> {
     let mut listeners = Vec::new();
     for gateway in Gateway::ALL {
-        let address =
-            SocketAddr::new(settings.config.bind_address, number(&settings.extras, gateway));
+        let address = SocketAddr::new(config.bind_address, number(config, gateway));
         if address.port() > 0 {
             let listener = spare_port::listen(address.port(), || listen_if_free(address)).await;
             let action =
@@ -86,7 +85,7 @@ async fn accept(core: Arc<Core>, gateway: Gateway, listener: TcpListener, tls: O
     let (limit, open) = (AddressLimit::new(core.config.client_connections_max), Arc::new(()));
     tracing::info!(
         gateway = gateway.name(),
-        port = number(&core.extras, gateway),
+        port = number(&core.config, gateway),
         "clients are served"
     );
     loop {
@@ -168,7 +167,7 @@ async fn converse(
     limit: &Arc<AddressLimit>,
     tls: Option<Port>,
 ) -> io::Result<()> {
-    let peer = core.extras.added.proxy_protocol_addresses.client_of(&mut stream).await?;
+    let peer = core.config.proxy_protocol_addresses.client_of(&mut stream).await?;
     let _place = limit.take(peer.ip()).ok_or(io::ErrorKind::QuotaExceeded)?;
     stream.set_nodelay(true)?;
     // On the heap, because a connection should not keep room for its handshakes.

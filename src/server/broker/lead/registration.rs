@@ -206,7 +206,7 @@ async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Re
     if known.len() < topics.len() || topics.iter().any(|topic| is_static(core, topic)) {
         return Ok(false);
     }
-    if core.extras.added.route_alias_enable && !known.iter().all(|it| alias::suits(&it.config)) {
+    if core.config.route_alias_enable && !known.iter().all(|it| alias::suits(&it.config)) {
         return Ok(false);
     }
     let limit = Duration::from_millis(core.config.register_broker_timeout_ms);
@@ -245,7 +245,7 @@ async fn register(
     fields.insert(NAME_SERVERS, core.config.namesrv_addr.len() as u64);
     if let Some(address) = core.group_address() {
         fields.insert(group_address::ADDRESS, address);
-        if !core.extras.added.group_address_only {
+        if !core.config.group_address_only {
             fields.insert(group_address::LEADER_ID, core.config.follower_broker_id());
         }
     }

@@ -127,7 +127,7 @@ pub async fn run<D: Disk>(
                 "the oldest segment stays for {holding}"
             );
         }
-        let room_bytes = match core.extras.added.tiered_store_local_bytes_max {
+        let room_bytes = match core.config.tiered_store_local_bytes_max {
             bytes_max @ 1.. if is_tiered => bytes_max.min(free_bytes(disk_bytes, used)),
             _ => free_bytes(disk_bytes, used),
         };
@@ -185,7 +185,7 @@ fn ahead_at_rest_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
 fn spare_segments_max(core: &Core, disk_bytes: Option<u64>) -> usize {
     let segment_bytes = core.config.mapped_file_size_commit_log;
     let fitting = disk_bytes.map_or(u64::MAX, |bytes| bytes / SPARES_PER_DISK / segment_bytes);
-    let wanted = if core.disk.is_full() { 0 } else { core.extras.added.log_spare_segments_max };
+    let wanted = if core.disk.is_full() { 0 } else { core.config.log_spare_segments_max };
     wanted.min(usize::try_from(fitting).unwrap_or(usize::MAX))
 }
 

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use raft_log::{Disk, Log, LogError, Position, SpreadDisk};
-use raftmq_config::{BrokerConfig, BrokerSettings};
+use raftmq_config::BrokerConfig;
 use raftmq_engine as engine;
 use raftmq_engine::host::Host;
 use raftmq_engine::{DedupLimits, Group, GroupOptions, StorageOptions};
@@ -64,7 +64,7 @@ pub(super) fn check_root(host: &impl Host, config: &BrokerConfig) -> Result<(), 
 /// Opens the store. Damage that the start finds is repaired.
 pub(super) async fn open<H: Host>(
     host: &H,
-    settings: &BrokerSettings,
+    config: &BrokerConfig,
     effects: &Effects,
     options: &mut ReplicaOptions,
     distrust: Option<Distrust>,
@@ -73,12 +73,11 @@ pub(super) async fn open<H: Host>(
         action: "use the keys".to_owned(),
         source: io::Error::other(error),
     };
-    let key_file = Arc::new(KeyFile::open(host.disk(), settings).map_err(unusable)?);
-    let disk = settings.log_disk(host).map_err(StartError::from)?;
-    let storage = Storage::new(settings, key_file.keys(), disk.writable());
+    let key_file = Arc::new(KeyFile::open(host.disk(), config).map_err(unusable)?);
+    let disk = config.log_disk(host).map_err(StartError::from)?;
+    let storage = Storage::new(config, key_file.keys(), disk.writable());
     let beside = Beside { effects, storage: storage.options(&key_file) };
-    let (log, group) =
-        open_whole(host, &disk, &settings.config, &beside, options, distrust).await?;
+    let (log, group) = open_whole(host, &disk, config, &beside, options, distrust).await?;
     key_file.store().map_err(unusable)?;
     Ok(Store { log, group, storage, key_file })
 }
@@ -93,7 +92,7 @@ async fn open_whole<H: Host>(
     mut distrust: Option<Distrust>,
 ) -> Result<(Log<SpreadDisk<H::Disk>>, Group), BrokerError> {
     let directory = &config.store_path_dledger_commit_log;
-    let mut log_options = config.log_options(host.boot());
+    let mut log_options = config.log_options(host);
     let mut may_make_room = true;
     loop {
         let log = match open_log(disk.clone(), directory, log_options.clone(), options).await {

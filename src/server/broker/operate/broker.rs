@@ -31,7 +31,7 @@ const IGNORED_ATTRIBUTES_MAX: usize = 10;
 
 /// The settings in effect, one per line.
 pub fn config(core: &Core) -> Outcome {
-    let mut values = [core.config.effective(), core.extras.added.effective()].concat();
+    let mut values = core.config.effective();
     let mut of_group = core.settings().texts();
     for (spec, value) in &mut values {
         if let Some(now) = of_group.remove(spec.key) {
@@ -185,7 +185,7 @@ pub async fn runtime_info(core: &Core) -> Outcome {
     put(FILE_SETTINGS, file_settings(core));
     put(LACKS_ARCHIVE, core.lacks_archive().to_string());
     put("retired", core.is_retired().to_string());
-    put("costlyIgnoredKeys", core.extras.costly_keys.join(","));
+    put("costlyIgnoredKeys", core.config.costly_keys.join(","));
     put("ignoredTopicAttributes", ignored_attributes(core));
     put("certificatesEndMs", certificates);
     let unseen = match core.guard.authenticates() {

@@ -31,7 +31,7 @@ impl Core {
     /// The time from which this group refuses sends, if it is retired.
     fn closes_at_ms(&self) -> Option<i64> {
         let retired_at_ms = self.view.with_state(|state| state.retired_at_ms())?;
-        Some(retired_at_ms.saturating_add_unsigned(self.extras.added.drain_timeout_ms))
+        Some(retired_at_ms.saturating_add_unsigned(self.config.drain_timeout_ms))
     }
 
     /// Refuses a producer's message if this group is retired.

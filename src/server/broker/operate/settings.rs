@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 
 use raftmq_config::group::GroupSettings;
-use raftmq_config::{BrokerSettings, Configuration as _, Properties};
+use raftmq_config::{BrokerConfig, Configuration as _, Properties};
 use raftmq_engine::state::{StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;
 use tokio::time::Instant;
@@ -79,7 +79,7 @@ fn changed(
         Properties::parse(text).map_err(|error| Failure::invalid(error.to_string()))?;
     let mut keys = Vec::new();
     for (key, _) in properties.iter() {
-        let spec = BrokerSettings::keys().iter().find(|spec| spec.names().any(|name| name == key));
+        let spec = BrokerConfig::keys().iter().find(|spec| spec.names().any(|name| name == key));
         let spec =
             spec.ok_or_else(|| Failure::invalid(format!("{key} is not a key of this broker")))?;
         if !settings
@@ -105,7 +105,7 @@ mod tests {
     use raftmq_config::group::HAS_ARCHIVE;
 
     fn file(lines: &str) -> GroupSettings {
-        GroupSettings::of(&BrokerSettings::from_text(lines).unwrap())
+        GroupSettings::of(&BrokerConfig::from_text(lines).unwrap())
     }
 
     #[test]

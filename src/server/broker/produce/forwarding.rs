@@ -138,7 +138,7 @@ fn forward_to(core: &Arc<Core>, leader: &str, send: Pending) {
     core.client.invoke_with(leader, forwarded, left, move |answer| {
         match forward::outcome_of(&asked, answer) {
             None => own.producing.forwarding.requeue(send),
-            Some(Err(failure)) if own.extras.added.route_alias_enable => {
+            Some(Err(failure)) if own.config.route_alias_enable => {
                 tokio::spawn(async move {
                     let deadline = send.began + forward::election_wait(&send.request.command);
                     forward::await_successor(&own, &asked, deadline).await;

@@ -43,7 +43,7 @@ pub(super) async fn run<D: Disk>(
     archive: Archive,
     (log, snapshots): (LogReader<D>, SnapshotStore<D>),
 ) {
-    let interval = Duration::from_millis(core.extras.added.archive_interval_ms);
+    let interval = Duration::from_millis(core.config.archive_interval_ms);
     let archiver =
         Archiver { core: &core, archive: &archive, log: &log, snapshots: &snapshots, interval };
     let mut role = core.status.clone();

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::{Disk, LogReader, Position, SnapshotStore, StoredEntry};
 use raftmq_archive::{Archive, BlockCache};
-use raftmq_config::BrokerSettings;
+use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
 use raftmq_engine::StorageOptions;
 use raftmq_engine::store::tiered::ArchivedLog;
@@ -82,14 +82,14 @@ impl ArchivedLog for Cache {
 
 impl Storage {
     /// Nothing is asked of the archive yet.
-    pub fn new(settings: &BrokerSettings, keys: &Arc<Keys>, writable: &[PathBuf]) -> Storage {
-        let archive = settings.archive_location().map(|location| {
-            let archive = settings.archive_at(&location);
-            let bytes_max = settings.extras.added.tiered_store_cache_bytes;
-            let segment_bytes = settings.config.mapped_file_size_commit_log;
+    pub fn new(config: &BrokerConfig, keys: &Arc<Keys>, writable: &[PathBuf]) -> Storage {
+        let archive = config.archive_location().map(|location| {
+            let archive = config.archive_at(&location);
+            let bytes_max = config.tiered_store_cache_bytes;
+            let segment_bytes = config.mapped_file_size_commit_log;
             (archive.clone(), Arc::new(Cache(BlockCache::new(archive, segment_bytes, bytes_max))))
         });
-        let mut unused = settings.directories().writable;
+        let mut unused = config.directories().writable;
         unused.retain(|dir| !writable.is_empty() && !writable.contains(dir));
         let (keys, writable) = (Arc::clone(keys), writable.to_vec());
         Storage { keys, archive, writable, unused, status: Mutex::default() }

@@ -51,7 +51,7 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         (SEEN_RUNS, joined(status.seen_runs.clone())),
         ("archiveBehindBytes", behind.map(|(bytes, _)| bytes.to_string())),
         ("archiveBehindSeconds", behind.map(|(_, seconds)| seconds.to_string())),
-        ("archiveIntervalMs", behind.map(|_| core.extras.added.archive_interval_ms.to_string())),
+        ("archiveIntervalMs", behind.map(|_| core.config.archive_interval_ms.to_string())),
         ("archiveFailure", status.archive_failure.clone()),
         ("archiveReadFailure", status.reindex_failure.clone().or(read_failure)),
         ("retentionHeldBy", core.disk.held_by().filter(|_| is_filling).map(str::to_owned)),

@@ -26,7 +26,7 @@ impl Core {
             return Ok(());
         };
         let now_ms = self.replica.now_ms();
-        let quiet_ms = self.extras.added.restore_quiet_ms;
+        let quiet_ms = self.config.restore_quiet_ms;
         match restore.resumed_ms.unwrap_or(now_ms).saturating_add(quiet_ms) - now_ms {
             left_ms @ 1.. => Err(Failure::unavailable(format!(
                 "this broker group was restored, and takes messages in {left_ms} ms, when running consumers have \

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raftmq_replication::MemberName;
-use raftmq_server::config::{MEMBER_KEYS, ROLE_FACTS};
+use raftmq_server::config::{KeyTrait, ROLE_FACTS};
 use serde_json::json;
 
 use super::{Broker, Facts, Said, chinese, silence};
@@ -434,7 +434,7 @@ impl<'a> Group<'a> {
         }));
         let keys: BTreeSet<&String> = files.iter().flat_map(|(_, file)| file.keys()).collect();
         let own = |key: &&String| {
-            MEMBER_KEYS.contains(&key.as_str())
+            KeyTrait::Member.applies_to(key)
                 || ROLE_FACTS.contains(&key.as_str())
                 || (*key == "dLegerPeers" && self.has_changed())
         };

@@ -59,7 +59,7 @@ fn due<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_time: bool
         retain_position(&full_segments(core, log), core.replica.now_ms(), &settings, disk)
     });
     let (end, segment_bytes) = (core.view.max_position(), core.config.mapped_file_size_commit_log);
-    let by_size = match core.extras.added.tiered_store_local_bytes_max {
+    let by_size = match core.config.tiered_store_local_bytes_max {
         0 => 0,
         bytes_max => end.0.saturating_sub(bytes_max).next_multiple_of(segment_bytes),
     };

@@ -1,0 +1,217 @@
+//! Reads a broker's file into a [`BrokerConfig`], and answers what follows from it about the member.
+
+use super::budget::ENTRY_BYTES_MAX;
+use super::{
+    BrokerConfig, Configuration, Environment, Finding, KeySpec, KeyTrait, PeerAddress, Problem,
+    Properties, Remark, Setting as _, access, alone, broker_rules, storage,
+};
+
+/// Values that a broker reports among its settings. They follow its role and cannot be set.
+pub const ROLE_FACTS: &[&str] = &["brokerId", "brokerRole"];
+
+impl KeyTrait {
+    /// Whether a key of a broker has this trait.
+    pub fn applies_to(self, key: &str) -> bool {
+        let mut rows = BrokerConfig::KEYS.iter().zip(BrokerConfig::TRAITS);
+        rows.any(|(spec, traits)| spec.key == key && traits.contains(&self))
+    }
+}
+
+impl BrokerConfig {
+    /// Every key with its value, as a file that gives this configuration has it.
+    pub fn as_file(&self) -> Vec<(&'static KeySpec, String)> {
+        let mut all = self.effective();
+        let paths = &self.segment_paths;
+        if paths.0.first() == Some(&self.store_path_dledger_commit_log) {
+            // The field has only the first directory of the list.
+            let listed = all.iter_mut().filter(|(spec, _)| spec.key == "storePathDLedgerCommitLog");
+            listed.for_each(|(_, value)| *value = paths.render());
+        }
+        all
+    }
+
+    /// Reads the keys of `known`, and checks the rules between them. Other keys keep their defaults.
+    pub(super) fn read_among(
+        known: &'static [KeySpec],
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(BrokerConfig, Vec<Remark>), Problem> {
+        let findings = Finding::of_keys(properties, known, super::ignored::BROKER_KEYS);
+        let mut remarks: Vec<Remark> = findings.into_iter().map(Remark::from).collect();
+        let mut wanted = properties.clone();
+        Self::KEYS
+            .iter()
+            .filter(|spec| !known.contains(spec))
+            .for_each(|spec| wanted.set(spec.key, ""));
+        let mut config = Self::read(&wanted)?;
+        if alone::complete(&mut config, properties, &environment.host_name)? {
+            remarks.push(Remark::Alone);
+        }
+        broker_rules::complete(&mut config, properties, environment);
+        broker_rules::one_log_directory(&mut config, &mut remarks);
+        super::ignored::weigh(&config, properties, &mut remarks);
+        access::complete(
+            config.authentication_enabled,
+            &config.init_authentication_user,
+            &mut config.inner_client_authentication_credentials,
+        )?;
+        broker_rules::check(&config, properties, &mut remarks)?;
+        // Entries of several messages stay below what members of every version accept.
+        config.raft_entry_bytes_max = config.raft_entry_bytes_max.min(ENTRY_BYTES_MAX);
+        Ok((config, remarks))
+    }
+
+    /// This member's id in its group, such as `n0`.
+    pub fn member_id(&self) -> &str {
+        &self.dleger_self_id
+    }
+
+    /// This member's entry in `dLegerPeers`.
+    pub fn own_peer(&self) -> &PeerAddress {
+        self.dleger_peers
+            .iter()
+            .find(|peer| peer.name == self.dleger_self_id)
+            .expect("a configuration whose dLegerSelfId is not in dLegerPeers is refused")
+    }
+
+    /// This member's id in the Raft group.
+    pub fn raft_id(&self) -> u64 {
+        self.own_peer().raft_id()
+    }
+
+    /// This member's broker id at the name server while it is a follower. The leader has 0.
+    pub fn follower_broker_id(&self) -> i64 {
+        i64::from(self.own_peer().number) + 1
+    }
+
+    /// The Raft ids of the members that should lead, the most preferred first.
+    pub fn preferred_raft_ids(&self) -> Vec<u64> {
+        let peer = |name: &String| self.dleger_peers.iter().find(|peer| peer.name == *name);
+        self.preferred_leader_id.0.iter().filter_map(peer).map(PeerAddress::raft_id).collect()
+    }
+
+    /// The Raft ids of all members of the group.
+    pub fn voters(&self) -> Vec<u64> {
+        self.dleger_peers.iter().map(PeerAddress::raft_id).collect()
+    }
+}
+
+impl Configuration for BrokerConfig {
+    fn keys() -> &'static [KeySpec] {
+        Self::KEYS
+    }
+
+    fn from_properties(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(Self, Vec<Finding>), Problem> {
+        let (config, remarks) = Self::with_remarks(properties, environment)?;
+        Ok((config, remarks.into_iter().filter_map(Remark::into_finding).collect()))
+    }
+
+    fn with_remarks(
+        properties: &Properties,
+        environment: &Environment,
+    ) -> Result<(Self, Vec<Remark>), Problem> {
+        let (mut config, mut remarks) =
+            BrokerConfig::read_among(Self::keys(), properties, environment)?;
+        storage::check_separators(properties)?;
+        if config.group_address_only && config.group_address.0.is_none() {
+            let fix = "name the balancer's host:port, or remove groupAddressOnly".to_owned();
+            return Err(Problem::Missing { key: "groupAddress", fix });
+        }
+        config.segment_paths = storage::segment_paths(&config, properties, &mut remarks);
+        config.costly_keys = remarks.iter().filter_map(costly_key).map(str::to_owned).collect();
+        Ok((config, remarks))
+    }
+}
+
+fn costly_key(remark: &Remark) -> Option<&str> {
+    match remark {
+        Remark::Finding(Finding::NoEffect { key, missed: true, .. }) => {
+            (KeyTrait::Costly.applies_to(key) || key == "messageStorePlugIn").then_some(key)
+        }
+        Remark::Finding(Finding::Unknown { key, similar: Some(similar) }) => {
+            KeyTrait::Costly.applies_to(similar).then_some(key)
+        }
+        Remark::OneDirectory { .. } => Some("storePathDLedgerCommitLog"),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn read(lines: &str) -> (BrokerConfig, Vec<Remark>) {
+        let properties = Properties::parse(&format!("storePathRootDir=/store\n{lines}")).unwrap();
+        BrokerConfig::with_remarks(&properties, &Environment::fixed()).unwrap()
+    }
+
+    #[test]
+    fn keys_whose_loss_costs_messages_are_named() {
+        for (line, is_costly) in [
+            ("storePathCommitLog=/store/commitlog", false),
+            ("storePathCommitLog=/store/a,/b", false),
+            ("storePathCommitLog=/large\nstorePathDLedgerCommitLog=/other", true),
+            ("readOnlyCommitLogStorePath=/old", true),
+            ("encryptionKeyFil=/key", true),
+            ("messageStorePlugIn=tiered", true),
+            ("fileReservedTim=720", true),
+            ("cleanFileForciblyEnabled=false", true),
+            ("cleanFileForciblyEnable=false", false),
+            ("sendMessageThreadPoolNums=4", false),
+        ] {
+            let key = line.split('=').next().unwrap();
+            assert_eq!(read(line).0.costly_keys, Vec::from_iter(is_costly.then_some(key)));
+        }
+    }
+
+    #[test]
+    fn a_group_has_one_address() {
+        for bad in [
+            "groupAddress=host",
+            "groupAddress=a:1;b:2",
+            "groupAddress=tcp://a:1",
+            "groupAddressOnly=true",
+        ] {
+            let problem = BrokerConfig::from_text(bad).unwrap_err().to_string();
+            assert!(problem.contains("host:port"), "{problem}");
+        }
+        assert_eq!(read("groupAddress=mq.example:1").0.group_address.render(), "mq.example:1");
+    }
+
+    #[test]
+    fn a_switch_that_is_always_on_here_warns_if_the_file_turns_it_off() {
+        let warns = |line| {
+            let is_missed =
+                |it: &Remark| matches!(it, Remark::Finding(Finding::NoEffect { missed: true, .. }));
+            read(line).1.iter().any(is_missed)
+        };
+        assert!(warns("useServerSideResetOffset=false") && !warns("useServerSideResetOffset=true"));
+    }
+
+    #[test]
+    fn of_a_list_of_directories_the_first_has_the_log_unless_a_log_lies_under_the_whole_text() {
+        let log_of = |text: &str| {
+            let (config, _) = read(&format!("storePathDLedgerCommitLog={text}"));
+            let is_list = !config.segment_paths.0.is_empty();
+            assert_eq!(config.costly_keys.is_empty(), is_list);
+            config.store_path_dledger_commit_log
+        };
+        assert_eq!(log_of("/absent/a,/absent/b"), Path::new("/absent/a"));
+        let stored = tempfile::Builder::new().prefix("a,b").tempdir().unwrap();
+        assert_eq!(log_of(stored.path().to_str().unwrap()), stored.path());
+    }
+
+    #[test]
+    fn a_program_that_reads_only_the_released_keys_is_warned_of_the_others() {
+        let properties = Properties::parse("cleanFileForciblyEnable=false").unwrap();
+        let (_, findings) =
+            crate::released::BrokerConfig::from_properties(&properties, &Environment::fixed())
+                .unwrap();
+        assert!(matches!(findings[..], [Finding::NoEffect { missed: true, .. }]), "{findings:?}");
+    }
+}

@@ -1,0 +1,83 @@
+//! The released ways to start and run brokers. The program itself uses none of them.
+
+use raftmq_config::released::BrokerConfig;
+use raftmq_replication::Listen;
+
+use super::{Broker, BrokerError, Distrust, Host, StartOptions, ThisMachine, start};
+
+impl Broker {
+    /// Starts a broker.
+    ///
+    /// # Errors
+    /// Why the broker cannot start, and what to do about it.
+    pub async fn start(config: BrokerConfig) -> Result<Broker, BrokerError> {
+        let listen = Listen::Address(config.own_peer().address());
+        Self::start_with(config, listen).await
+    }
+
+    /// Starts a broker whose peers reach it at `listen`. This is for programs that embed the broker and bind the
+    /// port first.
+    ///
+    /// # Errors
+    /// As [`Broker::start`].
+    pub async fn start_with(config: BrokerConfig, listen: Listen) -> Result<Broker, BrokerError> {
+        Self::start_on(&ThisMachine, config, listen).await
+    }
+
+    /// Starts a broker on `host`.
+    ///
+    /// # Errors
+    /// As [`Broker::start`].
+    pub async fn start_on<H: Host>(
+        host: &H,
+        config: BrokerConfig,
+        listen: Listen,
+    ) -> Result<Broker, BrokerError> {
+        Self::start_as_set(host, config.into(), listen).await
+    }
+
+    /// As [`Broker::start_on`], with all keys that a file may have.
+    #[doc(hidden)]
+    pub async fn start_as_set<H: Host>(
+        host: &H,
+        config: raftmq_config::BrokerConfig,
+        listen: Listen,
+    ) -> Result<Broker, BrokerError> {
+        start(host, config, StartOptions { listen: Some(listen), ..StartOptions::default() }).await
+    }
+
+    /// Starts a broker again after its state was distrusted and it was shut down. Rebuilds its state from the log.
+    ///
+    /// # Errors
+    /// As [`Broker::start`].
+    pub async fn start_again<H: Host>(
+        host: &H,
+        config: BrokerConfig,
+        distrust: Distrust,
+    ) -> Result<Broker, BrokerError> {
+        let options = StartOptions { distrust: Some(distrust), ..StartOptions::default() };
+        start(host, config.into(), options).await
+    }
+}
+
+/// See [`super::run()`].
+#[cfg(not(madsim))]
+pub async fn run(
+    configs: Vec<BrokerConfig>,
+    stop_requested: impl Future<Output = ()>,
+) -> Result<(), BrokerError> {
+    super::run(configs.into_iter().map(Into::into).collect(), stop_requested).await
+}
+
+/// See [`super::keep()`].
+pub async fn keep<H: Host>(
+    host: &H,
+    configs: &[BrokerConfig],
+    brokers: &mut Vec<Broker>,
+    stop_requested: impl Future<Output = ()>,
+    started: impl FnMut(usize, &Broker, Distrust),
+) {
+    let running = brokers.iter().map(|broker| broker.config().clone()).zip(configs);
+    let configs = Vec::from_iter(running.map(|(all, given)| all.with_released(given.clone())));
+    super::keep(host, &configs, brokers, stop_requested, started).await;
+}
