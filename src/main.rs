@@ -70,7 +70,7 @@ enum Command {
     /// Drains or replaces a disk of a stopped member whose log has several.
     Disk(raftmq_tools::disk::DiskArgs),
     /// Looks at a cluster and changes it.
-    Admin(Tool<admin::AdminLine>),
+    Admin(Tool<admin::AdminArgs>),
     /// Serves a page on which to look at a cluster and to change it.
     Console(Tool<raftmq_tools::console::ConsoleArgs>),
     /// Measures throughput, latency and failover.
@@ -197,7 +197,7 @@ fn main() -> ExitCode {
         Command::Backup(arguments) => raftmq_tools::backup::run(&arguments),
         Command::Restore(arguments) => raftmq_tools::backup::restore(&arguments),
         Command::Disk(arguments) => raftmq_tools::disk::run(&arguments),
-        Command::Admin(tool) => tool.run(admin::run_line),
+        Command::Admin(tool) => tool.run(admin::run),
         Command::Bench(tool) => tool.run(bench::run),
         Command::Console(tool) => tool.run(raftmq_tools::console::run),
         Command::Quickstart(tool) => tool.run(quickstart::run_command),
@@ -479,10 +479,9 @@ mod tests {
             "mqadmin electMaster -bn b -b 2 -c c -a h:1",
         ] {
             let Command::Admin(tool) = parse(words).unwrap().command else { panic!("{words}") };
-            let admin::AnyCommand::Released(command) = tool.arguments.command else {
+            let admin::AdminCommand::ElectMaster(elect) = tool.arguments.command else {
                 panic!("{words}")
             };
-            let admin::AdminCommand::ElectMaster(elect) = *command else { panic!("{words}") };
             assert_eq!((elect.broker_name.as_str(), elect.broker_id), ("b", 2));
         }
         assert!(matches!(parse("raftmq quickstart").unwrap().command, Command::Quickstart(_)));

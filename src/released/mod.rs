@@ -44,9 +44,8 @@ pub mod access {
 
 #[cfg(not(madsim))]
 pub mod admin {
-    pub use raftmq_tools::admin::{
-        AdminArgs, AdminCommand, BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG, run,
-    };
+    pub use raftmq_tools::admin::released::{AdminArgs, AdminCommand, run};
+    pub use raftmq_tools::admin::{BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG};
 }
 
 #[cfg(not(madsim))]

@@ -21,9 +21,7 @@ mod topic;
 use std::process::ExitCode;
 use std::time::Duration;
 
-pub use arguments::{
-    AdminArgs, AdminCommand, AdminLine, AnyCommand, BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG,
-};
+pub use arguments::{AdminArgs, AdminCommand, BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG, released};
 use common::AdminError;
 use raftmq_base::output;
 use raftmq_client::{
@@ -38,11 +36,6 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// Runs one admin command. Exit code 0 on success, otherwise 1, or 2 where `doctor` found errors, with
 /// a message on standard error.
 pub fn run(arguments: AdminArgs) -> ExitCode {
-    run_line(AdminLine { command: AnyCommand::Released(Box::new(arguments.command)) })
-}
-
-/// As [`run`], with all commands.
-pub fn run_line(arguments: AdminLine) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let done = runtime.map_err(AdminError::from).and_then(|rt| rt.block_on(dispatch(arguments)));
     match done {
@@ -56,17 +49,8 @@ pub fn run_line(arguments: AdminLine) -> ExitCode {
     }
 }
 
-async fn dispatch(AdminLine { command }: AdminLine) -> Result<(), AdminError> {
-    let admin = &connect(&command.somebody(), command.unit_name()).await?;
-    match &command {
-        AnyCommand::Released(command) => carry_out(admin, command).await,
-        AnyCommand::WaitUntilStoppable(a) => doctor::wait::until_stoppable(admin, a).await,
-        AnyCommand::WaitUntilBack(a) => doctor::wait::until_back(admin, a).await,
-        AnyCommand::AddBrokerGroup(a) => cluster::add_group::run(admin, a).await,
-        AnyCommand::RetireBrokerGroup(a) => cluster::retire_group::run(admin, a).await,
-        AnyCommand::GatewayStatus(a) => gateways::status(admin, a).await,
-        AnyCommand::SearchMsg(a) => message::search::run(admin, a).await,
-    }
+async fn dispatch(AdminArgs { command }: AdminArgs) -> Result<(), AdminError> {
+    carry_out(&connect(&command.target_address(), command.unit_name()).await?, &command).await
 }
 
 /// Runs a command with the name servers and the user of `admin`.
@@ -75,6 +59,12 @@ pub(crate) async fn carry_out(admin: &Admin, command: &AdminCommand) -> Result<(
     match command {
         C::Status(a) => doctor::status::run(admin, a).await,
         C::Doctor(a) => doctor::run(admin, a).await,
+        C::WaitUntilStoppable(a) => doctor::wait::until_stoppable(admin, a).await,
+        C::WaitUntilBack(a) => doctor::wait::until_back(admin, a).await,
+        C::AddBrokerGroup(a) => cluster::add_group::run(admin, a).await,
+        C::RetireBrokerGroup(a) => cluster::retire_group::run(admin, a).await,
+        C::GatewayStatus(a) => gateways::status(admin, a).await,
+        C::SearchMsg(a) => message::search::run(admin, a).await,
         C::ClusterList(a) => cluster::list(admin, a).await,
         C::TopicList(a) => topic::list(admin, a).await,
         C::TopicRoute(a) => topic::route(admin, a).await,

@@ -164,7 +164,7 @@ pub(super) fn commands<C: Subcommand>() -> StyledStr {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::super::AnyCommand;
+    use super::super::AdminCommand;
     use super::*;
 
     /// Where clap breaks lines.
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn every_command_stands_under_one_heading() {
-        let known = AnyCommand::augment_subcommands(Command::new("admin"));
+        let known = AdminCommand::augment_subcommands(Command::new("admin"));
         let known: BTreeSet<&str> = known.get_subcommands().map(Command::get_name).collect();
         let listed: Vec<&str> =
             HEADINGS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_line_has_room_for_what_a_command_does() {
-        let text = commands::<AnyCommand>().to_string();
+        let text = commands::<AdminCommand>().to_string();
         let long: Vec<&str> =
             text.lines().filter(|line| line.chars().count() > COLUMNS_MAX).collect();
         assert!(long.is_empty(), "{long:#?}");

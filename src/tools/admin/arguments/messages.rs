@@ -408,3 +408,28 @@ pub enum ResendTo {
     /// All groups of the topic to which it was first sent. It gets a new id.
     Topic,
 }
+
+/// Arguments of `searchMsg`.
+#[derive(Debug, Clone, Args)]
+pub struct SearchMsgArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+    /// Topic.
+    #[arg(short = 't', long = "topic")]
+    pub topic: String,
+    /// Only messages whose body contains this text, in UTF-8.
+    #[arg(long = "text", allow_hyphen_values = true)]
+    pub text: Option<String>,
+    /// Only messages whose properties this SQL92 expression selects, such as "TAGS = 'paid' AND amount > 100".
+    #[arg(long = "sql", value_name = "EXPRESSION")]
+    pub sql: Option<String>,
+    /// Stored at or after this time: `now`, milliseconds since 1970, or `yyyy-MM-dd#HH:mm:ss:SSS` in UTC.
+    #[arg(short = 'b', long = "beginTimestamp", value_name = "TIME")]
+    pub begin: Option<String>,
+    /// Stored before this time.
+    #[arg(short = 'e', long = "endTimestamp", value_name = "TIME")]
+    pub end: Option<String>,
+    /// Stop after so many messages were found.
+    #[arg(short = 'm', long = "maxNum", value_name = "COUNT")]
+    pub messages_max: Option<u64>,
+}
