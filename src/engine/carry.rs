@@ -9,17 +9,15 @@
 use raft_log::Position;
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::retention::is_deletion;
-use raftmq_replication::machine::{Refusal, Slot};
 
 use super::carried::{Whereabouts, from_offset};
 use super::compaction::{KeyTable, key_of};
 use super::dedup::MessageKey;
 use super::fetch::{FetchLimits, Wanted};
-use super::proposal::carry::{CarriedPart, CarryProposal};
-use super::proposal::{CommandOutcome, Proposal};
-use super::sequencer::{GroupSequencer, Plan, Taken, encoded_bytes};
+use super::sequencer::GroupSequencer;
 use super::view::{GroupView, QueueBounds};
-use crate::state::{Carry, LIGHT_QUEUE_ID, Stretch};
+use super::write::{CarriedPart, WriteError};
+use crate::state::{Carry, Command, LIGHT_QUEUE_ID, Stretch};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 
@@ -245,26 +243,10 @@ impl GroupSequencer {
         self.overlay.deleted_by(topic) <= part.read_at && created == Some(part.created_position)
     }
 
-    pub(super) fn take_carry(
-        &mut self,
-        plan: &mut Plan,
-        proposal: Box<CarryProposal>,
-        slot: &Slot<'_>,
-    ) -> Taken {
-        if !plan.is_empty() {
-            return Taken::NextEntry(Proposal::Carry(proposal));
+    pub(super) fn guard_carry(&mut self, part: &CarriedPart) -> Result<Vec<Command>, WriteError> {
+        if self.carried_by > part.read_at || !self.is_same_incarnation(part) {
+            return Err(WriteError::Stale);
         }
-        let CarryProposal { part, reply } = *proposal;
-        let bytes = encoded_bytes(&part.carry.clone().into_command()) + part.records.len();
-        if self.carried_by > part.read_at || !self.is_same_incarnation(&part) {
-            reply(CommandOutcome::Refused(Refusal::NotLeader { leader: None }));
-        } else if plan.exceeds(bytes, slot.payload_bytes_limit, true) {
-            reply(CommandOutcome::Refused(Refusal::TooLarge));
-        } else {
-            self.carried_by = slot.index;
-            plan.carry(part);
-            plan.pending.commands.push(reply);
-        }
-        Taken::Yes
+        Ok(vec![part.carry.clone().into_command()])
     }
 }

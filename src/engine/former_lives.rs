@@ -15,9 +15,8 @@ use raftmq_protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use raftmq_protocol::properties;
 use raftmq_protocol::record::RecordView;
 
-use super::proposal::delivery::{DeliveryOutcome, DeliveryProposal};
-use super::proposal::messages::NewMessage;
 use super::sequencer::GroupSequencer;
+use super::write::{NewMessage, Records, Write, WriteError, Written};
 
 /// The life of its topic to which a message was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,28 +80,28 @@ impl GroupSequencer {
         }
     }
 
-    /// Takes the messages of former lives out of a delivery, and has them counted as discarded. False if the delivery
-    /// has to be proposed again because a life is unsettled.
-    pub(super) fn leave_out_former_lives(&mut self, delivery: &mut DeliveryProposal) -> bool {
+    /// Takes the messages for deleted topics out of a write, and has them counted as discarded.
+    pub(super) fn drop_stale_incarnations(&mut self, write: &mut Write) -> Result<(), WriteError> {
         let (mut former, mut is_settled) = (0, true);
-        for due in &mut delivery.messages {
-            due.messages.retain(|message| {
-                let life = self.life_of(&due.topic, message);
+        for Records { topic, messages, .. } in &mut write.records {
+            let exists = self.will_exist(topic)
+                || write.create_topics.iter().any(|it| *it.topic_name == **topic);
+            messages.retain(|message| {
+                let life = if exists { self.life_of(topic, message) } else { Life::Former };
                 is_settled &= life != Life::Unsettled;
                 former += usize::from(life == Life::Former);
                 life != Life::Former
             });
         }
+        write.records.retain(|records| !records.messages.is_empty());
         if former > 0 {
-            delivery.messages.retain(|due| !due.messages.is_empty());
-            let reply = std::mem::replace(&mut delivery.reply, Box::new(drop));
-            delivery.reply = Box::new(move |mut outcome| {
-                if let DeliveryOutcome::Delivered { discarded } = &mut outcome {
+            write.and_then(move |mut written| {
+                if let Written::Applied { discarded, .. } = &mut written {
                     *discarded += former;
                 }
-                reply(outcome);
+                Ok(written)
             });
         }
-        is_settled
+        if is_settled { Ok(()) } else { Err(WriteError::Stale) }
     }
 }

@@ -14,16 +14,14 @@ use raftmq_protocol::gateway::{self, Gateway, Routes};
 use raftmq_protocol::light_queue;
 use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET};
 use raftmq_protocol::topic::{TopicConfig, permission};
-use raftmq_replication::machine::{Refusal, Slot};
+use raftmq_replication::machine::Refusal;
+use smallvec::{SmallVec, smallvec};
 
 use super::fetch::{FetchLimits, FetchResult, Wanted};
-use super::light_overlay::Ahead;
 use super::light_queues::Feeds;
-use super::proposal::gateway::{GatewayMessage, GatewayProposal};
-use super::proposal::messages::{MessagesProposal, records_bytes};
-use super::proposal::{CommandOutcome, Proposal};
-use super::sequencer::{GroupSequencer, Plan, Taken, encoded_bytes};
+use super::sequencer::GroupSequencer;
 use super::view::GroupView;
+use super::write::{GatewayMessage, GatewayStep, Records, WriteError};
 use crate::state::{ChangeRows, Command, Kind, Row, State, level};
 use crate::store::StoreError;
 
@@ -92,7 +90,7 @@ fn naming(message: &[u8], queues: &[String], without: &[&str]) -> Bytes {
 }
 
 impl GroupSequencer {
-    /// Has a message that no gateway has sent name the gateways' queues to which routes lead it, and no others of them.
+    /// Routes a message of another protocol to the matching subscriptions, and to no other queue of a gateway.
     pub(super) fn route(&self, topic: &str, feeds: Feeds, message: &mut Bytes) {
         let named = properties::get(message, INNER_MULTI_DISPATCH).unwrap_or_default();
         let origin = properties::get(message, gateway::ORIGIN_TOPIC);
@@ -126,66 +124,30 @@ impl GroupSequencer {
             && (first == topic || (topic == gateway::MQTT_TOPIC && is_unclaimed()))
     }
 
-    /// Plans a step at the beginning of an entry, so that it fits there or nowhere.
-    pub(super) fn take_step(
+    /// Applies a step's rows to the routes, and turns its messages into records that name their light queues.
+    pub(super) fn guard_step(
         &mut self,
-        plan: &mut Plan,
-        step: Box<GatewayProposal>,
-        slot: &Slot<'_>,
-    ) -> Taken {
-        if !plan.is_empty() {
-            return Taken::NextEntry(Proposal::Gateway(step));
-        }
-        let GatewayProposal { gateway, term, rows, mut messages, reply } = *step;
+        step: &mut GatewayStep,
+        records: &mut SmallVec<[Records; 1]>,
+    ) -> Result<Vec<Command>, WriteError> {
         let has_level = self.overlay.level(&self.shared.state.read()) >= level::GATEWAYS;
-        if term != self.routing.term || !has_level {
-            reply(CommandOutcome::Refused(Refusal::NotLeader { leader: None }));
-            return Taken::Yes;
+        if step.term != self.routing.term || !has_level {
+            return Err(WriteError::Stale);
         }
+        let (gateway, rows) = (step.gateway, std::mem::take(&mut step.rows));
         self.routing.is_used = true;
         self.routing.change(gateway, &rows);
         let mut commands =
-            vec![Kind::ChangeRows(ChangeRows { gateway: gateway as u32, rows }).into()];
-        let bytes = self.prepare(gateway, &mut messages, &mut commands);
-        if bytes.is_none_or(|bytes| plan.exceeds(bytes, slot.payload_bytes_limit, true)) {
-            // A gateway has one step in flight, so the applied state has its routes from before this one.
-            self.routing.routes[gateway as usize] = routes_of(&self.shared.state.read(), gateway);
-            reply(CommandOutcome::Refused(Refusal::TooLarge));
-            return Taken::Yes;
-        }
-        for command in commands {
-            self.overlay.command(&command, &self.shared.state.read());
-            plan.command(command);
-        }
-        plan.pending.commands.push(reply);
-        for GatewayMessage { topic, spread, message, .. } in messages {
-            let (id, messages) = (self.known_topic(&topic), smallvec::smallvec![message]);
-            let queue_id = self.overlay.queue_for(id, spread);
-            let bytes = records_bytes(&topic, &messages).expect("the record was measured before");
-            self.lay_out_last(id, queue_id);
-            let (create_topics, reply) = (Vec::new(), Box::new(drop));
-            let send = MessagesProposal { topic, create_topics, messages, queue_id, reply };
-            self.place(plan, id, send, bytes);
-        }
-        Taken::Yes
-    }
-
-    /// Gives messages their light queues, and adds the commands that create their topics. Returns the bytes of both;
-    /// none if a message fits no record.
-    fn prepare(
-        &mut self,
-        gateway: Gateway,
-        messages: &mut [GatewayMessage],
-        commands: &mut Vec<Command>,
-    ) -> Option<usize> {
-        let (mut bytes, mut ahead) = (0, Ahead::default());
-        for GatewayMessage { topic, queues, message, .. } in messages {
-            if !self.will_exist(topic) && **topic != *gateway::COPIES_TOPIC {
+            vec![Command::from(Kind::ChangeRows(ChangeRows { gateway: gateway as u32, rows }))];
+        for GatewayMessage { mut topic, spread, queues, mut message } in step.messages.drain(..) {
+            if !self.will_exist(&topic) && *topic != *gateway::COPIES_TOPIC {
                 // The topic was deleted after the check. A moment later the message would have gone here too.
-                *topic = gateway.default_topic().into();
+                topic = gateway.default_topic().into();
             }
-            if !self.will_exist(topic) && !commands.iter().any(|command| command.creates(topic)) {
-                let config = TopicConfig::new(&**topic, DEFAULT_QUEUES, permission::READ_WRITE);
+            let id = self.known_topic(&topic);
+            let count = self.overlay.write_queues(id);
+            if count.is_none() && !commands.iter().any(|command| command.creates(&topic)) {
+                let config = TopicConfig::new(&*topic, DEFAULT_QUEUES, permission::READ_WRITE);
                 commands.push(Command::create_topic_if_absent(&config));
             }
             let mut names = Vec::from_iter(queues.iter().map(|id| gateway.queue(*id)));
@@ -198,18 +160,18 @@ impl GroupSequencer {
             }
             if !names.is_empty() {
                 message.properties = naming(&message.properties, &names, &[]);
-                light_queue::wanted(&message.properties).ok()?;
+                light_queue::wanted(&message.properties).map_err(|_| Refusal::TooLarge)?;
             }
-            let message = std::slice::from_mut(message);
-            bytes += self.number(topic, Feeds::Gateways, message, &mut ahead);
-            bytes += records_bytes(topic, message)?;
+            let queue_id =
+                (spread % count.unwrap_or(DEFAULT_QUEUES).max(1).cast_unsigned()).cast_signed();
+            records.push(Records { topic, queue_id, messages: smallvec![message] });
         }
-        Some(bytes + commands.iter().map(encoded_bytes).sum::<usize>())
+        Ok(commands)
     }
 
-    fn will_exist(&mut self, topic: &str) -> bool {
-        let id = self.known_topic(topic);
-        self.overlay.exists(id)
+    /// Undoes a step that was too large. A gateway has one step in flight, so the applied state has its former routes.
+    pub(super) fn roll_routes_back(&mut self, gateway: Gateway) {
+        self.routing.routes[gateway as usize] = routes_of(&self.shared.state.read(), gateway);
     }
 }
 

@@ -1,6 +1,6 @@
-//! The replicated state of a broker group, as its broker uses it: proposals in, committed messages out.
+//! The replicated state of a broker group, as its broker uses it: writes in, committed messages out.
 //!
-//! Processors hand [`Proposal`]s to the replica and read through a [`GroupView`]. Between the two, the
+//! Processors hand [`Write`]s to the replica and read through a [`GroupView`]. Between the two, the
 //! [`GroupSequencer`] gives messages their places in the log, and the [`GroupMachine`] makes committed entries
 //! visible.
 //!
@@ -48,9 +48,8 @@ mod old_timers;
 mod open;
 mod outputs;
 mod overlay;
-mod popped;
+mod plan;
 mod postpone;
-mod proposal;
 pub mod released;
 mod retention;
 mod select;
@@ -58,12 +57,14 @@ mod sequencer;
 mod shared;
 pub mod state;
 pub mod store;
+mod take;
 mod timeline;
 mod timers;
 pub mod traffic;
 mod transactions;
 mod verdicts;
 mod view;
+mod write;
 
 #[cfg(test)]
 mod tests;
@@ -72,8 +73,7 @@ pub use self::archived::Reindexing;
 pub use self::carry::{Carried, Keeps};
 pub use self::compaction::KeyTable;
 pub use self::dedup::{
-    DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, KeyedProposal, MessageKey, deduplicates,
-    may_deduplicate,
+    DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, MessageKey, deduplicates, may_deduplicate,
 };
 pub use self::effects::{Arrival, EffectsSink};
 pub use self::encryption::store_timestamp_ms;
@@ -85,22 +85,9 @@ pub use self::old_timers::OldTimers;
 pub use self::open::{
     Group, GroupOptions, StateSnapshot, StorageOptions, newest_snapshot, open, open_with,
 };
-pub use self::proposal::carry::{CarriedPart, CarryProposal};
-pub use self::proposal::delivery::Copies;
-pub use self::proposal::delivery::Revival;
-pub use self::proposal::delivery::{
-    Advance, DeliveryOutcome, DeliveryProposal, DeliveryReply, DueMessages,
-};
-pub use self::proposal::delivery::{TimersAdvance, TimersRead};
-pub use self::proposal::gateway::{GatewayMessage, GatewayProposal};
-pub use self::proposal::messages::{MessagesProposal, NewMessage, SendOutcome, SendReply, Stored};
-pub use self::proposal::outputs::{Input, OutputsProposal};
-pub use self::proposal::transaction::{
-    PlacedMessage, TransactionChange, TransactionOutcome, TransactionProposal, TransactionReply,
-};
-pub use self::proposal::{CommandOutcome, CommandReply, GroupPending, NotedProposal, Proposal};
 pub use self::retention::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 pub use self::sequencer::GroupSequencer;
 pub use self::shared::TopicRef;
 pub use self::timeline::{Timeline, WaitingTimer};
 pub use self::view::{GroupView, QueueBounds};
+pub use self::write::*;

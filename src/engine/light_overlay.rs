@@ -6,8 +6,8 @@ use std::sync::Arc;
 use raftmq_base::hash::FastMap;
 use raftmq_protocol::{gateway, light_queue, lite_topic};
 
-use super::proposal::messages::NewMessage;
 use super::state::State;
+use super::write::NewMessage;
 
 /// The most bytes that the number of a record takes in a command.
 pub(super) const NUMBER_BYTES_MAX: usize = 5;

@@ -13,10 +13,10 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_protocol::{gateway, light_queue, lite_topic};
 
 use super::light_overlay::{Ahead, NUMBER_BYTES_MAX};
-use super::proposal::messages::NewMessage;
 use super::sequencer::GroupSequencer;
 use super::shared::{Shared, TopicRef};
 use super::view::{GroupView, QueueBounds};
+use super::write::NewMessage;
 use crate::state::{Command, LIGHT_QUEUE_ID, level};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;

@@ -24,8 +24,8 @@ use super::checkpointer::Checkpointer;
 use super::dedup::{KeyCollector, KeyWindow};
 use super::effects::{Arrival, EffectsSink};
 use super::marks::{Mark, is_marked};
-use super::proposal::GroupPending;
 use super::shared::Shared;
+use super::write::GroupPending;
 use crate::state::payload::{self, Payload, PayloadError};
 use crate::state::{CommandBatch, Kind, LEVEL, LIGHT_QUEUE_ID, Misfit, QueueRun, State};
 use crate::store::StoreError;
@@ -272,7 +272,7 @@ impl Machine for GroupMachine {
         match pending {
             Some(pending) if fits => {
                 self.runs.count(&self.shared);
-                pending.applied(entry.index);
+                pending.applied();
             }
             Some(pending) => pending.refused(&Refusal::Unknown),
             None => {}

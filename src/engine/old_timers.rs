@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use raft_log::Position;
 
-use super::proposal::delivery::TimersRead;
 use super::timeline::WaitingTimer;
 use super::view::GroupView;
+use super::write::TimersRead;
 use crate::store::StoreError;
 
 /// Timers below a position.

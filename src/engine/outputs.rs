@@ -6,172 +6,114 @@
 //! the same entry is applied, and only if its input is done then. So no former leader, reset or void entry lets an
 //! output pass for stored.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use prost::Message as _;
-use raft_log::{LogIndex, Position};
-use raftmq_replication::machine::{Refusal, Slot};
+use raft_log::LogIndex;
+use raftmq_replication::machine::Refusal;
 
-use super::proposal::messages::{SendOutcome, SendReply, Stored};
-use super::proposal::outputs::{Input, OutputsProposal};
-use super::proposal::{CommandOutcome, Proposal};
-use super::sequencer::{GroupSequencer, Plan, Taken};
-use super::shared::Shared;
+use super::plan::Plan;
+use super::sequencer::GroupSequencer;
+use super::write::{Guard, Input, Stored, Write, WriteError, Written};
 use crate::state::{Command, InputState, Kind, MarkInputs, Pipeline, PipelineInputs};
 
 /// An upper bound for what a mark adds to an entry beside its pipeline, the command's own bytes included.
 const MARK_BYTES: usize = 40;
 
-/// The inputs that entries of this term mark, until those are applied.
+/// The inputs that one entry marks.
 #[derive(Default)]
-pub(super) struct InputsInFlight(VecDeque<(LogIndex, BTreeMap<Pipeline, BTreeSet<i64>>)>);
+pub(super) struct Marks(BTreeMap<Pipeline, BTreeSet<i64>>);
 
-impl InputsInFlight {
-    fn has(&self, input: &Input) -> bool {
-        let mut entries = self.0.iter().filter_map(|(_, marks)| marks.get(&input.pipeline));
-        entries.any(|offsets| offsets.contains(&input.offset))
-    }
-
-    /// The marks of the entry under construction, which from now on has the command.
-    fn of_entry(&mut self, index: LogIndex) -> &mut BTreeMap<Pipeline, BTreeSet<i64>> {
-        let last = self.0.pop_back_if(|(last, _)| *last == index);
-        &mut self.0.push_back_mut(last.unwrap_or((index, BTreeMap::new()))).1
-    }
-
-    /// The command of the entry under construction.
-    pub(super) fn command(&mut self, index: LogIndex) -> Command {
-        let inputs = self.of_entry(index).iter().map(|(pipeline, offsets)| PipelineInputs {
-            pipeline: pipeline.clone(),
-            offsets: offsets.iter().copied().collect(),
+impl Marks {
+    pub(super) fn into_command(self) -> Command {
+        let inputs = self.0.into_iter().map(|(pipeline, offsets)| PipelineInputs {
+            pipeline,
+            offsets: offsets.into_iter().collect(),
         });
         Kind::MarkInputs(MarkInputs { inputs: inputs.collect() }).into()
     }
 }
 
+/// An upper bound for what these marks add to an entry. It has the command even without any, so that it is not empty.
+pub(super) fn mark_bytes(inputs: &[Option<Input>]) -> usize {
+    MARK_BYTES.max(inputs.iter().flatten().map(|it| it.pipeline.encoded_len() + MARK_BYTES).sum())
+}
+
 impl GroupSequencer {
-    pub(super) fn take_outputs(
+    pub(super) fn mark_inputs(
         &mut self,
         plan: &mut Plan,
-        outputs: OutputsProposal,
-        slot: &Slot<'_>,
-    ) -> Taken {
-        let OutputsProposal { mut inputs, mut messages } = outputs;
-        let Some(are_copies) = self.find_copies(&inputs) else {
-            (messages.reply)(SendOutcome::NOT_PROPOSED);
-            return Taken::Yes;
-        };
-        if are_copies.contains(&true) {
-            let mut each = are_copies.iter();
-            messages.messages.retain(|_| each.next() == Some(&false));
-            let mut each = are_copies.iter();
-            let done = inputs.extract_if(.., |_| each.next() == Some(&true)).flatten().collect();
-            messages.reply = self.reply_with_copies(done, are_copies, messages.reply);
+        inputs: Vec<Option<Input>>,
+        entry: LogIndex,
+    ) {
+        let Marks(marks) = plan.marks(mark_bytes(&inputs));
+        for input in inputs.into_iter().flatten() {
+            let key = self.overlay.in_flight.key_of(&input);
+            self.overlay.in_flight.add(key, entry);
+            marks.entry(input.pipeline).or_default().insert(input.offset);
         }
-        if messages.messages.is_empty() {
-            if plan.exceeds(MARK_BYTES, slot.payload_bytes_target, false) {
-                return Taken::NextEntry(Proposal::Outputs(Box::new(OutputsProposal {
-                    inputs,
-                    messages,
-                })));
-            }
-            let nothing = Stored {
-                queue_id: messages.queue_id.max(0),
-                first_queue_offset: -1,
-                first_position: Position(0),
-                more_positions: Vec::new(),
-                store_timestamp_ms: self.store_timestamp_ms(slot),
-                is_copy: false,
-            };
-            plan.mark_inputs(MARK_BYTES);
-            plan.pending.commands.push(Box::new(move |outcome| {
-                (messages.reply)(match outcome {
-                    CommandOutcome::Applied { .. } => SendOutcome::Stored(nothing),
-                    CommandOutcome::Refused(refusal) => SendOutcome::Refused(refusal),
-                });
-            }));
-            return Taken::Yes;
-        }
-        let bytes: usize =
-            inputs.iter().flatten().map(|it| it.pipeline.encoded_len() + MARK_BYTES).sum();
-        let rest = Slot {
-            payload_bytes_target: slot.payload_bytes_target.saturating_sub(bytes),
-            payload_bytes_limit: slot.payload_bytes_limit.saturating_sub(bytes),
-            ..*slot
-        };
-        let before = plan.send_count();
-        if let Some(messages) = self.take_messages(plan, messages, &rest) {
-            return Taken::NextEntry(Proposal::Outputs(Box::new(OutputsProposal {
-                inputs,
-                messages,
-            })));
-        }
-        if plan.send_count() > before {
-            plan.mark_inputs(bytes);
-            let marks = self.inputs_in_flight.of_entry(slot.index);
-            for Input { pipeline, offset, .. } in inputs.into_iter().flatten() {
-                marks.entry(pipeline).or_default().insert(offset);
-            }
-        }
-        Taken::Yes
     }
 
-    /// For each message, whether its input is done or will be. None if the state can no longer tell of one.
-    fn find_copies(&mut self, inputs: &[Option<Input>]) -> Option<Vec<bool>> {
-        // Read before the state, which then contains every entry that is forgotten here.
-        let applied = self.applied();
-        while self.inputs_in_flight.0.pop_front_if(|(index, _)| *index <= applied).is_some() {}
-        let state = self.shared.state.read();
-        let is_copy = |input: &Input| {
-            state
-                .topics()
-                .get(&input.pipeline.topic)
-                .filter(|it| it.created_position <= input.position)?;
-            match state.done_inputs().get(&input.pipeline, input.offset) {
-                InputState::Open => {
-                    mistake!(MissesOutputsInFlight => return Some(false));
-                    Some(self.inputs_in_flight.has(input))
-                }
-                InputState::Done => Some(true),
-                InputState::Forgotten => None,
+    /// Whether an input is done or will be. Fails if the state can no longer tell.
+    fn is_done(&mut self, input: &Input) -> Result<bool, WriteError> {
+        let (key, state) = (self.overlay.in_flight.key_of(input), self.shared.state.read());
+        let topic = state.topics().get(&input.pipeline.topic);
+        topic.filter(|it| it.created_position <= input.position).ok_or(WriteError::Stale)?;
+        match state.done_inputs().get(&input.pipeline, input.offset) {
+            InputState::Open => {
+                mistake!(MissesOutputsInFlight => return Ok(false));
+                Ok(self.overlay.in_flight.has(key))
             }
-        };
-        inputs.iter().map(|input| input.as_ref().map_or(Some(false), is_copy)).collect()
+            InputState::Done => Ok(true),
+            InputState::Forgotten => Err(WriteError::Stale),
+        }
     }
 
-    /// Has a send answered for all of its messages, although those of the inputs in `done` are left out.
-    fn reply_with_copies(
-        &self,
-        done: Vec<Input>,
-        are_copies: Vec<bool>,
-        reply: SendReply,
-    ) -> SendReply {
-        let shared: Arc<Shared> = Arc::clone(&self.shared);
-        Box::new(move |outcome| {
-            let SendOutcome::Stored(stored) = outcome else { return reply(outcome) };
+    /// Leaves out the messages whose inputs are done. The answer still covers all messages.
+    pub(super) fn drop_done_outputs(
+        &mut self,
+        write: &mut Write,
+        now_ms: i64,
+    ) -> Result<(), WriteError> {
+        let (Guard::Outputs(inputs), [records]) = (&mut write.guard, &mut write.records[..]) else {
+            return Ok(());
+        };
+        assert_eq!(inputs.len(), records.messages.len(), "inputs and messages come in pairs");
+        let are_done = inputs.iter().map(|it| it.as_ref().map_or(Ok(false), |it| self.is_done(it)));
+        let are_done: Vec<bool> = are_done.collect::<Result<_, _>>()?;
+        if !are_done.contains(&true) {
+            return Ok(());
+        }
+        let mut each = are_done.iter();
+        records.messages.retain(|_| each.next() == Some(&false));
+        let mut each = are_done.iter();
+        let done = Vec::from_iter(inputs.extract_if(.., |_| each.next() == Some(&true)).flatten());
+        let (shared, queue_id) = (Arc::clone(&self.shared), records.queue_id.max(0));
+        write.records.retain(|records| !records.messages.is_empty());
+        write.and_then(move |written| {
             let is_done = |it: &Input| {
                 shared.state.read().done_inputs().get(&it.pipeline, it.offset) == InputState::Done
             };
+            let stored = if let Written::Stored(stored) = &written { Some(stored) } else { None };
             if !done.iter().all(is_done) {
                 // Ordinary messages of a batch are stored by now, and a repetition is the producer's choice.
-                return reply(match are_copies.contains(&false) {
-                    true => SendOutcome::Refused(Refusal::Unknown),
-                    false => SendOutcome::NOT_PROPOSED,
-                });
+                return Err(stored.map_or(WriteError::Stale, |_| Refusal::Unknown.into()));
             }
             shared.output_copies.fetch_add(done.len() as u64, Ordering::Relaxed);
-            let mut new = Vec::from_iter(stored.positions()).into_iter();
-            let position = |is_copy: &bool| if *is_copy { None } else { new.next() };
-            let mut all = are_copies.iter().map(position).map(Option::unwrap_or_default);
-            let first_position = all.next().unwrap_or_default();
-            let more_positions = all.collect();
-            reply(SendOutcome::Stored(Stored {
+            let mut new = stored.into_iter().flat_map(Stored::positions);
+            let position = |is_done: &bool| if *is_done { None } else { new.next() };
+            let mut all = are_done.iter().map(position).map(Option::unwrap_or_default);
+            Ok(Written::Stored(Stored {
+                queue_id: stored.map_or(queue_id, |it| it.queue_id),
                 first_queue_offset: -1,
-                first_position,
-                more_positions,
-                ..stored
-            }));
-        })
+                first_position: all.next().unwrap_or_default(),
+                more_positions: all.collect(),
+                store_timestamp_ms: stored.map_or(now_ms, |it| it.store_timestamp_ms),
+                is_copy: false,
+            }))
+        });
+        Ok(())
     }
 }

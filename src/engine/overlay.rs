@@ -4,17 +4,15 @@
 //! applied state plus the leader's entries in flight. For all others no entry is in flight, and the applied
 //! state is right.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use raft_log::{LogIndex, Position};
 use raftmq_base::hash::FastMap;
 
+use super::in_flight::{InFlight, Key};
 use super::light_overlay::LightOverlay;
 use crate::state::{Command, Kind, QueueBegin, State, Timers, level};
-
-/// Applied transactions are removed from `ended` only when it has at least this many.
-const ENDED_MIN: usize = 1024;
 
 /// The topics, delay levels, transactions and timers that the leader changed in its term.
 #[derive(Default)]
@@ -27,15 +25,12 @@ pub(super) struct Overlay {
     topics: Vec<TopicOverlay>,
     /// The offsets at which delay levels will stand, by queue id.
     schedule: FastMap<i32, i64>,
-    /// Transactions that entries of this term end. They are removed some time after those entries are applied.
-    ended: FastMap<i64, ()>,
-    /// The size of `ended` at which applied transactions are removed.
-    ended_max: usize,
+    pub(super) in_flight: InFlight,
     pub(super) light_queues: LightOverlay,
     /// The timers as they will be, once an entry of this term was to change them.
     timers: Option<Timers>,
-    /// Given-up transactions that entries of this term open again, by the offset of their given-up message.
-    resumed: FastMap<i64, ()>,
+    /// The queues that take messages, of the topics to which an entry of this term gives a mapping.
+    led_queues: BTreeMap<String, BTreeSet<i32>>,
 }
 
 /// A topic that the leader changed in its term.
@@ -56,8 +51,6 @@ struct TopicOverlay {
     used: Vec<bool>,
     /// The next queue for messages that name no queue.
     turn: u32,
-    /// The queues that take messages, if an entry of this term gives the topic a mapping.
-    led_queues: Option<BTreeSet<i32>>,
 }
 
 impl Overlay {
@@ -83,7 +76,6 @@ impl Overlay {
             deleted_by: LogIndex(0),
             used: Vec::new(),
             turn: 0,
-            led_queues: None,
         });
         self.ids.insert(name, id);
         id
@@ -103,15 +95,10 @@ impl Overlay {
         self.topics[id as usize].deleted_by
     }
 
-    /// Notes the entry that deletes a topic.
-    pub(super) fn note_deleted(&mut self, id: u32, entry: LogIndex) {
-        self.topics[id as usize].deleted_by = entry;
-    }
-
     /// Whether an entry of this term moves a static topic's queue to another group. Its consumers go on there as soon
     /// as they have read all that is here, so no message may follow.
-    pub(super) fn has_moved(&self, id: u32, queue_id: i32) -> bool {
-        self.topics[id as usize].led_queues.as_ref().is_some_and(|led| !led.contains(&queue_id))
+    pub(super) fn has_moved(&self, topic: &str, queue_id: i32) -> bool {
+        self.led_queues.get(topic).is_some_and(|led| !led.contains(&queue_id))
     }
 
     /// The queue for a message: the queue that the message names, or the next in turn.
@@ -125,9 +112,9 @@ impl Overlay {
         (topic.turn % queues).cast_signed()
     }
 
-    /// The queue for the messages with a number.
-    pub(super) fn queue_for(&self, id: u32, spread: u32) -> i32 {
-        (spread % self.topics[id as usize].write_queue_nums.max(1).cast_unsigned()).cast_signed()
+    /// The number of queues that a topic will have for writing, if it will exist.
+    pub(super) fn write_queues(&self, id: u32) -> Option<i32> {
+        self.exists(id).then_some(self.topics[id as usize].write_queue_nums)
     }
 
     /// Assigns `count` offsets of a queue and returns the first.
@@ -186,34 +173,21 @@ impl Overlay {
         (0..applied.len().max(changed.len())).map(|at| next(at).cast_unsigned()).sum()
     }
 
-    /// Notes that an entry in flight moves a delay level.
-    pub(super) fn advance_schedule(&mut self, queue_id: i32, until: i64) {
-        self.schedule.insert(queue_id, until);
-    }
-
     /// Whether a transaction will be open after all entries in flight are applied.
     pub(super) fn is_open(&self, transaction: i64, state: &State) -> bool {
         // Retention also ends transactions whose half messages were in flight when it was proposed.
         let open = state.transactions().get(transaction);
         open.is_some_and(|open| open.position >= self.retained)
-            && !self.ended.contains_key(&transaction)
+            && !self.in_flight.has(Key::Ended(transaction))
     }
 
     /// Whether a given-up transaction will have been opened again. `given_up` is the offset of its given-up message.
     pub(super) fn is_resumed(&self, given_up: i64, state: &State) -> bool {
-        state.transactions().is_resumed(given_up) || self.resumed.contains_key(&given_up)
+        state.transactions().is_resumed(given_up) || self.in_flight.has(Key::Resumed(given_up))
     }
 
-    fn end_transaction(&mut self, transaction: i64, state: &State) {
-        if self.ended.len() >= self.ended_max {
-            self.ended.retain(|ended, ()| state.transactions().get(*ended).is_some());
-            self.ended_max = (2 * self.ended.len()).max(ENDED_MIN);
-        }
-        self.ended.insert(transaction, ());
-    }
-
-    /// Notes what a command will change in topics, delay levels, transactions and timers.
-    pub(super) fn command(&mut self, command: &Command, state: &State) {
+    /// Notes what a command of an entry will change.
+    pub(super) fn command(&mut self, command: &Command, entry: LogIndex, state: &State) {
         let continues = self.level(state) >= level::CONTINUES_QUEUES;
         let known = |topic: &str| state.topics().get(topic).map(|t| t.config.write_queue_nums);
         match &command.kind {
@@ -226,7 +200,7 @@ impl Overlay {
                 self.create(id, write_queue_nums(&set.settings.config_json), true, continues);
                 if let Some(mapping) = set.rules.mapping() {
                     let led = mapping.led_queues().map(|(_, queue_id)| queue_id);
-                    self.topics[id as usize].led_queues = Some(led.collect());
+                    self.led_queues.insert(set.settings.topic.clone(), led.collect());
                 }
             }
             Some(Kind::CreateTopicIfAbsent(settings)) => {
@@ -237,7 +211,9 @@ impl Overlay {
                 let id = self.topic(&delete.topic, || known(&delete.topic));
                 let topic = &mut self.topics[id as usize];
                 topic.exists = false;
-                topic.led_queues = None;
+                topic.deleted_by = entry;
+                self.led_queues.remove(&delete.topic);
+                self.in_flight.add(Key::AnyBatch, entry);
                 if !continues {
                     topic.begin_anew();
                 }
@@ -247,6 +223,9 @@ impl Overlay {
                 }
             }
             Some(Kind::BeginQueue(_) | Kind::ResetOffsets(_)) => {
+                if let Some(Kind::ResetOffsets(_)) = command.kind {
+                    self.in_flight.add(Key::AnyBatch, entry);
+                }
                 let Some(begin) = command.queue_begin() else { return };
                 let id = self.topic(begin.topic, || known(begin.topic));
                 if self.can_begin(id, begin, state) {
@@ -267,11 +246,20 @@ impl Overlay {
             }
             Some(Kind::RaiseLevel(raise)) => self.level = self.level.max(raise.level),
             Some(Kind::OpenTransaction(opened)) => {
-                self.resumed.extend(opened.resumes.map(|given_up| (given_up, ())));
+                opened.resumes.iter().for_each(|it| self.in_flight.add(Key::Resumed(*it), entry));
             }
-            Some(Kind::EndTransaction(ended)) => self.end_transaction(ended.transaction, state),
+            Some(Kind::EndTransaction(ended)) => {
+                self.in_flight.add(Key::Ended(ended.transaction), entry)
+            }
+            Some(Kind::AckMessages(ack)) => {
+                ack.batches.iter().for_each(|it| self.in_flight.add(Key::of_batch(it), entry))
+            }
+            Some(Kind::ChangeInvisibleTime(change)) => {
+                change.message.iter().for_each(|it| self.in_flight.add(Key::of_batch(it), entry))
+            }
+            Some(Kind::DeleteGroup(_)) => self.in_flight.add(Key::AnyBatch, entry),
             Some(Kind::AdvanceSchedule(advance)) => {
-                self.advance_schedule(advance.queue_id, advance.until);
+                self.schedule.insert(advance.queue_id, advance.until);
             }
             Some(Kind::AdvanceTimers(_) | Kind::RecallTimers(_)) => {
                 self.timers(state).apply_command(command);
@@ -279,7 +267,34 @@ impl Overlay {
             Some(Kind::Retain(retain)) => {
                 self.retained = self.retained.max(Position(retain.position));
             }
-            _ => {}
+            // No later write depends on these, or their guard has noted them.
+            None
+            | Some(
+                Kind::UpsertGroup(_)
+                | Kind::CreateGroupIfAbsent(_)
+                | Kind::CommitOffsets(_)
+                | Kind::LockQueues(_)
+                | Kind::ReleaseLocks(_)
+                | Kind::ResetsTaken(_)
+                | Kind::CheckTransactions(_)
+                | Kind::KeepTransaction(_)
+                | Kind::PopMessages(_)
+                | Kind::SetRequestMode(_)
+                | Kind::EnterLightQueues(_)
+                | Kind::SetAccount(_)
+                | Kind::NoteChange(_)
+                | Kind::AdvanceMirror(_)
+                | Kind::SetSubscription(_)
+                | Kind::SetRetired(_)
+                | Kind::Offload(_)
+                | Kind::MarkRestored(_)
+                | Kind::MarkInputs(_)
+                | Kind::Expire(_)
+                | Kind::Carry(_)
+                | Kind::ChangeRows(_)
+                | Kind::CarryQueued(_)
+                | Kind::SetSettings(_),
+            ) => {}
         }
     }
 

@@ -4,17 +4,12 @@ use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::properties::{self, TIMER_OUT_MS};
 use raftmq_protocol::timer;
 
-use super::proposal::messages::NewMessage;
+use super::write::Records;
 
 /// Makes timers due later than `stored_at_ms`, the store timestamp of their entry. A timer may be due while its
 /// proposal still waits for its turn. It then leaves as soon as it is stored.
-pub(super) fn postpone(
-    topic: &str,
-    queue_id: &mut i32,
-    messages: &mut [NewMessage],
-    stored_at_ms: i64,
-) {
-    if topic != TIMER_TOPIC {
+pub(super) fn postpone(Records { topic, queue_id, messages }: &mut Records, stored_at_ms: i64) {
+    if **topic != *TIMER_TOPIC {
         return;
     }
     for message in messages {

@@ -36,6 +36,10 @@ use raftmq_replication::machine::{Committed, Machine, Sequencer, Slot};
 use smallvec::smallvec;
 
 use super::*;
+use crate::released::{
+    DeliveryOutcome, DeliveryProposal, DueMessages, KeyedProposal, MessagesProposal, PlacedMessage,
+    Proposal, SendOutcome, TransactionOutcome, TransactionProposal,
+};
 use crate::state::Command;
 use crate::store::checkpoint::MemoryCheckpoint;
 use crate::store::log::LogEntry;
@@ -46,6 +50,14 @@ const SEGMENT_BYTES: u64 = 64 << 10;
 const EXTENT_BYTES: u64 = 4 << 10;
 /// Limits that no fetch of a test reaches.
 const ALL: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
+
+/// Most tests propose in the released shapes, and so cover their conversion too.
+impl From<Proposal> for Write {
+    fn from(proposal: Proposal) -> Write {
+        let write = proposal.to_write();
+        Write { reply: Box::new(move |outcome| proposal.answer(outcome)), ..write }
+    }
+}
 
 /// The data that outlives a restart.
 #[derive(Clone)]
@@ -93,7 +105,7 @@ struct Node {
     group: Group,
     heard: Arc<Heard>,
     outcomes: Arc<Mutex<Vec<SendOutcome>>>,
-    queue: VecDeque<Proposal>,
+    queue: VecDeque<Write>,
     /// Sequenced entries that are not applied yet.
     in_flight: VecDeque<(LogEntry, GroupPending)>,
     payload_bytes_target: usize,
@@ -181,8 +193,8 @@ impl Node {
         }
     }
 
-    fn propose(&mut self, proposal: Proposal) {
-        self.queue.push_back(proposal);
+    fn propose(&mut self, write: impl Into<Write>) {
+        self.queue.push_back(write.into());
     }
 
     /// Sequences one entry, which is in flight from then on.
@@ -217,7 +229,7 @@ impl Node {
     }
 
     fn command(&mut self, command: Command) {
-        self.propose(Proposal::Command { command, reply: Box::new(drop) });
+        self.propose(command);
         self.settle();
     }
 

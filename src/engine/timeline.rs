@@ -11,8 +11,8 @@ use std::ops::Bound;
 use raft_log::Position;
 use raftmq_protocol::timer;
 
-use super::proposal::delivery::TimersRead;
 use super::view::GroupView;
+use super::write::TimersRead;
 use crate::state::{TimerPlace, TimerProgress};
 use crate::store::StoreError;
 use crate::store::extent::Unit;

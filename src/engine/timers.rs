@@ -11,10 +11,9 @@ use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::timer;
 
 use super::new_timers::NewTimers;
-use super::proposal::delivery::{TimersAdvance, TimersRead};
-use super::proposal::messages::MessagesProposal;
 use super::sequencer::GroupSequencer;
 use super::view::GroupView;
+use super::write::{Records, TimersAdvance, TimersRead};
 use crate::state::TimerPlace;
 use crate::store::StoreError;
 use crate::store::extent::Unit;
@@ -101,14 +100,14 @@ impl GroupSequencer {
     }
 
     /// Notes when messages are due that are about to be placed in the timer topic.
-    pub(super) fn note_timers(&mut self, messages: &MessagesProposal) {
-        if *messages.topic != *TIMER_TOPIC {
+    pub(super) fn note_timers(&mut self, records: &Records) {
+        if *records.topic != *TIMER_TOPIC {
             return;
         }
         let stored = || self.overlay.stored(TIMER_TOPIC, &self.shared.state.read());
         let mut new = self.shared.new_timers.lock();
         let new = new.get_or_insert_with(|| NewTimers::behind(stored()));
-        messages.messages.iter().for_each(|message| new.add(timer::due_of(&message.properties)));
+        records.messages.iter().for_each(|message| new.add(timer::due_of(&message.properties)));
     }
 
     /// Whether none of these timers will have left.

@@ -90,18 +90,18 @@ pub mod contained {
 
 pub mod engine {
     pub use raftmq_engine::released::{
-        Group, GroupSequencer, KeyedProposal, NotedProposal, Proposal, open,
+        CommandOutcome, CommandReply, DeliveryOutcome, DeliveryProposal, DeliveryReply,
+        DueMessages, Group, GroupSequencer, KeyedProposal, MessagesProposal, NotedProposal,
+        PlacedMessage, Proposal, SendOutcome, SendReply, TransactionOutcome, TransactionProposal,
+        TransactionReply, open,
     };
     pub use raftmq_engine::{
-        Advance, Arrival, Boundary, CommandOutcome, CommandReply, DEDUP_ATTRIBUTE, DedupFigures,
-        DedupLimits, DeliveryOutcome, DeliveryProposal, DeliveryReply, DiskUse, DueMessages,
+        Advance, Arrival, Boundary, DEDUP_ATTRIBUTE, DedupFigures, DedupLimits, DiskUse,
         EffectsSink, FetchLimits, FetchResult, FetchStatus, GroupMachine, GroupOptions,
-        GroupPending, GroupView, KeyQuery, KeyQueryResult, Mark, MessageKey, MessagesProposal,
-        NewMessage, OldTimers, PlacedMessage, QueueBounds, RetentionSettings, Revival, SegmentAge,
-        SendOutcome, SendReply, StateSnapshot, Stored, Timeline, TimersAdvance, TimersRead,
-        TopicRef, TransactionChange, TransactionOutcome, TransactionProposal, TransactionReply,
-        Verdict, WaitingTimer, Wanted, deduplicates, may_deduplicate, newest_snapshot,
-        retain_position,
+        GroupPending, GroupView, KeyQuery, KeyQueryResult, Mark, MessageKey, NewMessage, OldTimers,
+        QueueBounds, RetentionSettings, Revival, SegmentAge, StateSnapshot, Stored, Timeline,
+        TimersAdvance, TimersRead, TopicRef, TransactionChange, Verdict, WaitingTimer, Wanted,
+        deduplicates, may_deduplicate, newest_snapshot, retain_position,
     };
 }
 

@@ -26,8 +26,6 @@ pub(super) use self::recall::recall;
 pub(super) use self::shared::Dedup;
 pub(super) use self::window::KeyWindow;
 pub use self::window::{DedupFigures, DedupLimits};
-pub(super) use super::in_flight::KeysInFlight;
-pub use super::proposal::KeyedProposal;
 
 use raftmq_protocol::names;
 use raftmq_protocol::topic::TopicConfig;

@@ -13,7 +13,7 @@ use raftmq_replication::machine::Refusal;
 
 use super::key::MessageKey;
 use super::window::{DedupFigures, DedupLimits, KeyWindow, Place};
-use crate::proposal::messages::{SendOutcome, SendReply, Stored};
+use crate::write::{Reply, Stored, WriteError, WriteOutcome, Written};
 
 /// The most copies that wait for entries in flight, and the most bytes of their messages.
 const WAITING_MAX: usize = 65_536;
@@ -37,7 +37,7 @@ pub(super) struct WaitingCopy {
     pub keys: Vec<MessageKey>,
     /// About how many bytes the send takes in memory.
     pub bytes: usize,
-    pub reply: SendReply,
+    pub reply: Reply,
 }
 
 impl Dedup {
@@ -67,19 +67,17 @@ impl Dedup {
     }
 
     /// The answer to a send whose messages are all stored. `copies` of them were stored by an earlier send.
-    pub(super) fn answer(&self, places: &[Place], copies: usize) -> SendOutcome {
-        let Some((first, more)) = places.split_first() else {
-            return SendOutcome::Refused(Refusal::Unknown);
-        };
+    pub(super) fn answer(&self, places: &[Place], copies: usize) -> WriteOutcome {
+        let (first, more) = places.split_first().ok_or(Refusal::Unknown)?;
         self.copies.fetch_add(copies as u64, Ordering::Relaxed);
-        SendOutcome::Stored(Stored {
+        Ok(Written::Stored(Stored {
             queue_id: first.queue_id,
             first_queue_offset: first.queue_offset,
             first_position: first.position,
             more_positions: more.iter().map(|place| place.position).collect(),
             store_timestamp_ms: first.store_timestamp_ms,
             is_copy: true,
-        })
+        }))
     }
 
     /// The places of messages; `None` if one of them is not known.
@@ -93,7 +91,7 @@ impl Dedup {
         let bytes = known.waiting_bytes + copy.bytes;
         if known.waiting_count >= WAITING_MAX || bytes > WAITING_BYTES_MAX {
             drop(known);
-            return (copy.reply)(SendOutcome::Refused(Refusal::Overloaded));
+            return (copy.reply)(Err(Refusal::Overloaded.into()));
         }
         known.waiting_count += 1;
         known.waiting_bytes = bytes;
@@ -112,7 +110,7 @@ impl Dedup {
             let outcome = match self.places(&copy.keys) {
                 Some(places) => self.answer(&places, places.len()),
                 // The entry was void, so nothing is stored. The send begins anew.
-                None => SendOutcome::NOT_PROPOSED,
+                None => Err(WriteError::Stale),
             };
             (copy.reply)(outcome);
         }
@@ -121,7 +119,7 @@ impl Dedup {
     /// Gives all waiting copies back, because this member no longer leads. Nothing was written for them.
     pub fn give_back(&self) {
         for copy in self.take_waiting(None) {
-            (copy.reply)(SendOutcome::NOT_PROPOSED);
+            (copy.reply)(Err(Refusal::NotLeader { leader: None }.into()));
         }
     }
 

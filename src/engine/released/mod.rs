@@ -7,7 +7,16 @@
 //! as a command without a kind.
 
 mod command;
+mod outcomes;
 mod proposal;
 
 pub use self::command::{Command, CommandBatch, Kind, Payload, begin, parse};
-pub use self::proposal::{Group, GroupSequencer, KeyedProposal, NotedProposal, Proposal, open};
+pub use self::outcomes::{
+    CommandOutcome, CommandReply, DeliveryOutcome, DeliveryReply, SendOutcome, SendReply,
+    TransactionOutcome, TransactionReply,
+};
+pub use self::proposal::{
+    DeliveryProposal, Group, GroupSequencer, KeyedProposal, MessagesProposal, NotedProposal,
+    PlacedMessage, Proposal, TransactionProposal, open,
+};
+pub use crate::Records as DueMessages;

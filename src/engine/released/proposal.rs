@@ -4,20 +4,23 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use prost::Message as _;
+use parking_lot::Mutex;
 use raft_log::Term;
+use raftmq_protocol::topic::TopicConfig;
 use raftmq_replication::machine::{Refusal, Sequencer, Slot, Urgency};
+use smallvec::{SmallVec, smallvec};
 
-use super::Command;
-use crate::proposal::messages::OVERHEAD_BYTES;
+use super::outcomes::{self, CommandReply, DeliveryReply, SendReply, TransactionReply};
+use super::{Command, DueMessages};
 use crate::state::audit::AuditRecord;
+use crate::state::{self, Kind};
 use crate::store::StoreError;
 use crate::{
-    CommandReply, DeliveryProposal, GroupMachine, GroupOptions, GroupPending, GroupView,
-    MessageKey, MessagesProposal, NewMessage, TransactionProposal,
+    Advance, DedupKeys, GroupMachine, GroupOptions, GroupPending, GroupView, Guard, MessageKey,
+    NewMessage, Records, TransactionChange, Write, WriteOutcome,
 };
 
-/// The released shape of [`crate::Proposal`].
+/// The released shape of a [`Write`].
 pub enum Proposal {
     Messages(MessagesProposal),
     Delivery(DeliveryProposal),
@@ -27,14 +30,41 @@ pub enum Proposal {
     Command { command: Command, reply: CommandReply },
 }
 
-/// The released shape of [`crate::KeyedProposal`].
+pub struct MessagesProposal {
+    pub topic: Arc<str>,
+    pub create_topics: Vec<Arc<TopicConfig>>,
+    pub messages: SmallVec<[NewMessage; 1]>,
+    pub queue_id: i32,
+    pub reply: SendReply,
+}
+
+pub struct DeliveryProposal {
+    pub advance: Advance,
+    pub due_ms: i64,
+    pub messages: Vec<DueMessages>,
+    pub reply: DeliveryReply,
+}
+
+pub struct TransactionProposal {
+    pub change: TransactionChange,
+    pub message: Option<PlacedMessage>,
+    pub reply: TransactionReply,
+}
+
+#[derive(Debug, Clone)]
+pub struct PlacedMessage {
+    pub topic: Arc<str>,
+    pub queue_id: i32,
+    pub create_topics: Vec<Arc<TopicConfig>>,
+    pub message: NewMessage,
+}
+
 pub struct KeyedProposal {
     pub topic: Arc<str>,
     pub keys: Vec<MessageKey>,
     pub proposal: Box<Proposal>,
 }
 
-/// The released shape of [`crate::NotedProposal`].
 pub struct NotedProposal {
     pub command: Command,
     pub note: AuditRecord,
@@ -57,69 +87,90 @@ pub fn open(options: GroupOptions) -> Result<Group, StoreError> {
     Ok(Group { sequencer: GroupSequencer(sequencer), machine, view })
 }
 
+impl From<DueMessages> for MessagesProposal {
+    fn from(due: DueMessages) -> MessagesProposal {
+        let DueMessages { topic, queue_id, mut messages } = due;
+        messages.iter_mut().for_each(NewMessage::forget_wait);
+        // The producers were answered when the messages began to wait.
+        MessagesProposal {
+            topic,
+            create_topics: Vec::new(),
+            messages,
+            queue_id,
+            reply: Box::new(drop),
+        }
+    }
+}
+
 impl KeyedProposal {
-    /// See [`crate::KeyedProposal::wrap`].
+    /// A proposal that stores messages in `topic`. `keys` is empty if the topic does not deduplicate.
     pub fn wrap(topic: &Arc<str>, keys: Vec<MessageKey>, proposal: Proposal) -> Proposal {
-        Proposal::of(crate::KeyedProposal::wrap(topic, keys, proposal.current()))
+        if keys.is_empty() {
+            return proposal;
+        }
+        let (topic, proposal) = (Arc::clone(topic), Box::new(proposal));
+        Proposal::Keyed(KeyedProposal { topic, keys, proposal })
     }
 }
 
 impl Proposal {
     /// Answers the caller with a refusal.
     pub fn refused(self, refusal: Refusal) {
-        self.current().refused(refusal);
+        self.answer(Err(refusal.into()));
     }
 
-    fn current(self) -> crate::Proposal {
+    pub(crate) fn answer(self, outcome: WriteOutcome) {
         match self {
-            Proposal::Messages(messages) => crate::Proposal::Messages(messages),
-            Proposal::Delivery(delivery) => crate::Proposal::Delivery(delivery),
-            Proposal::Transaction(transaction) => crate::Proposal::Transaction(transaction),
-            Proposal::Keyed(KeyedProposal { topic, keys, proposal }) => {
-                let proposal = Box::new(proposal.current());
-                crate::Proposal::Keyed(crate::KeyedProposal { topic, keys, proposal })
-            }
-            Proposal::Noted(noted) => {
-                let NotedProposal { command, note, reply } = *noted;
-                crate::Proposal::Noted(Box::new(crate::NotedProposal {
-                    command: command.into(),
-                    note,
-                    reply,
-                }))
-            }
-            Proposal::Command { command, reply } => {
-                crate::Proposal::Command { command: command.into(), reply }
-            }
+            Proposal::Messages(it) => (it.reply)(outcomes::of_send(outcome)),
+            Proposal::Delivery(it) => (it.reply)(outcomes::of_delivery(outcome)),
+            Proposal::Transaction(it) => (it.reply)(outcomes::of_transaction(outcome)),
+            Proposal::Keyed(it) => it.proposal.answer(outcome),
+            Proposal::Noted(it) => (it.reply)(outcomes::of_command(outcome)),
+            Proposal::Command { reply, .. } => reply(outcomes::of_command(outcome)),
         }
     }
 
-    /// Takes back what [`Proposal::current`] made.
-    fn of(proposal: crate::Proposal) -> Proposal {
-        match proposal {
-            crate::Proposal::Messages(messages) => Proposal::Messages(messages),
-            crate::Proposal::Delivery(delivery) => Proposal::Delivery(delivery),
-            crate::Proposal::Transaction(transaction) => Proposal::Transaction(transaction),
-            crate::Proposal::Keyed(crate::KeyedProposal { topic, keys, proposal }) => {
-                let proposal = Box::new(Proposal::of(*proposal));
-                Proposal::Keyed(KeyedProposal { topic, keys, proposal })
+    /// A copy without the reply.
+    pub(crate) fn to_write(&self) -> Write {
+        match self {
+            Proposal::Messages(MessagesProposal {
+                topic,
+                create_topics,
+                messages,
+                queue_id,
+                ..
+            }) => {
+                let records = Records {
+                    topic: topic.clone(),
+                    queue_id: *queue_id,
+                    messages: messages.clone(),
+                };
+                Write { create_topics: create_topics.clone(), ..Write::new(Guard::None, [records]) }
             }
-            crate::Proposal::Copies(_)
-            | crate::Proposal::Outputs(_)
-            | crate::Proposal::Gateway(_)
-            | crate::Proposal::Carry(_) => {
-                unreachable!("no released proposal turns into a later one")
+            Proposal::Delivery(it) => {
+                let guard = Guard::Advance { advance: it.advance.clone(), due_ms: it.due_ms };
+                Write::new(guard, it.messages.iter().cloned())
             }
-            crate::Proposal::Noted(noted) => {
-                let crate::NotedProposal { command, note, reply } = *noted;
-                Proposal::Noted(Box::new(NotedProposal {
-                    command: Command::of(command),
-                    note,
-                    reply,
-                }))
+            Proposal::Transaction(it) => {
+                let mut write = Write::new(Guard::Transaction(it.change.clone()), []);
+                if let Some(PlacedMessage { topic, queue_id, create_topics, message }) =
+                    it.message.clone()
+                {
+                    write.records.push(Records { topic, queue_id, messages: smallvec![message] });
+                    write.create_topics = create_topics;
+                }
+                write
             }
-            crate::Proposal::Command { command, reply } => {
-                Proposal::Command { command: Command::of(command), reply }
+            Proposal::Keyed(KeyedProposal { topic, keys, proposal }) => {
+                let dedup = Some(DedupKeys { topic: topic.clone(), keys: keys.clone() });
+                Write { dedup, ..proposal.to_write() }
             }
+            Proposal::Noted(it) => {
+                let commands =
+                    vec![it.command.clone().into(), Kind::NoteChange(it.note.clone()).into()];
+                Write { commands, ..Write::new(Guard::None, []) }
+            }
+            Proposal::Command { command, .. } => state::Command::from(command.clone()).into(),
         }
     }
 }
@@ -129,16 +180,7 @@ impl Sequencer for GroupSequencer {
     type Pending = GroupPending;
 
     fn weight(proposal: &Proposal) -> usize {
-        match proposal {
-            Proposal::Messages(messages) => messages.messages.iter().map(NewMessage::weight).sum(),
-            Proposal::Delivery(delivery) => delivery.weight() + OVERHEAD_BYTES,
-            Proposal::Transaction(transaction) => transaction.weight() + OVERHEAD_BYTES,
-            Proposal::Keyed(keyed) => Self::weight(&keyed.proposal),
-            Proposal::Noted(noted) => {
-                noted.command.encoded_len() + noted.note.encoded_len() + OVERHEAD_BYTES
-            }
-            Proposal::Command { command, .. } => command.encoded_len() + OVERHEAD_BYTES,
-        }
+        proposal.to_write().weight()
     }
 
     fn begin_term(&mut self, term: Term) {
@@ -159,23 +201,22 @@ impl Sequencer for GroupSequencer {
         slot: &Slot<'_>,
         payload: &mut BytesMut,
     ) -> Option<GroupPending> {
-        let mut current = queue.drain(..).map(Proposal::current).collect();
-        let pending = self.0.sequence(&mut current, slot, payload);
-        queue.extend(current.into_iter().map(Proposal::of));
+        // Each proposal waits in a cell until its write is answered, or is left for the next entry.
+        let (mut writes, mut cells) = (VecDeque::new(), Vec::new());
+        for proposal in queue.drain(..) {
+            let (write, cell) = (proposal.to_write(), Arc::new(Mutex::new(Some(proposal))));
+            cells.push(Arc::clone(&cell));
+            let reply =
+                Box::new(move |outcome| cell.lock().take().map_or((), |it| it.answer(outcome)));
+            writes.push_back(Write { reply, ..write });
+        }
+        let pending = self.0.sequence(&mut writes, slot, payload);
+        queue.extend(cells[cells.len() - writes.len()..].iter().filter_map(|it| it.lock().take()));
         pending
     }
 
     fn urgency(proposal: &Proposal) -> Urgency {
-        match proposal {
-            Proposal::Messages(_) => Urgency::Ordinary,
-            Proposal::Delivery(delivery) => delivery.urgency(),
-            Proposal::Transaction(transaction) => transaction.urgency(),
-            Proposal::Keyed(keyed) => Self::urgency(&keyed.proposal),
-            Proposal::Command {
-                command: Command { kind: Some(super::Kind::Retain(_)) }, ..
-            } => Urgency::MakesRoom,
-            Proposal::Noted(_) | Proposal::Command { .. } => Urgency::Small,
-        }
+        proposal.to_write().urgency()
     }
 
     fn refuse(proposal: Proposal, refusal: Refusal) {

@@ -36,9 +36,9 @@ fn is_carried(node: &mut Node, carried: Carried) -> bool {
     let outcome = Arc::new(Mutex::new(None));
     let told = Arc::clone(&outcome);
     let reply = Box::new(move |outcome| *told.lock() = Some(outcome));
-    node.propose(Proposal::Carry(Box::new(CarryProposal { part: carried.part, reply })));
+    node.propose(Write { reply, ..Write::new(Guard::Carry(Box::new(carried.part)), []) });
     node.settle();
-    matches!(outcome.lock().take().unwrap(), CommandOutcome::Applied { .. })
+    outcome.lock().take().unwrap().is_ok()
 }
 
 /// Removes all that the log has now, as the leader does it.

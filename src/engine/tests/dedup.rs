@@ -156,11 +156,11 @@ fn the_rest_of_a_batch_is_stored() {
 fn a_topic_that_is_created_again_knows_no_keys() {
     let mut node = with_topic();
     send(&mut node, 0, &["a"]);
-    node.propose(Proposal::Command { command: Command::delete_topic("t"), reply: Box::new(drop) });
+    node.propose(Command::delete_topic("t"));
     let mut config = TopicConfig::new("t", 4, 6);
     config.attributes.insert(DEDUP_ATTRIBUTE.to_owned(), "true".to_owned());
     let command = Command::upsert_topic(&config);
-    node.propose(Proposal::Command { command, reply: Box::new(drop) });
+    node.propose(command);
     offer(&mut node, 0, &["a"]);
     node.settle();
     assert!(!stored(&node)[0].3);

@@ -16,7 +16,7 @@ impl Node {
     fn lock(&mut self, client: &str) -> String {
         let queue = QueueName { topic: "t".into(), queue_id: 0 };
         let command = Command::lock_queues("g", client, vec![queue]);
-        self.propose(Proposal::Command { command, reply: Box::new(drop) });
+        self.propose(command);
         self.settle();
         self.group.view.queue_lock("g", "t", 0).unwrap().client_id.to_string()
     }

@@ -137,7 +137,7 @@ fn a_queue_whose_messages_went_is_forgotten_and_begins_behind_them() {
     }
     node.send_message("t", 0, light("kept", &["busy"]));
     let retain = Command::retain(Position(SEGMENT_BYTES));
-    node.propose(Proposal::Command { command: retain, reply: Box::new(drop) });
+    node.propose(retain);
     node.offer("t", 0, &[light("in the same entry", &["idle"])]);
     assert!(node.sequence());
     node.offer("t", 0, &[light("in flight", &["idle", "new"])]);

@@ -41,7 +41,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 fn queue_up(node: &mut Node, command: Command) {
-    node.propose(Proposal::Command { command, reply: Box::new(drop) });
+    node.propose(command);
 }
 
 fn with_queues(queues: i32) -> Command {

@@ -9,7 +9,7 @@ use crate::state::{Kind, State, level, payload};
 fn offer(node: &mut Node, span: Range<i64>, bodies: &[&str]) {
     let messages = bodies.iter().map(|body| message(body, "", "")).collect();
     let due = DueMessages { topic: "t".into(), queue_id: 0, messages };
-    node.propose(Copies { origin: "east".into(), span, due, reply: Box::new(drop) }.into());
+    node.propose(Write::new(Guard::Mirror { origin: "east".into(), span }, [due]));
 }
 
 fn with_topic(level: u32) -> Node {

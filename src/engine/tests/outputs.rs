@@ -35,7 +35,7 @@ fn offer(node: &mut Node, outputs: &[(Option<&Input>, &str)]) {
         reply: Box::new(move |outcome| outcomes.lock().push(outcome)),
     };
     let inputs = outputs.iter().map(|(input, _)| input.cloned()).collect();
-    node.propose(Proposal::Outputs(Box::new(OutputsProposal { inputs, messages })));
+    node.propose(Write { guard: Guard::Outputs(inputs), ..Proposal::Messages(messages).into() });
 }
 
 /// The queue offset in each answer so far, or none for a refusal.
@@ -142,10 +142,7 @@ fn a_reset_opens_the_inputs_from_its_offset_on() {
 fn a_copy_is_not_acknowledged_if_a_deletion_takes_the_first_output() {
     let (mut node, inputs) = with_inputs(1);
     send(&mut node, &inputs[0], "first");
-    node.propose(Proposal::Command {
-        command: Command::delete_group("g", true),
-        reply: Box::new(drop),
-    });
+    node.propose(Command::delete_group("g", true));
     assert!(node.sequence());
     assert_eq!(send(&mut node, &inputs[0], "second"), None);
     assert_eq!(node.group.view.with_state(|state| state.done_inputs().bytes()), 0);

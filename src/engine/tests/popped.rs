@@ -85,7 +85,7 @@ fn a_message_is_copied_only_while_nothing_can_end_its_flight() {
     assert_eq!(*afterwards.lock(), Some(DeliveryOutcome::Void));
 
     let command = Command::ack_messages(vec![named(&[1])]);
-    node.propose(Proposal::Command { command, reply: Box::new(drop) });
+    node.propose(command);
     let beside = revive(&mut node, &[1]);
     node.settle();
     assert_eq!(*beside.lock(), Some(DeliveryOutcome::Void), "the message is acknowledged");
@@ -102,7 +102,7 @@ fn a_reset_in_flight_comes_first() {
         offset: 0,
     };
     let command = Command::reset_offsets(vec![offset]);
-    node.propose(Proposal::Command { command, reply: Box::new(drop) });
+    node.propose(command);
     let beside = revive(&mut node, &[0, 1]);
     node.settle();
     assert_eq!(*beside.lock(), Some(DeliveryOutcome::Void));

@@ -275,7 +275,7 @@ fn only_a_queue_without_messages_begins_at_another_offset() {
                 node.settle();
             }
             let command = Command::begin_queue("t", queue_id, offset);
-            node.propose(Proposal::Command { command, reply: Box::new(drop) });
+            node.propose(command);
         }
         assert_eq!(node.send("t", 1, "first").first_queue_offset, 70);
         assert_eq!(node.send("t", 0, "late").first_queue_offset, 1);

@@ -56,7 +56,7 @@ impl RealNode {
 
     /// Writes one entry with these proposals, and applies it.
     fn entry(&mut self, proposals: Vec<Proposal>) {
-        let mut queue = VecDeque::from(proposals);
+        let mut queue = proposals.into_iter().map(Write::from).collect::<VecDeque<_>>();
         let index = self.log.last_index().0 + 1;
         let (log, tail) = (&self.log, self.log.tail());
         let mut payload = BytesMut::new();

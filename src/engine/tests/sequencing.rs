@@ -67,7 +67,7 @@ fn a_deletion_comes_behind_the_messages_sent_before_it() {
     node.create_topic("t");
     node.offer("t", 0, &[message("before", "", "")]);
     let delete = Command::delete_topic("t");
-    node.propose(Proposal::Command { command: delete, reply: Box::new(drop) });
+    node.propose(delete);
     node.offer("t", 0, &[message("after", "", "")]);
     node.settle();
     let outcomes = node.outcomes.lock();
@@ -84,7 +84,7 @@ fn deletion_creation_and_messages_in_flight_begin_at_zero() {
     for command in
         [Command::delete_topic("t"), Command::create_topic_if_absent(&TopicConfig::new("t", 4, 6))]
     {
-        node.propose(Proposal::Command { command, reply: Box::new(drop) });
+        node.propose(command);
     }
     node.offer("t", 0, &[message("new", "", "")]);
     node.settle();

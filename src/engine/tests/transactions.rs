@@ -122,7 +122,7 @@ fn retention_ends_what_was_not_kept_and_nothing_else() {
     offer(&mut node, &outcomes, keep, Some((HALF_TOPIC, "first")));
     node.settle();
     let kept = node.disk.log.entries().last().unwrap().position;
-    node.propose(Proposal::Command { command: Command::retain(kept), reply: Box::new(drop) });
+    node.propose(Command::retain(kept));
     // This command is in the same entry, behind the first one.
     offer(&mut node, &outcomes, end(1), Some(("t", "second")));
     offer(&mut node, &outcomes, end(0), Some(("t", "first")));

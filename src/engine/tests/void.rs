@@ -119,7 +119,7 @@ fn from_level_1_on_a_consumer_is_not_ahead_of_a_topic_that_comes_again() {
     for command in
         [Command::delete_topic("t"), Command::create_topic_if_absent(&TopicConfig::new("t", 4, 6))]
     {
-        node.propose(Proposal::Command { command, reply: Box::new(drop) });
+        node.propose(command);
         node.sequence();
     }
     node.offer("t", 0, &[message("new", "", "")]);

@@ -3,7 +3,6 @@
 //! Invariant: nothing here is state that must survive a restart. Such state is read through [`Core::view`] and
 //! changes only through [`Core::replica`].
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -12,17 +11,15 @@ use raftmq_config::BrokerConfig;
 use raftmq_engine::access::Guard;
 use raftmq_engine::access::quota::Quotas;
 use raftmq_engine::state::Command;
-use raftmq_engine::{CommandOutcome, GroupView, NotedProposal, Proposal};
+use raftmq_engine::{GroupView, Write};
 use raftmq_net::remoting::{Admission, RemotingClient};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
-use raftmq_replication::machine::Refusal;
 use raftmq_replication::{GroupDisks, ReplicaHandle, ReplicaStatus};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::answer::Failure;
-use super::audit_record;
 use super::clients::front_ends::FrontEnds;
 use super::clients::known_lists::KnownLists;
 use super::clients::lost_pulls::LostPulls;
@@ -38,7 +35,6 @@ use super::lead::agreement::Agreement;
 use super::lead::kept_topics::KeptTopics;
 use super::lead::registrar::Registrar;
 use super::produce::Producing;
-use super::produce::admission::WritePermit;
 use super::seen_callers::{DeniedLog, SeenUsers};
 use super::static_topics::GroupAddresses;
 use super::stats::counters::BrokerStats;
@@ -79,7 +75,7 @@ pub struct Core {
     /// The applied state of the group.
     pub view: GroupView,
     /// Proposes entries for the log.
-    pub replica: ReplicaHandle<Proposal>,
+    pub replica: ReplicaHandle<Write>,
     /// Whether this member's state agrees with that of the other members.
     pub agreement: Agreement,
     /// This member's role. `serving` is true only after its state was confirmed.
@@ -179,51 +175,6 @@ impl Core {
         status.peers.iter().filter_map(|peer| peer.client_addr.clone()).collect()
     }
 
-    /// Proposes at once. A proposal with records needs a permit.
-    pub fn submit(&self, permit: Option<WritePermit>, proposal: Proposal) {
-        debug_assert!(permit.is_some() || !proposal.has_records(), "records are admitted first");
-        if let Err((proposal, refusal)) = self.replica.propose(proposal) {
-            proposal.refused(refusal);
-        }
-    }
-
-    /// As [`Core::submit`], but returns a future of the outcome. `refused` turns a refusal into an outcome.
-    pub fn ask<O, F>(
-        &self,
-        permit: Option<WritePermit>,
-        proposal: F,
-        refused: fn(Refusal) -> O,
-    ) -> impl Future<Output = O> + use<O, F>
-    where
-        O: Send + 'static,
-        F: FnOnce(Box<dyn FnOnce(O) + Send>) -> Proposal,
-    {
-        let (tell, told) = oneshot::channel();
-        let reply = Box::new(move |outcome| {
-            // The send fails if the caller no longer waits.
-            let _ = tell.send(outcome);
-        });
-        self.submit(permit, proposal(reply));
-        // The sender is dropped without an outcome only when the replica ends.
-        async move { told.await.unwrap_or_else(|_| refused(Refusal::Unknown)) }
-    }
-
-    /// Proposes a command and waits until it is applied.
-    pub fn propose(&self, command: Command) -> impl Future<Output = Result<(), Refusal>> + use<> {
-        let note = audit_record::record(&self.view, &command);
-        let proposal = |reply| match note {
-            Some(note) => Proposal::Noted(Box::new(NotedProposal { command, note, reply })),
-            None => Proposal::Command { command, reply },
-        };
-        let asked = self.ask(None, proposal, CommandOutcome::Refused);
-        async move {
-            match asked.await {
-                CommandOutcome::Applied { .. } => Ok(()),
-                CommandOutcome::Refused(refusal) => Err(refusal),
-            }
-        }
-    }
-
     /// Waits until this member's state contains everything that was acknowledged before the call.
     pub async fn read_barrier(&self) -> Result<(), Failure> {
         self.replica.read_index().await.map(|_| ()).map_err(Failure::from)
@@ -242,14 +193,6 @@ impl Core {
             return Err(Failure::unavailable(remark));
         }
         Ok(())
-    }
-
-    /// Why a proposal was refused. When disks are full, a leader refuses as if it were overloaded.
-    pub fn why_refused(&self, refusal: Refusal) -> Failure {
-        match (&refusal, self.check_disk_space()) {
-            (Refusal::Overloaded, Err(full)) => full,
-            _ => refusal.into(),
-        }
     }
 
     /// Whether a consumer group exists or may be created by its first use.

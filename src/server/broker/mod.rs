@@ -60,6 +60,7 @@ mod operate;
 #[cfg(not(madsim))]
 mod own_member;
 mod produce;
+mod propose;
 pub mod released;
 mod repair_wait;
 mod requests;

@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
 use raft_log::Term;
 use raftmq_engine::state::{Row, level};
-use raftmq_engine::{CommandOutcome, GatewayMessage, GatewayProposal, NewMessage, Proposal};
+use raftmq_engine::{GatewayMessage, GatewayStep, Guard, NewMessage, Write, WriteError};
 use raftmq_gateway::{
     BadRow, ConnectionId, Limits, Machine, Output, Publication, Rows, Step, TICK_MS,
 };
@@ -28,7 +28,7 @@ use super::host::BrokerHost;
 use super::link::{Event, Pipe};
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
-use crate::broker::produce::admission::Origin;
+use crate::broker::produce::admission::WritePermit;
 
 const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());
 /// The pause before a step is proposed again that found the queue of proposals full.
@@ -77,10 +77,10 @@ async fn store(
     gateway: Gateway,
     term: Term,
     step: Step,
-) -> Result<Vec<Output>, Refusal> {
+) -> Result<Vec<Output>, WriteError> {
     let began = Instant::now();
     loop {
-        let proposal = |reply| {
+        let write = {
             let row = |(key, value): (&String, &Option<Bytes>)| Row {
                 key: key.clone(),
                 value: value.clone(),
@@ -88,17 +88,13 @@ async fn store(
             let (rows, now_ms) =
                 (step.rows.iter().map(row).collect(), raftmq_base::clock::now_ms());
             let messages = step.messages.iter().map(|it| completed(core, it, now_ms)).collect();
-            Proposal::Gateway(Box::new(GatewayProposal { gateway, term, rows, messages, reply }))
+            Write::new(Guard::Gateway(Box::new(GatewayStep { gateway, term, rows, messages })), [])
         };
-        match core
-            .ask(core.admit(Origin::Accepted, None).ok(), proposal, CommandOutcome::Refused)
-            .await
-        {
-            CommandOutcome::Applied { .. } => return Ok(step.outputs),
-            CommandOutcome::Refused(Refusal::Overloaded) if began.elapsed() < RETRY_LIMIT => {
+        match core.write(WritePermit::ACCEPTED, write).await {
+            Err(WriteError::Refused(Refusal::Overloaded)) if began.elapsed() < RETRY_LIMIT => {
                 sleep(RETRY_PAUSE).await
             }
-            CommandOutcome::Refused(refusal) => return Err(refusal),
+            outcome => return outcome.map(|_| step.outputs),
         }
     }
 }
@@ -203,7 +199,7 @@ impl<'a> Driver<'a> {
         )
     }
 
-    async fn serve(&mut self) -> Result<(), Refusal> {
+    async fn serve(&mut self) -> Result<(), WriteError> {
         let (core, shared) = (self.core, self.shared);
         let (mut role, mut ticks) = (core.gateways.role.subscribe(), interval(TICK));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raftmq_engine::{
-    Advance, DeliveryOutcome, DeliveryProposal, DueMessages, NewMessage, Proposal,
+    Advance, Guard, NewMessage, Records, Write, WriteError, WriteOutcome, Written,
 };
 use raftmq_protocol::names::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANSACTION_HALF_TOPIC};
 use raftmq_protocol::properties;
@@ -26,7 +26,7 @@ pub const PAUSE_STUCK: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub struct DueBatch {
     /// The messages of each queue.
-    pub messages: Vec<DueMessages>,
+    pub messages: Vec<Records>,
     /// Place of each queue in `messages`.
     places: BTreeMap<Arc<str>, BTreeMap<i32, usize>>,
 }
@@ -48,7 +48,7 @@ impl DueBatch {
         };
         let queues = self.places.entry(Arc::clone(&topic)).or_default();
         let at = *queues.entry(queue_id).or_insert_with(|| {
-            self.messages.push(DueMessages { topic, queue_id, messages: Default::default() });
+            self.messages.push(Records { topic, queue_id, messages: Default::default() });
             self.messages.len() - 1
         });
         let message = NewMessage::that_waited(record, stored, core.identity.address);
@@ -73,22 +73,20 @@ pub(crate) fn remaining_queue(config: &TopicConfig, queue_id: i32) -> i32 {
 pub fn deliver(
     core: &Core,
     permit: WritePermit,
-    messages: Vec<DueMessages>,
+    messages: Vec<Records>,
     advance: Advance,
     due_ms: i64,
 ) -> impl Future<Output = Result<(), Duration>> + use<> {
     let waited = advance.to_string();
-    let delivery =
-        move |reply| Proposal::Delivery(DeliveryProposal { advance, due_ms, messages, reply });
-    let asked = core.ask(Some(permit), delivery, DeliveryOutcome::Refused);
+    let asked = core.write(permit, Write::new(Guard::Advance { advance, due_ms }, messages));
     async move { outcome_of(asked.await, &waited) }
 }
 
 /// What an outcome means for messages that made this progress.
-fn outcome_of(outcome: DeliveryOutcome, waited: &str) -> Result<(), Duration> {
+fn outcome_of(outcome: WriteOutcome, waited: &str) -> Result<(), Duration> {
     match outcome {
-        DeliveryOutcome::Delivered { discarded } => {
-            if discarded > 0 {
+        Ok(written) => {
+            if let Written::Applied { discarded: discarded @ 1.., .. } = written {
                 tracing::warn!(
                     discarded,
                     waited,
@@ -97,11 +95,7 @@ fn outcome_of(outcome: DeliveryOutcome, waited: &str) -> Result<(), Duration> {
             }
             Ok(())
         }
-        DeliveryOutcome::Void => {
-            tracing::debug!(waited, "the progress stands elsewhere: the delivery is tried again");
-            Err(PAUSE_REFUSED)
-        }
-        DeliveryOutcome::Refused(Refusal::TooLarge) => {
+        Err(WriteError::Refused(Refusal::TooLarge)) => {
             tracing::warn!(
                 waited,
                 "a message is due and larger than an entry may be, so it waits; raise maxMessageSize to what it was \
@@ -109,8 +103,8 @@ fn outcome_of(outcome: DeliveryOutcome, waited: &str) -> Result<(), Duration> {
             );
             Err(PAUSE_STUCK)
         }
-        DeliveryOutcome::Refused(refusal) => {
-            tracing::debug!(%refusal, waited, "the delivery is tried again");
+        Err(error) => {
+            tracing::debug!(%error, waited, "the delivery is tried again");
             Err(PAUSE_REFUSED)
         }
     }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use raft_log::{Position, Term};
 use raftmq_base::log_throttle::LogThrottle;
 use raftmq_engine::state::{Expire, Kind, TopicRules};
-use raftmq_engine::{Boundary, Carried, CarryProposal, CommandOutcome, Keeps, KeyTable, Proposal};
+use raftmq_engine::{Boundary, Carried, Guard, Keeps, KeyTable, Write};
 use tokio::sync::MutexGuard;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
@@ -22,7 +22,7 @@ use crate::broker::answer::Failure;
 use crate::broker::consume::catch_up::CatchUp;
 use crate::broker::core::Core;
 use crate::broker::forward::no_leader;
-use crate::broker::produce::admission::Origin;
+use crate::broker::produce::admission::WritePermit;
 use crate::broker::{repair_wait, static_topics};
 
 /// The interval at which new keys of compacted topics are read.
@@ -332,13 +332,8 @@ pub(super) async fn store(
     core: &Core,
     Carried { part, read_bytes, .. }: Carried,
 ) -> Result<(), Failure> {
-    let permit = core.admit(Origin::Accepted, None)?;
-    let proposal = |reply| Proposal::Carry(Box::new(CarryProposal { part, reply }));
-    if let CommandOutcome::Refused(refusal) =
-        core.ask(Some(permit), proposal, CommandOutcome::Refused).await
-    {
-        return Err(core.why_refused(refusal));
-    }
+    let write = Write::new(Guard::Carry(Box::new(part)), []);
+    core.write(WritePermit::ACCEPTED, write).await.map_err(|error| core.why_failed(error))?;
     let turns = core
         .kept_topics
         .carry_turns

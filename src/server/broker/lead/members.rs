@@ -19,7 +19,7 @@ pub async fn change_on_request(core: &Core, command: &RemotingCommand) -> Outcom
     let change = parse(field("add"), field("remove")).map_err(Failure::invalid)?;
     let before = core.members();
     let after = core.replica.change_members(change).await.map_err(|error| match error {
-        ChangeError::Refused(refusal) => core.why_refused(refusal),
+        ChangeError::Refused(refusal) => core.why_failed(refusal.into()),
         ChangeError::Unfit(reason) => Failure::invalid(reason),
     })?;
     if after.goal != before.goal {

@@ -7,15 +7,14 @@ use raft_log::Position;
 use raftmq_engine::state::TimerProgress;
 use raftmq_engine::store::StoreError;
 use raftmq_engine::{
-    Advance, DeliveryOutcome, DeliveryProposal, DueMessages, NewMessage, OldTimers, Proposal,
-    TimersAdvance, WaitingTimer,
+    Advance, Guard, NewMessage, OldTimers, Records, TimersAdvance, WaitingTimer, Write,
 };
 use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::record::RecordView;
 
 use super::timers::{fetch, may_wait, recalled_until};
 use crate::broker::core::Core;
-use crate::broker::produce::admission::Origin;
+use crate::broker::produce::admission::WritePermit;
 
 /// The most timers that are looked up at once. They take about 10 MB.
 const LOOKED_UP_MAX: usize = 1 << 17;
@@ -87,28 +86,21 @@ async fn store_again(core: &Core, position: Position, old: OldTimers) -> Result<
             None => timers.last().map_or(position, |last| Position(last.place.position.0 + 1)),
         };
         advance.until = TimerProgress { rolled_to, ..read.progress };
-        let delivery = |reply| {
-            let advance = Advance::Timers(advance);
-            Proposal::Delivery(DeliveryProposal { advance, due_ms: 0, messages, reply })
-        };
-        match core
-            .ask(core.admit(Origin::Accepted, None).ok(), delivery, DeliveryOutcome::Refused)
+        let guard = Guard::Advance { advance: Advance::Timers(advance), due_ms: 0 };
+        core.write(WritePermit::ACCEPTED, Write::new(guard, messages))
             .await
-        {
-            DeliveryOutcome::Delivered { .. } => read.progress = advance.until,
-            DeliveryOutcome::Void => return Err("some of them were recalled just now".to_owned()),
-            DeliveryOutcome::Refused(refusal) => return Err(refusal.to_string()),
-        }
+            .map_err(|error| error.to_string())?;
+        read.progress = advance.until;
     }
     Ok(())
 }
 
 /// A copy of a timer for the same queue, and its length.
-fn copy(core: &Core, timer: &WaitingTimer) -> Result<(DueMessages, usize), StoreError> {
+fn copy(core: &Core, timer: &WaitingTimer) -> Result<(Records, usize), StoreError> {
     let stored = fetch(core, timer)?;
     let damaged = || StoreError::Damaged { position: timer.place.position };
     let record = RecordView::parse(&stored).map_err(|_| damaged())?;
     let message = NewMessage::that_waited(&record, &stored, core.identity.address);
     let (topic, messages) = (TIMER_TOPIC.into(), smallvec::smallvec![message]);
-    Ok((DueMessages { topic, queue_id: timer.queue_id, messages }, stored.len()))
+    Ok((Records { topic, queue_id: timer.queue_id, messages }, stored.len()))
 }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use raft_log::{Position, Term};
 use raftmq_engine::state::AckedBatch;
 use raftmq_engine::store::StoreError;
-use raftmq_engine::{Advance, DueMessages, FetchLimits, FetchStatus, NewMessage, Revival};
+use raftmq_engine::{Advance, FetchLimits, FetchStatus, NewMessage, Records, Revival};
 use raftmq_protocol::names;
 use raftmq_protocol::properties::{self, FIRST_POP_TIME, PROPERTIES_BYTES_MAX, RETRY_TOPIC};
 use raftmq_protocol::record::RecordView;
@@ -169,12 +169,12 @@ async fn propose(core: &Core, permit: WritePermit, revived: Revived, due_ms: i64
     let Revived { batches, copies, lost, .. } = revived;
     let config = |topic: &String| TopicConfig::new(topic, QUEUES, permission::READ_WRITE);
     let create_topics = copies.keys().map(|topic| Arc::new(config(topic))).collect();
-    let due = |(topic, messages): (String, Vec<NewMessage>)| DueMessages {
+    let due = |(topic, messages): (String, Vec<NewMessage>)| Records {
         topic: Arc::from(topic),
         queue_id: 0,
         messages: messages.into(),
     };
-    let messages: Vec<DueMessages> = copies.into_iter().map(due).collect();
+    let messages: Vec<Records> = copies.into_iter().map(due).collect();
     let advance = Advance::Revival(Revival { batches, create_topics });
     if let Err(pause) = due::deliver(core, permit, messages, advance, due_ms).await {
         return pause;

@@ -2,7 +2,7 @@
 //!
 //! The leader checks the head of each level's queue. Store times never go backwards in the log, so if the head is
 //! not due, no later message is. The due messages become one entry, which also holds the level's new offset
-//! ([`raftmq_engine::DeliveryProposal`]). Each level has at most one such entry in flight.
+//! ([`raftmq_engine::Guard::Advance`]). Each level has at most one such entry in flight.
 //!
 //! Invariant: a message leaves its level once, and never before its store time plus its delay by the group's clock.
 //! If a message cannot be read or stored now, its delivery is tried again. Retention waits for it. Only messages that a

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use futures_util::future::join_all;
 use raft_log::{Position, Term};
-use raftmq_engine::{Proposal, TransactionChange, TransactionOutcome, TransactionProposal};
+use raftmq_engine::{Guard, TransactionChange, Write, WriteError};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::remoting::header::CheckTransactionHeader;
 use raftmq_protocol::code::{request, response};
@@ -87,12 +87,10 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
         transactions: due.clone(),
         check_after_ms: core.config.transaction_check_interval_ms,
     };
-    let proposal =
-        |reply| Proposal::Transaction(TransactionProposal { change, message: None, reply });
-    match core.ask(None, proposal, TransactionOutcome::Refused).await {
-        TransactionOutcome::Done(_) => {}
+    match core.change(Write::new(Guard::Transaction(change), [])).await {
+        Ok(_) => {}
         // All of these transactions have ended meanwhile.
-        TransactionOutcome::NotOpen => return pause,
+        Err(WriteError::Stale) => return pause,
         outcome => {
             tracing::debug!(?outcome, "transactions are checked later");
             return pause.max(POLL_PERIOD);

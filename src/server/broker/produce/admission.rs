@@ -1,6 +1,6 @@
 //! Decides whether the group takes a write now. Every [`Origin`] meets every rule here, without a wildcard.
 //!
-//! Invariant: records are proposed only with a [`WritePermit`], and only [`Core::admit`] makes one.
+//! Invariant: records are proposed only with a [`WritePermit`], and new messages get one only from [`Core::admit`].
 
 use raftmq_protocol::code::response;
 use raftmq_protocol::topic::{TopicConfig, permission};
@@ -27,8 +27,6 @@ pub enum Origin {
     Timer,
     /// Messages leave a place where they can pin the log: a delay level, a pop, or a queue of AMQP.
     Redelivery,
-    /// Messages that were admitted before: a gateway's batch, or those that are stored again to keep them.
-    Accepted,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -48,31 +46,28 @@ impl Rule {
 
     /// `retention_waits` says that messages pin the oldest segment.
     fn binds(self, origin: Origin, retention_waits: bool) -> bool {
-        use Origin::{
-            Accepted, Commit, Mirror, Output, Producer, Redelivery, Retry, Timer, Tombstone,
-        };
+        use Origin::{Commit, Mirror, Output, Producer, Redelivery, Retry, Timer, Tombstone};
         match self {
             Rule::Permission => match origin {
                 Producer | Output | Tombstone | Retry => true,
                 // A second site refuses producers, and takes copies. The others have had their SEND_OK.
-                Mirror | Commit | Timer | Redelivery | Accepted => false,
+                Mirror | Commit | Timer | Redelivery => false,
             },
             Rule::RestoreFence => match origin {
                 Producer | Output | Tombstone | Retry | Mirror | Commit | Timer | Redelivery => {
                     true
                 }
-                Accepted => false,
             },
             Rule::DiskWatermark => match origin {
                 Producer | Output | Retry | Mirror | Commit | Timer => true,
                 // These are the ways to make room.
                 Redelivery => !retention_waits,
-                Tombstone | Accepted => false,
+                Tombstone => false,
             },
             Rule::Retirement => match origin {
                 Producer | Tombstone | Mirror => true,
                 // These finish what the group still holds.
-                Output | Retry | Commit | Timer | Redelivery | Accepted => false,
+                Output | Retry | Commit | Timer | Redelivery => false,
             },
         }
     }
@@ -81,6 +76,11 @@ impl Rule {
 /// Shows that a write was admitted.
 #[derive(Debug, Clone, Copy)]
 pub struct WritePermit(());
+
+impl WritePermit {
+    /// For messages that were admitted before: a gateway's batch, or those that are stored again to keep them.
+    pub const ACCEPTED: WritePermit = WritePermit(());
+}
 
 impl Core {
     /// Checks a write against all rules. `topic` is the one that a client names, if it exists.

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use raftmq_engine::NewMessage;
 use raftmq_engine::state::schedule_topic;
+use raftmq_engine::{Guard, NewMessage, Records, Write};
 use raftmq_protocol::code::response;
 use raftmq_protocol::names;
 use raftmq_protocol::properties::{
@@ -24,6 +24,15 @@ pub struct Place {
     pub topic: Arc<str>,
     /// Queue.
     pub queue_id: i32,
+}
+
+impl Place {
+    /// The write that stores a message here.
+    pub fn write(self, message: NewMessage, create_topics: Vec<Arc<TopicConfig>>) -> Write {
+        let records =
+            Records { topic: self.topic, queue_id: self.queue_id, messages: [message].into() };
+        Write { create_topics, ..Write::new(Guard::None, [records]) }
+    }
 }
 
 /// The queue of a delay level in the schedule topic.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raftmq_engine::state::level;
-use raftmq_engine::{Copies, DeliveryOutcome, DueMessages, NewMessage, TopicRef};
+use raftmq_engine::{Guard, NewMessage, Records, TopicRef, Write, WriteError};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::response;
 use raftmq_protocol::mirror::{COPIES_MAX, progress_name};
@@ -47,20 +47,19 @@ pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
     let messages = messages(core, &topic, &command.body)?;
     let count = messages.len() as i64;
     let span = span(command, count)?;
-    let due = DueMessages { topic: Arc::clone(&topic.name), queue_id, messages };
+    let records = Records { topic: Arc::clone(&topic.name), queue_id, messages };
     let end_before = core.view.max_offset(&topic.name, queue_id);
-    let copies = |reply| Copies { origin, span, due, reply }.into();
-    match core.ask(Some(permit), copies, DeliveryOutcome::Refused).await {
-        DeliveryOutcome::Delivered { .. } => {
+    match core.write(permit, Write::new(Guard::Mirror { origin, span }, [records])).await {
+        Ok(_) => {
             let first = end_before.max(core.view.first_offset(&topic.name, queue_id));
             let are_alone = core.view.max_offset(&topic.name, queue_id) == first + count;
             Ok(if are_alone { success().with_ext("queueOffset", first) } else { success() })
         }
-        DeliveryOutcome::Void => Err(Failure::new(
+        Err(WriteError::Stale | WriteError::TopicNotFound) => Err(Failure::new(
             response::PULL_OFFSET_MOVED,
             "the queue is copied up to another offset, perhaps by a second mirror; ask for its progress",
         )),
-        DeliveryOutcome::Refused(refusal) => Err(core.why_refused(refusal)),
+        Err(error) => Err(core.why_failed(error)),
     }
 }
 

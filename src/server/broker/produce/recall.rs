@@ -5,7 +5,7 @@
 
 use raft_log::Position;
 use raftmq_engine::state::TimerPlace;
-use raftmq_engine::{Advance, DeliveryOutcome, DeliveryProposal, KeyQuery, Proposal};
+use raftmq_engine::{Advance, Guard, KeyQuery, Write, WriteError};
 use raftmq_net::remoting::header::RecallHeader;
 use raftmq_protocol::code::response;
 use raftmq_protocol::names::{TIMER_TOPIC, is_retry_topic};
@@ -59,15 +59,12 @@ pub async fn recall(core: &Core, header: &RecallHeader) -> Result<String, Failur
                 "{RECALLED_MAX} messages are recalled whose time has not come: try again later"
             )));
         }
-        let recall = |reply| {
-            let (advance, messages) = (Advance::Recall(waiting), Vec::new());
-            Proposal::Delivery(DeliveryProposal { advance, due_ms: 0, messages, reply })
-        };
-        match core.ask(None, recall, DeliveryOutcome::Refused).await {
-            DeliveryOutcome::Delivered { .. } => return Ok(handle.unique_key),
+        let guard = Guard::Advance { advance: Advance::Recall(waiting), due_ms: 0 };
+        match core.change(Write::new(guard, [])).await {
+            Ok(_) => return Ok(handle.unique_key),
             // One of them has been delivered or stored again meanwhile.
-            DeliveryOutcome::Void => core.read_barrier().await?,
-            DeliveryOutcome::Refused(refusal) => return Err(refusal.into()),
+            Err(WriteError::Stale) => core.read_barrier().await?,
+            Err(error) => return Err(core.why_failed(error)),
         }
     }
 }

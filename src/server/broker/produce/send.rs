@@ -14,9 +14,8 @@ use bytes::{Bytes, BytesMut};
 use raftmq_engine::access::Asker;
 use raftmq_engine::state::level;
 use raftmq_engine::{
-    Input, KeyedProposal, MessageKey, MessagesProposal, NewMessage, OutputsProposal, PlacedMessage,
-    Proposal, SendOutcome, SendReply, Stored, TransactionChange, TransactionOutcome,
-    TransactionProposal, deduplicates,
+    DedupKeys, Guard, MessageKey, NewMessage, Records, Stored, Write, WriteError, WriteOutcome,
+    Written, deduplicates,
 };
 use raftmq_net::remoting::header::SendHeader;
 use raftmq_net::remoting::{ExtFields, ExtValue, ExtWriter, RemotingCommand, Request};
@@ -28,7 +27,6 @@ use raftmq_protocol::topic::{TopicConfig, permission};
 use raftmq_protocol::{batch, exactly_once};
 use raftmq_replication::machine::Refusal;
 use smallvec::{SmallVec, smallvec};
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::admission::{Origin, WritePermit};
@@ -91,23 +89,8 @@ type Messages = SmallVec<[NewMessage; 1]>;
 /// A send that has passed all checks.
 pub struct Checked {
     permit: WritePermit,
-    topic: Arc<str>,
-    create_topics: Vec<Arc<TopicConfig>>,
-    messages: Messages,
-    queue_id: i32,
-    keyed: Option<Keyed>,
-    /// The change that opens a transaction, if this is a half message.
-    opens: Option<TransactionChange>,
-    /// The input of each message; empty unless one is an output.
-    inputs: Vec<Option<Input>>,
+    write: Write,
     told: Told,
-}
-
-/// The keys of messages for a topic that deduplicates.
-struct Keyed {
-    /// The topic to which the messages were sent, even if they wait elsewhere.
-    topic: Arc<str>,
-    keys: Vec<MessageKey>,
 }
 
 /// The text of a unique key. Those of official clients need no allocation.
@@ -151,6 +134,12 @@ struct Features {
     delay_level: i32,
 }
 
+impl Features {
+    fn waits(&self) -> bool {
+        self.delay_level > 0 || self.half || self.due_ms.is_some()
+    }
+}
+
 /// Handles a send request.
 pub fn handle(core: &Arc<Core>, mut request: Request, admitted: &Admitted) {
     let read = Sending::read(core, &request.command, request.connection.peer_addr());
@@ -187,7 +176,7 @@ fn store(
     asker: impl FnOnce() -> Asker,
     began: Option<Instant>,
 ) {
-    let mut checked = match checked {
+    let Checked { permit, mut write, told } = match checked {
         Ok(checked) => checked,
         Err(failure) if failure.awaits_repair => return send_after_repair(core, request, asker()),
         Err(failure) => {
@@ -195,27 +184,24 @@ fn store(
             return refuse(request.responder, &failure);
         }
     };
-    let (reply_core, told) = (core.clone(), std::mem::take(&mut checked.told));
-    propose(
-        core,
-        checked,
-        Box::new(move |outcome| match outcome {
-            SendOutcome::Stored(stored) => {
-                request.responder.respond_with(response::SUCCESS, |fields| {
-                    stored_fields(reply_core.identity.address, &stored, &told, fields);
-                });
-            }
-            SendOutcome::Refused(Refusal::NotLeader { .. }) => {
-                // The sender's rights were checked.
-                let began = began.unwrap_or_else(Instant::now);
-                reply_core.producing.forwarding.retry(request, Asker::UNRESTRICTED, began);
-            }
-            refused => {
-                reply_core.stats.put_failed.count(1, 0);
-                refuse(request.responder, &failure_of(&reply_core, refused, &request.command));
-            }
-        }),
-    );
+    let reply_core = core.clone();
+    write.reply = Box::new(move |outcome| match stored(outcome) {
+        Ok(stored) => {
+            request.responder.respond_with(response::SUCCESS, |fields| {
+                stored_fields(reply_core.identity.address, &stored, &told, fields);
+            });
+        }
+        Err(WriteError::Stale | WriteError::Refused(Refusal::NotLeader { .. })) => {
+            // The sender's rights were checked.
+            let began = began.unwrap_or_else(Instant::now);
+            reply_core.producing.forwarding.retry(request, Asker::UNRESTRICTED, began);
+        }
+        Err(error) => {
+            reply_core.stats.put_failed.count(1, 0);
+            refuse(request.responder, &failure_of(&reply_core, error, &request.command));
+        }
+    });
+    core.submit(permit, write);
 }
 
 /// Has a send carried out on a task of its own, by whichever member leads.
@@ -232,68 +218,26 @@ async fn send_and_wait(
     asker: Asker,
 ) -> Outcome {
     let sending = Sending::read(&core, &command, peer)?;
-    let mut checked =
+    let Checked { permit, write, told } =
         repair_wait::carry_out(|| ready(check(&core, &sending, || asker.clone()))).await?;
-    let told = std::mem::take(&mut checked.told);
-    let (tell, heard) = oneshot::channel();
-    propose(
-        &core,
-        checked,
-        Box::new(move |outcome| {
-            // The send fails if the request was given up and its task no longer waits.
-            let _ = tell.send(outcome);
-        }),
-    );
-    match heard.await.unwrap_or(SendOutcome::Refused(Refusal::Unknown)) {
-        SendOutcome::Stored(stored) => {
-            let mut answer = success();
-            stored_fields(core.identity.address, &stored, &told, &mut answer.ext_fields);
-            Ok(answer)
-        }
-        refused => Err(failure_of(&core, refused, &command)),
+    let stored = stored(core.write(permit, write).await)
+        .map_err(|error| failure_of(&core, error, &command))?;
+    let mut answer = success();
+    stored_fields(core.identity.address, &stored, &told, &mut answer.ext_fields);
+    Ok(answer)
+}
+
+fn stored(outcome: WriteOutcome) -> Result<Stored, WriteError> {
+    match outcome? {
+        Written::Stored(stored) => Ok(stored),
+        Written::Applied { .. } => unreachable!("a send has at least one message"),
     }
 }
 
-/// Proposes a checked send. `reply` is called after the messages are committed and applied.
-pub fn propose(core: &Core, checked: Checked, reply: SendReply) {
-    let Checked { permit, topic, create_topics, messages, queue_id, keyed, opens, inputs, told: _ } =
-        checked;
-    // An output is known by its input, and each attempt gives it another unique key.
-    let keyed = keyed.filter(|_| inputs.is_empty());
-    let proposal = match opens {
-        None => {
-            let messages = MessagesProposal { topic, create_topics, messages, queue_id, reply };
-            match inputs.is_empty() {
-                true => Proposal::Messages(messages),
-                false => Proposal::Outputs(Box::new(OutputsProposal { inputs, messages })),
-            }
-        }
-        Some(change) => {
-            let message = messages.into_iter().next();
-            let message =
-                message.map(|message| PlacedMessage { topic, queue_id, create_topics, message });
-            let reply = Box::new(move |outcome: TransactionOutcome| reply(outcome.into()));
-            Proposal::Transaction(TransactionProposal { change, message, reply })
-        }
-    };
-    let proposal = match keyed {
-        None => proposal,
-        Some(Keyed { topic, keys }) => KeyedProposal::wrap(&topic, keys, proposal),
-    };
-    core.submit(Some(permit), proposal);
-}
-
-fn failure_of(core: &Core, outcome: SendOutcome, command: &RemotingCommand) -> Failure {
-    let topic_of = |command: &RemotingCommand| {
-        let header = SendHeader::decode(command.code, &command.ext_fields);
-        header.map(|header| header.topic.to_owned()).unwrap_or_default()
-    };
-    match outcome {
-        SendOutcome::Refused(refusal) => core.why_refused(refusal),
-        // The topic was deleted after the check.
-        SendOutcome::TopicNotFound | SendOutcome::Stored(_) => {
-            Failure::no_topic(&topic_of(command))
-        }
+fn failure_of(core: &Core, error: WriteError, command: &RemotingCommand) -> Failure {
+    match (error, SendHeader::decode(command.code, &command.ext_fields)) {
+        (WriteError::TopicNotFound, Ok(header)) => Failure::no_topic(header.topic),
+        (error, _) => core.why_failed(error),
     }
 }
 
@@ -362,7 +306,7 @@ pub fn check(
     light_queues::refuse(core, header.topic)?;
     let exhausted = out_of_retries(core, header)?;
     let topic = exhausted.as_deref().unwrap_or(header.topic);
-    let (topic, config, mut create_topics) = topic_or_template(core, topic, header)?;
+    let (topic, config, create_topics) = topic_or_template(core, topic, header)?;
     let mut queue_id = if exhausted.is_some() { 0 } else { header.queue_id };
     let rules = core.view.rules(&topic);
     if let Some(mapping) = rules.as_ref().and_then(|rules| rules.mapping.as_ref()) {
@@ -376,10 +320,11 @@ pub fn check(
     let is_compacted = rules.as_ref().is_some_and(|it| it.is_compacted);
     // Earlier releases stored messages without a body, and a consumer may give one back.
     let may_be_empty = names::is_retry_topic(header.topic) || is_compacted;
-    let (mut messages, Features { half, delay_level, due_ms, has_own, .. }) = match header.batch {
+    let (mut messages, features) = match header.batch {
         true => batch_messages(core, sending)?,
         false => single_message(core, sending, exhausted.is_some())?,
     };
+    let Features { half, has_own, .. } = features;
     let origin = if has_own && messages.iter().all(outputs::is_output) {
         Origin::Output
     } else if is_compacted && topic_rules::free_space(core, (&topic, queue_id), &messages) {
@@ -392,91 +337,87 @@ pub fn check(
         // Java consumers would get such a message with a body that is null.
         return Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body"));
     }
-    let waits = delay_level > 0 || half || due_ms.is_some();
     if let Some(rules) = &rules {
-        topic_rules::check(core, rules, (&topic, queue_id), &messages, waits)?;
+        topic_rules::check(core, rules, (&topic, queue_id), &messages, features.waits())?;
     }
     let inputs =
         if has_own { outputs::take(core, &asker(), &config, &mut messages)? } else { Vec::new() };
-    let keyed = keyed(&topic, &config, &messages, half);
+    let (guard, dedup) = match inputs.is_empty() {
+        true => (Guard::None, dedup_keys(&topic, &config, &messages, half)),
+        // An output is known by its input, and each attempt gives it another unique key.
+        false => (Guard::Outputs(inputs), None),
+    };
+    let records = SmallVec::from_buf([Records { topic, queue_id, messages }]);
+    let mut write =
+        Write { guard, commands: Vec::new(), records, create_topics, dedup, reply: Box::new(drop) };
+    let told = route(core, sending, &config, &features, &mut write)?;
+    Ok(Checked { permit, write, told })
+}
+
+/// Leads a send into its light queues, the queue of its priority, or the topic in which it waits.
+fn route(
+    core: &Core,
+    sending: &Sending<'_>,
+    config: &TopicConfig,
+    features: &Features,
+    write: &mut Write,
+) -> Result<Told, Failure> {
+    let (header, Records { topic, queue_id, messages }) = (&sending.header, &mut write.records[0]);
     if header.batch {
-        for message in &mut messages {
-            light_queues::prepare(core, &topic, &config, &mut message.properties)?;
+        for message in messages {
+            light_queues::prepare(core, topic, config, &mut message.properties)?;
         }
-        let told = Told::of(header.properties.as_bytes(), sending.logical);
-        return Ok(Checked {
-            permit,
-            topic,
-            create_topics,
-            messages,
-            queue_id,
-            keyed,
-            opens: None,
-            inputs,
-            told,
-        });
+        return Ok(Told::of(header.properties.as_bytes(), sending.logical));
     }
     let message = &mut messages[0];
-    if let Some(group) =
-        names::group_of_retry_topic(&topic).filter(|_| !names::is_shortened(&topic))
+    if let Some(group) = names::group_of_retry_topic(topic).filter(|_| !names::is_shortened(topic))
         && core.view.group(group).is_some()
     {
-        retry_owner::mark(&mut message.properties, &topic, group);
+        retry_owner::mark(&mut message.properties, topic, group);
     }
     let mut told = Told::of(&message.properties, sending.logical);
-    if !waits {
-        light_queues::prepare(core, &topic, &config, &mut message.properties)?;
-        let queue_id = priority::queue(&config, &message.properties).unwrap_or(queue_id);
-        return Ok(Checked {
-            permit,
-            topic,
-            create_topics,
-            messages,
-            queue_id,
-            keyed,
-            opens: None,
-            inputs,
-            told,
-        });
+    if !features.waits() {
+        light_queues::prepare(core, topic, config, &mut message.properties)?;
+        *queue_id = priority::queue(config, &message.properties).unwrap_or(*queue_id);
+        return Ok(told);
     }
-    let real_queue_id = match queue_id {
-        0.. => queue_id,
-        _ => delayed::any_queue(core, config.write_queue_nums),
-    };
-    let destination = Place { topic, queue_id: real_queue_id };
-    let create = &mut create_topics;
-    told.real_queue_id = Some(real_queue_id);
-    let (opens, place) = if half {
+    if *queue_id < 0 {
+        *queue_id = delayed::any_queue(core, config.write_queue_nums);
+    }
+    let destination = Place { topic: topic.clone(), queue_id: *queue_id };
+    let create = &mut write.create_topics;
+    told.real_queue_id = Some(*queue_id);
+    Place { topic: *topic, queue_id: *queue_id } = if features.half {
         let group = header.producer_group;
         let (opens, place) = transactions::park(core, &destination, group, message, create)?;
-        (Some(opens), place)
-    } else if let Some(due_ms) = due_ms {
+        write.guard = Guard::Transaction(opens);
+        place
+    } else if let Some(due_ms) = features.due_ms {
         let place = timers::park(core, &destination, due_ms, message, create);
         told.recall_handle = recall::handle(core, &message.properties);
-        (None, place)
+        place
     } else {
-        (None, delayed::park(core, &destination, delay_level, message, create))
+        delayed::park(core, &destination, features.delay_level, message, create)
     };
     check_properties(&message.properties)?;
     // A message that waits has no fewer properties than when it is delivered.
-    light_queues::prepare(core, &destination.topic, &config, &mut message.properties)?;
-    let Place { topic, queue_id } = place;
-    Ok(Checked { permit, topic, create_topics, messages, queue_id, keyed, opens, inputs, told })
+    light_queues::prepare(core, &destination.topic, config, &mut message.properties)?;
+    Ok(told)
 }
 
 /// The keys of messages, if their topic deduplicates.
-fn keyed(
+pub(super) fn dedup_keys(
     topic: &Arc<str>,
     config: &TopicConfig,
     messages: &[NewMessage],
     is_half: bool,
-) -> Option<Keyed> {
+) -> Option<DedupKeys> {
     if !deduplicates(topic, config) {
         return None;
     }
     let key_of = if is_half { MessageKey::of_half } else { MessageKey::of };
     let keys = messages.iter().map(|message| key_of(topic, &message.properties));
-    Some(Keyed { topic: topic.clone(), keys: keys.collect::<Option<_>>()? })
+    Some(DedupKeys { topic: topic.clone(), keys: keys.collect::<Option<_>>()? })
 }
 
 /// The topic, its settings, and the topics to create for it.

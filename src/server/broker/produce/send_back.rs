@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_log::Position;
+use raftmq_engine::NewMessage;
 use raftmq_engine::access::{Asker, Reading};
-use raftmq_engine::{MessagesProposal, NewMessage, Proposal, SendOutcome};
 use raftmq_net::remoting::header::SendBackHeader;
 use raftmq_protocol::code::response;
 use raftmq_protocol::exactly_once::{FIRST_PLACE, FirstPlace};
@@ -25,7 +25,6 @@ use raftmq_protocol::properties::{
 };
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::topic::{TopicConfig, permission};
-use smallvec::smallvec;
 
 use super::admission::{Origin, WritePermit};
 use super::delayed::{self, Place};
@@ -201,19 +200,7 @@ async fn store(
     create_topics: Vec<Arc<TopicConfig>>,
     message: NewMessage,
 ) -> Result<(), Failure> {
-    let Place { topic, queue_id } = place;
-    let messages = smallvec![message];
-    let proposal = |reply| {
-        Proposal::Messages(MessagesProposal { topic, create_topics, messages, queue_id, reply })
-    };
-    match core.ask(Some(permit), proposal, SendOutcome::Refused).await {
-        SendOutcome::Stored(_) => Ok(()),
-        SendOutcome::Refused(refusal) => {
-            mistake!(TakesBackUnknown => return Ok(()));
-            Err(core.why_refused(refusal))
-        }
-        SendOutcome::TopicNotFound => {
-            Err(Failure::unavailable("its topic was just removed; send it back again"))
-        }
-    }
+    let outcome = core.write(permit, place.write(message, create_topics)).await;
+    mistake!(TakesBackUnknown => return Ok(()));
+    outcome.map(drop).map_err(|error| core.why_failed(error))
 }

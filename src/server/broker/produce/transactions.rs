@@ -2,7 +2,7 @@
 //!
 //! A half message is stored in the half topic, with its destination in its properties. When its producer commits,
 //! one entry contains both the message for its topic and the end of the transaction
-//! ([`raftmq_engine::TransactionProposal`]).
+//! ([`raftmq_engine::Guard::Transaction`]).
 //!
 //! Invariant: a transaction has one outcome, whichever member leads and however often the producer repeats its
 //! decision. If a transaction cannot be committed now, it stays open, and its producers are asked again.
@@ -14,8 +14,7 @@ use bytes::Bytes;
 use raftmq_engine::access::Asker;
 use raftmq_engine::state::{Transaction, level};
 use raftmq_engine::{
-    FetchLimits, FetchStatus, KeyedProposal, MessageKey, NewMessage, PlacedMessage, Proposal,
-    TransactionChange, TransactionOutcome, TransactionProposal, deduplicates,
+    FetchLimits, FetchStatus, Guard, NewMessage, TransactionChange, Write, WriteError,
 };
 use raftmq_net::remoting::header::{EndTransactionHeader, ResumeTransactionHeader};
 use raftmq_protocol::code::response;
@@ -30,8 +29,9 @@ use raftmq_protocol::sysflag;
 use raftmq_protocol::topic::{TopicConfig, permission};
 use tokio::time::{Duration, sleep};
 
-use super::admission::Origin;
+use super::admission::{Origin, WritePermit};
 use super::delayed::{self, Place};
+use super::send::dedup_keys;
 use super::timers;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
@@ -123,9 +123,13 @@ pub async fn end(core: &Core, header: &EndTransactionHeader, asker: &Asker) -> R
     };
     let record = half.parse()?;
     asker.may_send(&destination(core, &record))?;
-    let message = if commits { Some(committed(core, &half, &record)?) } else { None };
+    let message = if commits {
+        Some((committed(core, &half, &record)?, core.admit(Origin::Commit, None)?))
+    } else {
+        None
+    };
     mistake!(CommitsBeforeEnding => let message = commit_apart(core, message).await?);
-    match propose(core, Origin::Commit, TransactionChange::End { transaction }, message).await? {
+    match propose(core, TransactionChange::End { transaction }, message).await? {
         true => {
             let counted = if commits { &core.stats.committed } else { &core.stats.rolled_back };
             counted.count(1, 0);
@@ -197,9 +201,8 @@ pub async fn resume(
         prepared_transaction_offset: 0,
         ..NewMessage::like(&record, &stored, core.identity.address)
     };
-    match propose(core, Origin::Commit, change, Some(placed(core, TRANSACTION_HALF_TOPIC, message)))
-        .await?
-    {
+    let message = placed(core, TRANSACTION_HALF_TOPIC, message);
+    match propose(core, change, Some((message, core.admit(Origin::Commit, None)?))).await? {
         true => Ok(()),
         false => Err(Failure::new(
             response::ILLEGAL_OPERATION,
@@ -237,7 +240,7 @@ pub async fn give_up(core: &Core, half: &Half) -> Result<(), Failure> {
     };
     let message = placed(core, TRANSACTION_GIVEN_UP_TOPIC, message);
     let change = TransactionChange::End { transaction: half.transaction };
-    propose(core, Origin::Accepted, change, Some(message)).await.map(drop)
+    propose(core, change, Some((message, WritePermit::ACCEPTED))).await.map(drop)
 }
 
 /// Stores a half message again, because its part of the log is about to be removed. Its transaction stays open.
@@ -252,7 +255,7 @@ pub async fn keep(core: &Core, half: &Half) -> Result<(), Failure> {
     };
     let message = placed(core, TRANSACTION_HALF_TOPIC, message);
     let change = TransactionChange::Keep { transaction: half.transaction };
-    propose(core, Origin::Accepted, change, Some(message)).await.map(drop)
+    propose(core, change, Some((message, WritePermit::ACCEPTED))).await.map(drop)
 }
 
 impl Half {
@@ -287,7 +290,7 @@ pub fn first_position(record: &RecordView<'_>) -> i64 {
 
 /// The message in the form for consumers. As in RocketMQ, it keeps all properties: clients read the transaction's id
 /// only if the message still has the mark of a half message.
-fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<PlacedMessage, Failure> {
+fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write, Failure> {
     let (topic, queue_id) =
         properties::destination(record.properties).ok_or_else(|| unreadable(half.transaction))?;
     let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
@@ -315,70 +318,45 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Placed
     {
         place = timers::park(core, &place, due_ms, &mut message, &mut create_topics);
     }
-    Ok(PlacedMessage { topic: place.topic, queue_id: place.queue_id, create_topics, message })
+    // While the commit is in flight, a duplicate of the half message waits for it.
+    let dedup = dedup_keys(&known.name, &known.config, std::slice::from_ref(&message), false);
+    Ok(Write { dedup, ..place.write(message, create_topics) })
 }
+
+/// The message that a change stores, if any.
+type Message = Option<(Write, WritePermit)>;
 
 /// For the simulation: commits a message while its transaction stays open.
 #[cfg(madsim)]
-async fn commit_apart(
-    core: &Core,
-    placed: Option<PlacedMessage>,
-) -> Result<Option<PlacedMessage>, Failure> {
-    use raftmq_engine::{MessagesProposal, SendOutcome};
-    let Some(placed) = placed else { return Ok(None) };
-    let PlacedMessage { topic, queue_id, create_topics, message } = placed;
-    let messages = smallvec::smallvec![message];
-    let proposal = |reply| {
-        Proposal::Messages(MessagesProposal { topic, create_topics, messages, queue_id, reply })
-    };
-    match core.ask(Some(core.admit(Origin::Commit, None)?), proposal, SendOutcome::Refused).await {
-        SendOutcome::Stored(_) => Ok(None),
-        outcome => Err(Failure::unavailable(format!("{outcome:?}"))),
-    }
+async fn commit_apart(core: &Core, message: Message) -> Result<Message, Failure> {
+    let Some((write, permit)) = message else { return Ok(None) };
+    let outcome = core.write(permit, Write { dedup: None, ..write }).await;
+    outcome.map(|_| None).map_err(|error| Failure::unavailable(error.to_string()))
 }
 
 /// Proposes a change to a transaction. False if the transaction was no longer open for it.
 async fn propose(
     core: &Core,
-    origin: Origin,
     change: TransactionChange,
-    message: Option<PlacedMessage>,
+    message: Message,
 ) -> Result<bool, Failure> {
-    let permit = message.is_some().then(|| core.admit(origin, None)).transpose()?;
-    let topic = message.as_ref().map(|placed| placed.topic.clone());
-    let keyed = message.as_ref().and_then(|placed| committed_key(core, placed));
-    let proposal = |reply| {
-        let proposal = Proposal::Transaction(TransactionProposal { change, message, reply });
-        match keyed {
-            Some((topic, key)) => KeyedProposal::wrap(&topic, vec![key], proposal),
-            None => proposal,
-        }
+    let guard = Guard::Transaction(change);
+    let topic = message.as_ref().map(|(write, _)| write.records[0].topic.clone());
+    let outcome = match message {
+        Some((write, permit)) => core.write(permit, Write { guard, ..write }).await,
+        None => core.change(Write::new(guard, [])).await,
     };
-    match core.ask(permit, proposal, TransactionOutcome::Refused).await {
-        TransactionOutcome::Done(_) => Ok(true),
-        TransactionOutcome::NotOpen => Ok(false),
-        TransactionOutcome::TopicNotFound => Err(Failure::no_topic(&topic.unwrap_or_default())),
-        TransactionOutcome::Refused(refusal) => Err(core.why_refused(refusal)),
+    match outcome {
+        Ok(_) => Ok(true),
+        Err(WriteError::Stale) => Ok(false),
+        Err(WriteError::TopicNotFound) => Err(Failure::no_topic(&topic.unwrap_or_default())),
+        Err(error) => Err(core.why_failed(error)),
     }
 }
 
-/// The key of a committed message, if its topic deduplicates. While the commit is in flight, a copy of the half message
-/// waits for it.
-fn committed_key(core: &Core, placed: &PlacedMessage) -> Option<(Arc<str>, MessageKey)> {
-    if [TRANSACTION_HALF_TOPIC, TRANSACTION_GIVEN_UP_TOPIC].contains(&&*placed.topic) {
-        return None;
-    }
-    let properties = &placed.message.properties;
-    let topic = core.view.topic(properties::get(properties, REAL_TOPIC)?)?;
-    let key =
-        deduplicates(&topic.name, &topic.config).then(|| MessageKey::of(&topic.name, properties));
-    Some((topic.name.clone(), key??))
-}
-
-fn placed(core: &Core, topic: &str, message: NewMessage) -> PlacedMessage {
+fn placed(core: &Core, topic: &str, message: NewMessage) -> Write {
     let mut create_topics = Vec::new();
-    let Place { topic, queue_id } = system_place(core, topic, &mut create_topics);
-    PlacedMessage { topic, queue_id, create_topics, message }
+    system_place(core, topic, &mut create_topics).write(message, create_topics)
 }
 
 /// The queue of the half topic or of the topic of given-up messages. The topic may have to be created first.

@@ -1,15 +1,11 @@
-//! Proposals that store messages again after they waited or were mirrored, and their outcomes.
+//! The progress that delayed messages, timers and popped messages make when they stop waiting.
 
 use std::fmt;
-use std::ops::Range;
 use std::sync::Arc;
 
 use raftmq_protocol::timer;
 use raftmq_protocol::topic::TopicConfig;
-use raftmq_replication::machine::{Refusal, Urgency};
-use smallvec::SmallVec;
 
-use super::messages::{MessagesProposal, NewMessage};
 use crate::state::{AckedBatch, Command, TimerPlace, TimerProgress};
 use crate::store::extent::Unit;
 
@@ -65,21 +61,6 @@ pub struct Revival {
     pub create_topics: Vec<Arc<TopicConfig>>,
 }
 
-/// Called with the outcome of a delivery; must not block.
-pub type DeliveryReply = Box<dyn FnOnce(DeliveryOutcome) + Send>;
-
-/// Messages of one delay level, or timers, that are due.
-pub struct DeliveryProposal {
-    /// The progress that the messages make.
-    pub advance: Advance,
-    /// The time at which the last of the messages is due.
-    pub due_ms: i64,
-    /// The messages.
-    pub messages: Vec<DueMessages>,
-    /// Called with the outcome.
-    pub reply: DeliveryReply,
-}
-
 /// The progress of messages that leave the place where they waited.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Advance {
@@ -114,71 +95,4 @@ impl fmt::Display for Advance {
             }
         }
     }
-}
-
-/// The due messages for one queue of one topic, in the order in which they waited.
-pub struct DueMessages {
-    /// The topic to which they were sent.
-    pub topic: Arc<str>,
-    /// The queue of that topic.
-    pub queue_id: i32,
-    /// The messages, at least one.
-    pub messages: SmallVec<[NewMessage; 1]>,
-}
-
-/// The outcome of a delivery.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DeliveryOutcome {
-    /// Committed, and visible to consumers.
-    Delivered {
-        /// Number of messages that were dropped because their topic was deleted while they waited.
-        discarded: usize,
-    },
-    /// The progress stands elsewhere by now, the messages are not due yet, or a topic of theirs is being created again.
-    /// Nothing was written.
-    Void,
-    /// The delivery was refused.
-    Refused(Refusal),
-}
-
-impl DeliveryProposal {
-    pub(crate) fn weight(&self) -> usize {
-        self.messages.iter().flat_map(|due| &due.messages).map(NewMessage::weight).sum()
-    }
-
-    pub(crate) fn urgency(&self) -> Urgency {
-        match &self.advance {
-            // Retention waits for this.
-            Advance::Timers(advance) if advance.rolls() => Urgency::MakesRoom,
-            Advance::Recall(_) => Urgency::Small,
-            Advance::Timers(_) | Advance::Level { .. } | Advance::Revival(_) => Urgency::Ordinary,
-        }
-    }
-}
-
-impl From<DueMessages> for MessagesProposal {
-    fn from(due: DueMessages) -> MessagesProposal {
-        let DueMessages { topic, queue_id, mut messages } = due;
-        messages.iter_mut().for_each(NewMessage::forget_wait);
-        // The producers were answered when the messages began to wait.
-        MessagesProposal {
-            topic,
-            create_topics: Vec::new(),
-            messages,
-            queue_id,
-            reply: Box::new(drop),
-        }
-    }
-}
-
-/// Copies for one queue.
-pub struct Copies {
-    /// The name that the mirror gives to the cluster from which it copies.
-    pub origin: Arc<str>,
-    /// The offsets at the origin that are done with these copies.
-    pub span: Range<i64>,
-    /// The queue and the copies; none if the span has nothing to copy.
-    pub due: DueMessages,
-    /// Called with the outcome.
-    pub reply: DeliveryReply,
 }

@@ -1,4 +1,4 @@
-//! Proposals of new messages, and their outcomes.
+//! The messages of a write, and the places that they get.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,29 +6,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_log::Position;
 use raftmq_protocol::record;
-use raftmq_protocol::topic::TopicConfig;
-use raftmq_replication::machine::Refusal;
 use smallvec::SmallVec;
 
-/// About how many bytes of memory a proposal takes beside its content.
+/// About how many bytes of memory a write takes beside its content.
 pub(crate) const OVERHEAD_BYTES: usize = 256;
 
-/// Called with the outcome of a send. It runs on the task that applies entries, so it must not block.
-pub type SendReply = Box<dyn FnOnce(SendOutcome) + Send>;
-
-/// Messages for one queue, stored in their order and in one entry.
-pub struct MessagesProposal {
+/// Messages for one queue, stored in their order.
+#[derive(Clone)]
+pub struct Records {
     /// The topic.
     pub topic: Arc<str>,
-    /// Topics that the same entry creates if they do not exist: the topic above, or the destination of delayed
-    /// messages.
-    pub create_topics: Vec<Arc<TopicConfig>>,
-    /// The messages, at least one.
-    pub messages: SmallVec<[NewMessage; 1]>,
     /// The queue. If it is negative, the leader takes the topic's queues in turn.
     pub queue_id: i32,
-    /// Called with the outcome.
-    pub reply: SendReply,
+    /// The messages.
+    pub messages: SmallVec<[NewMessage; 1]>,
 }
 
 /// A message that has no place in the log yet.
@@ -54,17 +45,6 @@ pub struct NewMessage {
     pub properties: Bytes,
 }
 
-/// The outcome of a send.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SendOutcome {
-    /// Committed, and visible to consumers.
-    Stored(Stored),
-    /// The topic does not exist and was not to be created. Nothing was written.
-    TopicNotFound,
-    /// The proposal was refused.
-    Refused(Refusal),
-}
-
 /// The places at which messages were stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
@@ -82,12 +62,6 @@ pub struct Stored {
     pub is_copy: bool,
 }
 
-impl SendOutcome {
-    /// Nothing was written. The broker looks for the leader, which checks and proposes the send anew.
-    pub(crate) const NOT_PROPOSED: SendOutcome =
-        SendOutcome::Refused(Refusal::NotLeader { leader: None });
-}
-
 impl Stored {
     /// Position of each message.
     pub fn positions(&self) -> impl Iterator<Item = Position> + '_ {
@@ -95,13 +69,15 @@ impl Stored {
     }
 }
 
-/// Bytes of the records that the messages become in a topic; none when a field does not fit its record.
-pub(crate) fn records_bytes(topic: &str, messages: &[NewMessage]) -> Option<usize> {
-    messages.iter().try_fold(0, |sum, message| {
-        let parts = message.parts(topic);
-        parts.check().ok()?;
-        Some(sum + parts.encoded_len())
-    })
+impl Records {
+    /// The bytes that they take in an entry; none when a field does not fit its record.
+    pub(crate) fn encoded_len(&self) -> Option<usize> {
+        self.messages.iter().try_fold(0, |sum, message| {
+            let parts = message.parts(&self.topic);
+            parts.check().ok()?;
+            Some(sum + parts.encoded_len())
+        })
+    }
 }
 
 impl NewMessage {

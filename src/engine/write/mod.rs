@@ -1,0 +1,161 @@
+//! The one form in which anything is proposed to the group, and its outcome.
+//!
+//! Invariant: one entry holds all of a [`Write`], or no entry holds any of it. Its `reply` is called exactly once,
+//! after this member applied the entry or with an error. Only [`Refusal::Unknown`] leaves open whether it took effect.
+
+mod advance;
+mod guard;
+mod messages;
+
+use std::sync::Arc;
+
+use prost::Message as _;
+use raft_log::LogIndex;
+use raftmq_protocol::retention::is_deletion;
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_replication::machine::{Refusal, Urgency};
+use smallvec::SmallVec;
+
+pub use self::advance::{Advance, Revival, TimersAdvance, TimersRead};
+pub use self::guard::{CarriedPart, GatewayMessage, GatewayStep, Guard, Input, TransactionChange};
+use self::messages::OVERHEAD_BYTES;
+pub use self::messages::{NewMessage, Records, Stored};
+use crate::dedup::key::MessageKey;
+use crate::state::{Command, Kind};
+
+/// Called on the task that applies entries, so it must not block.
+pub type Reply = Box<dyn FnOnce(WriteOutcome) + Send>;
+pub type WriteOutcome = Result<Written, WriteError>;
+
+/// See the module.
+pub struct Write {
+    pub guard: Guard,
+    pub commands: Vec<Command>,
+    pub records: SmallVec<[Records; 1]>,
+    /// Topics that the same entry creates if they do not exist.
+    pub create_topics: Vec<Arc<TopicConfig>>,
+    /// With these, messages that are stored already are left out.
+    pub dedup: Option<DedupKeys>,
+    pub reply: Reply,
+}
+
+/// The keys of messages for a topic that deduplicates.
+pub struct DedupKeys {
+    /// The topic to which the messages were sent, even if they wait elsewhere.
+    pub topic: Arc<str>,
+    /// The key of each message.
+    pub keys: Vec<MessageKey>,
+}
+
+/// A write that is committed and visible.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Written {
+    /// A write of messages for one queue.
+    Stored(Stored),
+    /// Any other write. `discarded` messages were dropped, because their topic was deleted while they waited.
+    Applied { index: LogIndex, discarded: usize },
+}
+
+/// Why a write failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum WriteError {
+    /// The guard does not hold. The caller may read the state again, and propose anew.
+    #[error("the state has changed since it was read, and nothing was written")]
+    Stale,
+    #[error("the topic was deleted meanwhile, and nothing was written")]
+    TopicNotFound,
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+}
+
+impl Write {
+    /// A write whose outcome is ignored.
+    pub fn new(guard: Guard, records: impl IntoIterator<Item = Records>) -> Write {
+        let (records, reply) = (records.into_iter().collect(), Box::new(drop));
+        Write {
+            guard,
+            commands: Vec::new(),
+            records,
+            create_topics: Vec::new(),
+            dedup: None,
+            reply,
+        }
+    }
+
+    /// Whether the write stores messages.
+    pub fn has_records(&self) -> bool {
+        matches!(self.guard, Guard::Carry(_)) || self.messages().next().is_some()
+    }
+
+    fn messages(&self) -> impl Iterator<Item = &NewMessage> {
+        let unrouted =
+            if let Guard::Gateway(step) = &self.guard { &step.messages[..] } else { &[] };
+        self.records.iter().flat_map(|it| &it.messages).chain(unrouted.iter().map(|it| &it.message))
+    }
+
+    /// About how many bytes the write takes in memory. Never zero: the queue wakes nobody for a write without weight.
+    pub(crate) fn weight(&self) -> usize {
+        let messages: usize = self.messages().map(NewMessage::weight).sum();
+        let commands: usize = self.commands.iter().map(Command::encoded_len).sum();
+        let guard = match &self.guard {
+            Guard::None if messages > 0 => return messages + commands,
+            Guard::None | Guard::Advance { .. } | Guard::Transaction(_) | Guard::Mirror { .. } => 0,
+            Guard::Outputs(inputs) => inputs.len() * OVERHEAD_BYTES,
+            Guard::Carry(part) => part.records.len(),
+            Guard::Gateway(step) => step.rows.iter().map(|row| row.encoded_len()).sum(),
+        };
+        messages + commands + guard + OVERHEAD_BYTES
+    }
+
+    pub(crate) fn urgency(&self) -> Urgency {
+        let removes = |command: &Command| {
+            matches!(command.kind, Some(Kind::Retain(_) | Kind::Offload(_) | Kind::Expire(_)))
+        };
+        match &self.guard {
+            // Retention waits for these.
+            Guard::Carry(_) | Guard::Transaction(TransactionChange::Keep { .. }) => {
+                Urgency::MakesRoom
+            }
+            Guard::Advance { advance: Advance::Timers(it), .. } if it.rolls() => Urgency::MakesRoom,
+            Guard::None if self.commands.iter().any(removes) => Urgency::MakesRoom,
+            Guard::None if self.messages().all(|it| is_deletion(&it.body, &it.properties)) => {
+                Urgency::Small
+            }
+            _ if self.has_records() => Urgency::Ordinary,
+            _ => Urgency::Small,
+        }
+    }
+
+    /// Takes the reply, for an answer that does not come from this write's entry.
+    pub(crate) fn take_reply(&mut self) -> Reply {
+        std::mem::replace(&mut self.reply, Box::new(drop))
+    }
+
+    /// Passes a success through `then` before the caller gets it.
+    pub(crate) fn and_then(&mut self, then: impl FnOnce(Written) -> WriteOutcome + Send + 'static) {
+        let reply = self.take_reply();
+        self.reply = Box::new(move |outcome| reply(outcome.and_then(then)));
+    }
+}
+
+impl From<Command> for Write {
+    fn from(command: Command) -> Write {
+        Write { commands: vec![command], ..Write::new(Guard::None, []) }
+    }
+}
+
+/// The callers that wait for one entry.
+#[derive(Default)]
+pub struct GroupPending(pub(crate) Vec<(Reply, Written)>);
+
+impl GroupPending {
+    /// Answers all callers: the entry is applied.
+    pub(crate) fn applied(self) {
+        self.0.into_iter().for_each(|(reply, written)| reply(Ok(written)));
+    }
+
+    /// Answers all callers with a refusal.
+    pub(crate) fn refused(self, refusal: &Refusal) {
+        self.0.into_iter().for_each(|(reply, _)| reply(Err(refusal.clone().into())));
+    }
+}
