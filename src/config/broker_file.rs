@@ -2,8 +2,8 @@
 
 use super::budget::ENTRY_BYTES_MAX;
 use super::{
-    BrokerConfig, Configuration, Environment, Finding, KeySpec, KeyTrait, PeerAddress, Problem,
-    Properties, Remark, Setting as _, access, alone, broker_rules, storage,
+    BrokerConfig, Configuration, Environment, Finding, KeySpec, KeyTrait, MetricsExporterType,
+    PeerAddress, Problem, Properties, Remark, Setting as _, access, alone, broker_rules, storage,
 };
 
 /// Values that a broker reports among its settings. They follow its role and cannot be set.
@@ -59,6 +59,23 @@ impl BrokerConfig {
         // Entries of several messages stay below what members of every version accept.
         config.raft_entry_bytes_max = config.raft_entry_bytes_max.min(ENTRY_BYTES_MAX);
         Ok((config, remarks))
+    }
+
+    /// The ports that the file asks for, by key.
+    pub(super) fn ports(&self) -> impl Iterator<Item = (&'static str, u16)> {
+        let is_exported = self.metrics_exporter_type == MetricsExporterType::Prom;
+        let ports = [
+            ("listenPort", self.listen_port),
+            ("dLegerPeers", self.own_peer().port),
+            ("grpcServerPort", self.grpc_server_port.unwrap_or(0)),
+            (
+                "metricsPromExporterPort",
+                if is_exported { self.metrics_prom_exporter_port } else { 0 },
+            ),
+            ("mqttPort", self.mqtt_port),
+            ("amqpPort", self.amqp_port),
+        ];
+        ports.into_iter().filter(|(_, port)| *port != 0)
     }
 
     /// This member's id in its group, such as `n0`.

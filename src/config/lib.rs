@@ -176,22 +176,9 @@ pub fn check_together(brokers: &[(String, BrokerConfig)]) -> Result<(), ConfigEr
                 fix: fix.to_owned(),
             },
         };
-        let exported = config.metrics_exporter_type == MetricsExporterType::Prom;
-        let own = [
-            ("listenPort", config.listen_port),
-            ("dLegerPeers", config.own_peer().port),
-            ("grpcServerPort", config.grpc_server_port.unwrap_or(0)),
-            (
-                "metricsPromExporterPort",
-                if exported { config.metrics_prom_exporter_port } else { 0 },
-            ),
-        ];
-        for (key, port) in own {
-            if port == 0 {
-                continue;
-            }
+        for (key, port) in config.ports() {
             if let Some(other) = ports.insert(port, origin) {
-                let fix = "give each broker of this process its own ports";
+                let fix = "use each port for one key of one broker";
                 return Err(clash(key, port.to_string(), other, fix));
             }
         }

@@ -451,6 +451,8 @@ fn brokers_of_one_process_share_nothing() {
     assert!(check_together(&[one.clone(), other]).is_ok());
     for (line, key) in [
         ("listenPort=30911", "listenPort"),
+        ("mqttPort=30911", "mqttPort"),
+        ("amqpPort=40911", "amqpPort"),
         ("storePathRootDir=/data/rmqstore/node00", "storePathRootDir"),
         ("dLegerPeers=n1-127.0.0.1:40911", "dLegerPeers"),
     ] {
