@@ -314,7 +314,8 @@ settings_with_tls! {
     "Compacted topics" => {
         [Group] compaction_live_bytes_max: u64 = "compactionLiveBytesMax", "1073741824", "bytes", Between(0, i64::MAX),
             "When the newest messages of one topic's keys take so much, new keys and longer values \
-             are refused. The disk needs room for these bytes beside the log's.";
+             are refused; with tombstones, at four times as much. The disk needs room for these \
+             bytes beside the log's.";
         [Group] compaction_deletion_reserved_ms: i64 = "compactionDeletionReservedMs",
             "86400000", "ms", Between(0, i64::MAX),
             "A message that deletes a key stays at least so long, so that consumers learn of it.";
@@ -409,8 +410,7 @@ settings_with_tls! {
             "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h", "", Any,
             "The delays of the levels 1, 2, ..., in s, m, h or d. A message with the property \
              DELAY=1 reaches consumers after the first of them. Messages that consumers send back \
-             wait at level 3, then 4, and so on. If a delay is longer than fileReservedTime, the \
-             message keeps its segment and all later ones.";
+             wait at level 3, then 4, and so on.";
     }
 
     "Messages with a delivery time" => {

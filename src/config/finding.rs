@@ -29,7 +29,7 @@ pub enum Finding {
         /// The key.
         key: String,
     },
-    /// Delayed messages may be removed before they are delivered.
+    /// Delayed messages may outlive the retention time.
     DelayOutlivesMessage {
         /// The longest delay of `messageDelayLevel`, in hours.
         delay_hours: i64,
@@ -95,8 +95,8 @@ impl Finding {
                 origin,
                 delay_hours,
                 reserved_hours,
-                "a delay of messageDelayLevel is not shorter than fileReservedTime: messages may \
-                 be deleted before they are delivered; raise fileReservedTime"
+                "a delay of messageDelayLevel is not shorter than fileReservedTime: many such \
+                 messages keep old segments on the disk until they are due"
             ),
             Finding::NotExported { exporter } => warn!(
                 origin,

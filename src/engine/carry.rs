@@ -7,13 +7,15 @@
 //! queue only after every earlier message of its key: it is carried once, which puts it behind all of them in the log.
 
 use raft_log::Position;
-use raftmq_protocol::record::RecordView;
+use raftmq_protocol::names::SCHEDULE_TOPIC;
+use raftmq_protocol::record::{self, RecordView};
 use raftmq_protocol::retention::is_deletion;
 
 use super::carried::{Whereabouts, from_offset};
 use super::compaction::{KeyTable, key_of};
 use super::dedup::MessageKey;
 use super::fetch::{FetchLimits, Wanted};
+use super::former_lives::wait_mark;
 use super::sequencer::GroupSequencer;
 use super::view::{GroupView, QueueBounds};
 use super::write::{CarriedPart, WriteError};
@@ -76,7 +78,14 @@ impl Gatherer<'_> {
         let before = (self.records.len(), self.offsets.len(), self.deleted.len());
         for (offset, record) in source {
             if self.stays(offset, &record, ends_deletions) {
-                self.records.extend_from_slice(record.bytes);
+                match record.topic {
+                    SCHEDULE_TOPIC => record::copy_with_transaction_offset(
+                        &record,
+                        wait_mark(&record),
+                        &mut self.records,
+                    ),
+                    _ => self.records.extend_from_slice(record.bytes),
+                }
                 self.offsets.push(offset);
             }
         }
@@ -124,11 +133,7 @@ impl GroupView {
         keeps: Keeps<'_>,
     ) -> Result<Option<Carried>, StoreError> {
         let read_at = self.applied();
-        let found = match queue_id {
-            LIGHT_QUEUE_ID => Some(self.any_light_queue(topic)?),
-            _ => self.queue(topic, queue_id)?,
-        };
-        let Some((queue, bounds)) = found else { return Ok(None) };
+        let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(None) };
         let from = self.first_to_carry(queue, offset.max(bounds.min), below);
         let mut gatherer =
             Gatherer { keeps, records: Vec::new(), offsets: Vec::new(), deleted: Vec::new() };
@@ -170,18 +175,18 @@ impl GroupView {
         Ok((until > from).then_some(Carried { part, until, read_bytes, bytes, deleted }))
     }
 
-    /// The bytes that a gateway's queue would have carried for the first time, from an offset on and below a position.
+    /// The bytes that a queue would have carried for the first time, from an offset on and below a position.
     ///
     /// # Errors
     /// When an index is damaged and cannot be rebuilt.
     pub fn bytes_to_carry(
         &self,
-        name: &str,
+        (topic, queue_id): (&str, i32),
         offset: i64,
         below: Position,
         accepts: &dyn Fn(i64) -> bool,
     ) -> Result<u64, StoreError> {
-        let (queue, bounds) = self.any_light_queue(name)?;
+        let Some((queue, bounds)) = self.any_queue(topic, queue_id)? else { return Ok(0) };
         let (from, mut bytes) =
             (self.first_to_carry(queue, offset.max(bounds.min), Position(0)), 0);
         if from < bounds.max {
@@ -193,6 +198,17 @@ impl GroupView {
             })?;
         }
         Ok(bytes)
+    }
+
+    fn any_queue<'a>(
+        &self,
+        topic: &'a str,
+        queue_id: i32,
+    ) -> Result<Option<(QueueKey<'a>, QueueBounds)>, StoreError> {
+        match queue_id {
+            LIGHT_QUEUE_ID => self.any_light_queue(topic).map(Some),
+            _ => self.queue(topic, queue_id),
+        }
     }
 
     /// The first offset of the first stretch below a position, or else of the messages that are in place.

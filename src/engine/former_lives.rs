@@ -29,21 +29,26 @@ pub(super) enum Life {
     Unsettled,
 }
 
+/// The `prepared_transaction_offset` that tells where a message began to wait. A committed message names the position
+/// of its half message. Any other has the negative of its first position, while it is carried or about to be delivered.
+pub(super) fn wait_mark(record: &RecordView<'_>) -> i64 {
+    match record.prepared_transaction_offset {
+        0 => record.physical_offset.saturating_neg(),
+        known => known,
+    }
+}
+
 impl NewMessage {
     /// Like [`NewMessage::like`], for a delivery of a message that waited in `record`.
-    ///
-    /// A committed message names the position of its half message. For any other, that field holds the negative of
-    /// the record's position until the leader has placed the message.
     pub fn that_waited(
         record: &RecordView<'_>,
         stored: &Bytes,
         store_host: SocketAddr,
     ) -> NewMessage {
-        let mut message = NewMessage::like(record, stored, store_host);
-        if message.prepared_transaction_offset == 0 {
-            message.prepared_transaction_offset = record.physical_offset.saturating_neg();
+        NewMessage {
+            prepared_transaction_offset: wait_mark(record),
+            ..NewMessage::like(record, stored, store_host)
         }
-        message
     }
 
     /// The position at which the message began to wait, if it did.

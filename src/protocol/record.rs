@@ -86,6 +86,17 @@ pub fn set_positions(records: &mut [u8], first: u64) {
     }
 }
 
+/// Appends a record with another `prepared_transaction_offset`.
+pub fn copy_with_transaction_offset(record: &RecordView<'_>, offset: i64, out: &mut Vec<u8>) {
+    // Only the body's length lies between that field and the body.
+    let end = record.body.as_ptr().addr() - record.bytes.as_ptr().addr() - size_of::<i32>();
+    for part in
+        [&record.bytes[..end - size_of::<i64>()], &offset.to_be_bytes(), &record.bytes[end..]]
+    {
+        out.extend_from_slice(part);
+    }
+}
+
 /// The CRC of a body as a record stores it.
 pub fn body_crc(body: &[u8]) -> i32 {
     // The mask makes the sign bit zero, so the cast keeps the value.

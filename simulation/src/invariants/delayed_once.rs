@@ -6,8 +6,8 @@
 //! often as they were stored, one after the other. Each has a store timestamp that is at least the level's
 //! delay later.
 //!
-//! Messages that retention removed while they waited need not be delivered, nor those that still wait: a send
-//! without an answer may be stored after all acknowledged messages were delivered.
+//! Messages that still wait need not be delivered: a send without an answer may be stored after all acknowledged
+//! messages were delivered. Retention excuses none.
 
 use std::collections::BTreeMap;
 
@@ -31,8 +31,6 @@ pub struct Delayed<'a> {
     pub deleted: &'a [&'a str],
     /// The delays of the levels.
     pub levels_ms: [i64; 3],
-    /// The position below which retention removed the log.
-    pub given_up: i64,
     /// The cursors of the levels.
     pub schedule: &'a Schedule,
     /// The number of the message with a body.
@@ -84,8 +82,7 @@ impl Delayed<'_> {
         for (key, waiting) in &waiting {
             let came = came.get(key).map_or(0, Vec::len);
             let excused = |record: &&&Stored| {
-                record.position < self.given_up
-                    || self.deleted.contains(&key.1)
+                self.deleted.contains(&key.1)
                     || record.offset >= self.schedule.next(record.queue_id)
             };
             if came + waiting.iter().filter(excused).count() < waiting.len() {
@@ -143,18 +140,12 @@ mod tests {
         }
     }
 
-    fn found(stored: &[Stored], given_up: i64, next: i64) -> Vec<&'static str> {
+    fn found(stored: &[Stored], next: i64) -> Vec<&'static str> {
         let (findings, number_of) = (Findings::default(), |body: &[u8]| Some(u64::from(body[0])));
         let levels_ms = [1_000, 2_000, 3_000];
         let schedule = Schedule::from(vec![0, next]);
-        let delayed = Delayed {
-            stored,
-            deleted: &[],
-            levels_ms,
-            given_up,
-            schedule: &schedule,
-            number_of: &number_of,
-        };
+        let delayed =
+            Delayed { stored, deleted: &[], levels_ms, schedule: &schedule, number_of: &number_of };
         let send = |message, position| Send {
             message,
             called: Default::default(),
@@ -168,13 +159,12 @@ mod tests {
     #[test]
     fn what_comes_twice_early_or_never_is_found() {
         let waits = record(1, 10, true);
-        assert!(found(&[waits.clone(), record(2, 12, false)], 0, 1).is_empty());
-        assert_eq!(found(&[waits.clone(), record(2, 11, false)], 0, 1), [EARLY]);
+        assert!(found(&[waits.clone(), record(2, 12, false)], 1).is_empty());
+        assert_eq!(found(&[waits.clone(), record(2, 11, false)], 1), [EARLY]);
         let twice = [waits.clone(), record(2, 12, false), record(3, 12, false)];
-        assert_eq!(found(&twice, 0, 1), [ONCE]);
-        assert_eq!(found(std::slice::from_ref(&waits), 0, 1), [MISSING]);
-        assert!(found(std::slice::from_ref(&waits), 2, 1).is_empty(), "it was given up");
-        assert!(found(&[waits], 0, 0).is_empty(), "it still waits");
-        assert_eq!(found(&[record(2, 12, false)], 0, 1), [LOST, ONCE]);
+        assert_eq!(found(&twice, 1), [ONCE]);
+        assert_eq!(found(std::slice::from_ref(&waits), 1), [MISSING]);
+        assert!(found(&[waits], 0).is_empty(), "it still waits");
+        assert_eq!(found(&[record(2, 12, false)], 1), [LOST, ONCE]);
     }
 }

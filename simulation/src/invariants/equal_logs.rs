@@ -213,10 +213,12 @@ fn apply(
     }
     let parsed = payload::parse(&entry.payload).map_err(|error| error.to_string())?;
     let mut runs: Vec<QueueRun> = Vec::new();
-    for record in records(&parsed.records) {
+    let first = stored.len();
+    // Carried records have their places already.
+    let carried = payload::carried_at_ms(&entry.payload).map_err(|error| error.to_string())?;
+    for record in records(&parsed.records).filter(|_| carried.is_none()) {
         take(&record.map_err(|error| error.to_string())?, &mut runs, stored);
     }
-    let first = stored.len() - parsed.record_count as usize;
     let entering = payload::entering_light_queues(&entry.payload);
     for number in entering.map_err(|error| error.to_string())? {
         enter(&parsed.records, number, &mut runs, &mut stored[first..])?;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use raftmq_engine::state::{Kind, payload};
 use raftmq_engine::store::StoreError;
 use raftmq_engine::store::log::LogEntry;
+use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::record::records;
 use raftmq_protocol::{light_queue, lite_topic};
 use raftmq_server::broker::group::{FetchLimits, FetchStatus, GroupView};
@@ -58,6 +59,7 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
             let ended = queues.iter_mut().filter(|(name, _)| ends(kind, name));
             ended.flat_map(|(_, topic)| topic.values_mut()).for_each(Vec::clear);
         }
+        let is_carried = payload::carried_at_ms(&entry.payload).is_ok_and(|at| at.is_some());
         let entering = payload::entering_light_queues(&entry.payload).unwrap_or_default();
         for (number, record) in (0..).zip(records(&parsed.records).map_while(Result::ok)) {
             let mut enter = |topic: &str, queue_id, offset| {
@@ -65,7 +67,11 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
                 let bytes = parsed.records.slice_ref(record.bytes);
                 let queue =
                     queues.entry(topic.to_owned()).or_default().entry(queue_id).or_default();
-                queue.push(Record { offset, position, bytes });
+                // A carried record takes the place of its original.
+                match queue.binary_search_by_key(&offset, |known| known.offset) {
+                    Ok(at) if is_carried => queue[at] = Record { offset, position, bytes },
+                    _ => queue.push(Record { offset, position, bytes }),
+                }
             };
             enter(record.topic, record.queue_id, record.queue_offset);
             if entering.contains(&number) {
@@ -77,6 +83,22 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
     queues
 }
 
+/// Where each delay level stood when it was last carried. The delivered messages before that may be gone.
+fn carried_from(entries: &[LogEntry]) -> BTreeMap<i32, i64> {
+    let (mut cursors, mut carried) = (BTreeMap::new(), BTreeMap::new());
+    let parsed = entries.iter().filter_map(|entry| payload::parse(&entry.payload).ok());
+    for command in parsed.flat_map(|it| it.batch.commands) {
+        match command.kind {
+            Some(Kind::AdvanceSchedule(it)) => _ = cursors.insert(it.queue_id, it.until),
+            Some(Kind::Carry(it)) if it.topic == SCHEDULE_TOPIC => {
+                carried.extend(cursors.get_key_value(&it.queue_id))
+            }
+            _ => {}
+        }
+    }
+    carried
+}
+
 /// Reads all queues of a member. `committed` are the entries of its group from the first one on.
 ///
 /// # Errors
@@ -84,10 +106,13 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
 pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), Unread> {
     let applied = committed.len().min(view.applied().0 as usize);
     let kept_from = view.min_position().0;
+    let carried = carried_from(&committed[..applied]);
     for (topic, queues) in &queues_of(&committed[..applied]) {
         for (queue_id, queue) in queues {
-            let kept = &queue[queue.partition_point(|record| record.position < kept_from)..];
-            read_queue(view, topic, *queue_id, kept)?;
+            let first =
+                carried.get(queue_id).copied().filter(|_| topic == SCHEDULE_TOPIC).unwrap_or(0);
+            let gone = queue.iter().rposition(|it| it.position < kept_from || it.offset < first);
+            read_queue(view, topic, *queue_id, first, &queue[gone.map_or(0, |last| last + 1)..])?;
         }
     }
     Ok(())
@@ -97,9 +122,9 @@ fn read_queue(
     view: &GroupView,
     topic: &str,
     queue_id: i32,
+    mut next: i64,
     mut left: &[Record],
 ) -> Result<(), Unread> {
-    let mut next = 0;
     loop {
         let at = |what: String| format!("{topic} {queue_id} from offset {next} on: {what}");
         let fetched =

@@ -206,7 +206,6 @@ impl Inspector {
                 stored: &stored,
                 deleted: &[TASKS, &retry_topic(CREW)],
                 levels_ms,
-                given_up: below,
                 schedule: state.schedule(),
                 number_of: &number_of,
             };

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::record::RecordView;
 
 use super::{TOPIC, message};
@@ -43,11 +44,23 @@ pub async fn reread(
     // After retention, a topic that was deleted may have another message at that offset.
     let is_kept = position >= cluster.given_up(group);
     let has_records = answer.code == response::SUCCESS && !answer.body.is_empty();
-    if has_records && is_kept && !answer.body.starts_with(&stored) {
+    let is_carried =
+        RecordView::parse(&answer.body).is_ok_and(|given| is_carried_copy(given, record));
+    if has_records && is_kept && !is_carried && !answer.body.starts_with(&stored) {
         let byte = stored.iter().zip(&answer.body).position(|(right, given)| right != given);
         let what = format!(
             "n{member} answers request {code} for position {position} with another byte {byte:?}"
         );
         cluster.findings.report(DELIVERED, what);
     }
+}
+
+/// Whether a record is a delayed message at a later position, and differs in nothing else but the note of its first.
+fn is_carried_copy(given: RecordView<'_>, original: RecordView<'_>) -> bool {
+    let RecordView { bytes, physical_offset, prepared_transaction_offset, .. } = original;
+    original.topic == SCHEDULE_TOPIC
+        && given.physical_offset > physical_offset
+        && [prepared_transaction_offset, -physical_offset]
+            .contains(&given.prepared_transaction_offset)
+        && original == RecordView { bytes, physical_offset, prepared_transaction_offset, ..given }
 }

@@ -101,7 +101,7 @@ pub const GATEWAYS: u32 = 12;
 /// From this level on, the state holds the settings that decide what the group keeps and accepts.
 pub const GROUP_SETTINGS: u32 = 13;
 
-/// From this level on, the unsettled messages of a gateway's queue are carried, and do not pin the log.
+/// From this level on, the messages that wait in a gateway's queue or a delay level are carried.
 pub const CARRIED_QUEUES: u32 = 13;
 
 /// From this level on, every leader retries a popped message that has expired in its topic.

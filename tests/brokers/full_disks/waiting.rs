@@ -16,6 +16,7 @@ const FILLERS: i64 = 12;
 const HOLD_MS: i64 = 1_000;
 /// Long enough for retention to look many times after the filler was sent.
 const WAITS_MS: &str = "6000";
+const DELAYED: &str = "DELAY\u{1}1\u{2}";
 
 async fn start() -> Cluster {
     start_with("").await
@@ -97,13 +98,36 @@ async fn pop(ask: &Ask, at: &str) -> RemotingCommand {
 }
 
 #[tokio::test]
-async fn a_delayed_message_keeps_its_segment_until_it_is_due() {
+async fn delayed_messages_are_carried_in_order_and_reach_only_their_own_topic() {
+    let (mut cluster, ask) = (start_with("messageDelayLevel=2h").await, Ask::new());
+    let at = &cluster.node(0).address.clone();
+    send(&ask, at, "for the deleted topic", DELAYED).await;
+    let deleted = ask.fields(at, request::DELETE_TOPIC_IN_BROKER, &[("topic", "Orders")]).await;
+    assert_eq!(deleted.code, response::SUCCESS);
+    for body in ["carried twice", "carried once"] {
+        let (_, position) = send(&ask, at, body, DELAYED).await;
+        fill(&ask, at).await;
+        await_removal(&ask, at, &position).await;
+    }
+    assert_eq!(ask.bodies(at, "Orders").await, [""; 0]);
+    cluster.restart_with(0, "messageDelayLevel=1s\n").await;
+    let at = &cluster.node(0).address;
+    let second =
+        async { while ask.pull(at, "Orders", 1, HOLD_MS).await.code != response::SUCCESS {} };
+    timeout(LIMIT, second).await.expect("both arrive");
+    assert_eq!(ask.bodies(at, "Orders").await, ["carried twice", "carried once"]);
+}
+
+#[tokio::test]
+async fn delayed_messages_that_fill_much_of_the_log_keep_their_segment_until_they_are_due() {
     let cluster = start().await;
     let (ask, at) = (Ask::new(), cluster.node(0).address.as_str());
-    let (_, position) = send(&ask, at, "later", "DELAY\u{1}1\u{2}").await;
+    let (_, position) = send(&ask, at, &"-".repeat(600_000), DELAYED).await;
     fill(&ask, at).await;
     await_removal(&ask, at, &position).await;
-    assert_eq!(await_bodies(&ask, at, "Orders").await, ["later"]);
+    let end =
+        ask.fields(at, request::GET_MAX_OFFSET, &[("topic", "Orders"), ("queueId", "0")]).await;
+    assert_eq!(number(&end, "offset"), 1);
 }
 
 #[tokio::test]

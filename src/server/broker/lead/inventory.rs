@@ -5,11 +5,11 @@
 mod counts;
 
 use raft_log::Position;
-use raftmq_engine::state::Command;
+use raftmq_engine::state::{Command, level};
 use raftmq_protocol::remains::Remains;
 use tokio::sync::MutexGuard;
 
-use super::{amqp_queues, kept_topics, old_timers, pins, transactions};
+use super::{kept_topics, old_timers, pins, transactions, waiting_queues};
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
@@ -35,12 +35,12 @@ macro_rules! holdings {
 holdings! {
     /// Unsettled messages in queues of AMQP.
     AmqpQueues,
+    /// Messages in delay levels.
+    Delayed,
     /// Topics that are compacted, or outlive the log.
     KeptTopics,
     Transactions,
     Timers,
-    /// Messages in delay levels.
-    Delayed,
     /// Popped messages that are not acknowledged.
     Popped,
     /// Messages that are not consumed yet.
@@ -75,6 +75,7 @@ impl Holding {
     /// The position of its oldest message that cannot be moved.
     pub fn pinned_from(self, core: &Core) -> Option<Position> {
         match self {
+            Self::AmqpQueues | Self::Delayed if core.view.level() >= level::CARRIED_QUEUES => None,
             Self::AmqpQueues => pins::first_queued(core),
             Self::Delayed => pins::first_delayed(core),
             Self::Popped => pins::first_in_flight(core),
@@ -96,7 +97,8 @@ impl Holding {
         guards: &mut Vec<MutexGuard<'a, ()>>,
     ) -> Option<Position> {
         match self {
-            Self::AmqpQueues => amqp_queues::carry_below(core, position).await,
+            Self::AmqpQueues => waiting_queues::carry_amqp_below(core, position).await,
+            Self::Delayed => waiting_queues::carry_delayed_below(core, position).await,
             Self::KeptTopics => {
                 let (reached, turn) = kept_topics::carry_below(core, position).await?;
                 guards.push(turn);
@@ -117,9 +119,7 @@ impl Holding {
                     .is_none_or(|first| first >= position)
                     .then_some(position)
             }
-            Self::Delayed | Self::Backlogs | Self::LogicalQueues | Self::MqttState => {
-                Some(position)
-            }
+            Self::Backlogs | Self::LogicalQueues | Self::MqttState => Some(position),
         }
     }
 

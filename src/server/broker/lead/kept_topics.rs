@@ -138,7 +138,7 @@ fn is_full(core: &Core, table: &KeyTable) -> bool {
 }
 
 /// The ids of the queues of a topic that have had messages.
-fn queue_ids(core: &Core, topic: &str) -> std::ops::Range<i32> {
+pub(super) fn queue_ids(core: &Core, topic: &str) -> std::ops::Range<i32> {
     let count = core
         .view
         .with_state(|state| state.topics().get(topic).map_or(0, |it| it.queues.as_slice().len()));

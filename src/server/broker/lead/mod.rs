@@ -1,7 +1,6 @@
 //! Duties that no request triggers. Most of them belong to the leader alone.
 
 pub mod agreement;
-mod amqp_queues;
 pub mod comparison;
 pub mod due;
 pub mod duties;
@@ -22,3 +21,4 @@ pub mod schedule;
 pub mod timers;
 mod topic_changes;
 pub mod transactions;
+mod waiting_queues;

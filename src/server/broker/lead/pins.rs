@@ -1,5 +1,5 @@
-//! Finds the waiting messages that retention cannot store again: delayed messages, popped messages in flight, and
-//! those in the queues of AMQP while the feature level is too low to carry them.
+//! Finds the waiting messages that retention cannot store again: popped messages in flight, and those in delay levels
+//! and queues of AMQP while the feature level is too low to carry them.
 //!
 //! Their place in a queue is part of what they wait for. So their segment stays until they have left it.
 //!
@@ -12,14 +12,12 @@ use raftmq_engine::state::{AckedBatch, GroupQueue, State, level};
 use raftmq_engine::store::StoreError;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 
+use super::kept_topics::queue_ids;
 use crate::broker::core::Core;
 
 /// The position of the oldest message that waits in a delay level.
 pub fn first_delayed(core: &Core) -> Option<Position> {
-    let levels = core.view.with_state(|state| {
-        state.topics().get(SCHEDULE_TOPIC).map_or(0, |topic| topic.queues.as_slice().len())
-    });
-    let heads = (0..).take(levels).map(|queue_id| {
+    let heads = queue_ids(core, SCHEDULE_TOPIC).map(|queue_id| {
         position_from(core, SCHEDULE_TOPIC, queue_id, core.view.schedule_next(queue_id))
     });
     lowest(core, heads)
@@ -27,9 +25,6 @@ pub fn first_delayed(core: &Core) -> Option<Position> {
 
 /// The position of the oldest message that a queue of AMQP has not settled.
 pub fn first_queued(core: &Core) -> Option<Position> {
-    if core.view.level() >= level::CARRIED_QUEUES {
-        return None;
-    }
     let held = core.view.with_state(State::held_queues).into_iter();
     lowest(core, held.map(|(queue, offset)| core.view.position_for_gateway(&queue, offset)))
 }

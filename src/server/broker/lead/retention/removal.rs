@@ -55,7 +55,8 @@ impl Removal {
         let stays = obstacle.is_some_and(|holding| holding != Holding::Popped);
         core.disk.note_leaving_below(if stays { Position(0) } else { closed_below });
         if !matches!(self, Removal::Expire) {
-            let waits = !pins.is_empty() || obstacle == Some(Holding::AmqpQueues);
+            let waits = !pins.is_empty()
+                || matches!(obstacle, Some(Holding::AmqpQueues | Holding::Delayed));
             core.disk
                 .note_retention(waits, obstacle.filter(|_| core.serving()).map(Holding::remedy));
         }

@@ -1,0 +1,172 @@
+//! Carries the messages that wait in AMQP's queues and in delay levels to the end of the log, so that they do not pin
+//! it.
+//!
+//! Invariant: a message keeps its offset and its store time, and so its order, delivery tag, time to live and delay.
+
+use std::future::ready;
+use std::ops::Range;
+
+use raft_log::Position;
+use raftmq_engine::Keeps;
+use raftmq_engine::state::{LIGHT_QUEUE_ID, State, level};
+use raftmq_gateway::Deliveries;
+use raftmq_protocol::gateway;
+use raftmq_protocol::names::SCHEDULE_TOPIC;
+
+use super::kept_topics::{check_makes_room, queue_ids, store};
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+use crate::broker::repair_wait;
+
+/// A message in several queues is stored once, but carried for each. The copies out of one segment may take this part
+/// of the log, or a segment if that is more. A disk that forces retention has room for so much.
+const LOG_PER_COPIES: u64 = 16;
+/// Carried delayed messages may take this part of the local log. More of them leave it sooner by their delivery.
+const LOG_PER_DELAYED: u64 = 4;
+
+/// A queue with unsettled messages. It may be outdated: a settled message is never unsettled again.
+struct Queue {
+    name: String,
+    queue_id: i32,
+    first_offset: i64,
+    deliveries: Deliveries,
+}
+
+impl Queue {
+    fn of_amqp(state: &State) -> Vec<Queue> {
+        let queue = |(name, first_offset): (String, i64)| {
+            let row = gateway::queue_of(&name)
+                .and_then(|(of, id)| state.rows(of).get(&gateway::queue_key(id)));
+            // Without a readable row, every message counts as unsettled.
+            let deliveries = row.and_then(|row| Deliveries::decode(row).ok());
+            Queue {
+                name,
+                queue_id: LIGHT_QUEUE_ID,
+                first_offset,
+                deliveries: deliveries.unwrap_or_else(|| Deliveries::new(first_offset)),
+            }
+        };
+        state.held_queues().into_iter().map(queue).collect()
+    }
+
+    fn is_unsettled(&self, offset: i64) -> bool {
+        self.deliveries.has_unsettled(offset..=offset)
+    }
+
+    /// The bytes of its carried messages that are still needed.
+    fn carried_bytes(&self, state: &State) -> u64 {
+        let kept = state.kept_queues().get(&self.name, self.queue_id).into_iter();
+        let stretches = kept.flat_map(|kept| kept.stretches_from(self.first_offset));
+        let needed =
+            stretches.filter(|it| self.deliveries.has_unsettled(it.first_offset..=it.last_offset));
+        needed.map(|stretch| u64::from(stretch.bytes)).sum()
+    }
+}
+
+/// See [`carry_below`].
+pub async fn carry_amqp_below(core: &Core, position: Position) -> Option<Position> {
+    mistake!(RemovesQueued => return Some(position));
+    let queues = core.view.with_state(Queue::of_amqp);
+    carry_below(core, &queues, core.view.min_position()..position, u64::MAX).await
+}
+
+/// See [`carry_below`].
+pub async fn carry_delayed_below(core: &Core, position: Position) -> Option<Position> {
+    let (view, first) = (&core.view, core.view.local_position());
+    let level = |queue_id| {
+        let first_offset = view.schedule_next(queue_id);
+        (first_offset < view.max_offset(SCHEDULE_TOPIC, queue_id)).then(|| Queue {
+            name: SCHEDULE_TOPIC.to_owned(),
+            queue_id,
+            first_offset,
+            deliveries: Deliveries::new(first_offset),
+        })
+    };
+    let levels = Vec::from_iter(queue_ids(core, SCHEDULE_TOPIC).filter_map(level));
+    let bytes_max = view.max_position().0.saturating_sub(first.0) / LOG_PER_DELAYED;
+    carry_below(core, &levels, first..position, bytes_max).await
+}
+
+/// Returns up to where a part of the log may be removed. That is not all of it when a segment's worth was carried.
+/// `bytes_max` bounds all carried messages of these queues.
+async fn carry_below(
+    core: &Core,
+    queues: &[Queue],
+    Range { start: first, end: position }: Range<Position>,
+    bytes_max: u64,
+) -> Option<Position> {
+    if queues.is_empty() || position <= first || core.view.level() < level::CARRIED_QUEUES {
+        // Below that level the queues have pinned their segments.
+        return Some(position);
+    }
+    let segment_bytes = core.config.mapped_file_size_commit_log;
+    let (mut reached, mut bytes) = (first, 0);
+    while reached < position && bytes < segment_bytes {
+        let below = position.min(Position((reached.0 + 1).next_multiple_of(segment_bytes)));
+        match carry_segment(core, queues, below, bytes_max).await {
+            Ok(more) => (reached, bytes) = (below, bytes + more),
+            Err(failure) => {
+                tracing::debug!(%below, failure.remark, "waiting messages are not carried");
+                break;
+            }
+        }
+    }
+    (reached > first).then_some(reached)
+}
+
+/// Returns the bytes that were stored again.
+async fn carry_segment(
+    core: &Core,
+    queues: &[Queue],
+    below: Position,
+    bytes_max: u64,
+) -> Result<u64, Failure> {
+    let (mut bytes, mut has_room) = (0, false);
+    for queue in queues {
+        let read = |offset| {
+            let keeps = Keeps::Offsets(&|at| queue.is_unsettled(at));
+            Ok(core.view.next_carried((&queue.name, queue.queue_id), offset, below, keeps)?)
+        };
+        let mut offset = queue.first_offset;
+        while let Some(carried) = repair_wait::carry_out(|| ready(read(offset))).await? {
+            // A segment without such messages may go in any case.
+            if !std::mem::replace(&mut has_room, true) {
+                check_room(core, queues, below, bytes_max)?;
+            }
+            (offset, bytes) = (carried.until, bytes + carried.bytes as u64);
+            store(core, carried).await?;
+        }
+    }
+    if bytes > 0 {
+        tracing::info!(bytes, %below, "waiting messages were carried");
+    }
+    Ok(bytes)
+}
+
+fn check_room(
+    core: &Core,
+    queues: &[Queue],
+    below: Position,
+    bytes_max: u64,
+) -> Result<(), Failure> {
+    let view = &core.view;
+    let carried_bytes =
+        view.with_state(|state| queues.iter().map(|queue| queue.carried_bytes(state)).sum());
+    check_makes_room(core, carried_bytes)?;
+    let mut bytes = 0;
+    for queue in queues {
+        bytes +=
+            view.bytes_to_carry((&queue.name, queue.queue_id), queue.first_offset, below, &|at| {
+                queue.is_unsettled(at)
+            })?;
+    }
+    let log_bytes = view.max_position().0.saturating_sub(view.local_position().0);
+    // Copies that take more than the segment they release must not go on filling a full disk.
+    let spare_bytes = core.check_disk_space().map_or(0, |()| log_bytes / LOG_PER_COPIES);
+    if bytes > spare_bytes.max(core.config.mapped_file_size_commit_log)
+        || carried_bytes + bytes > bytes_max
+    {
+        return Err(Failure::unavailable(format!("their copies would take {bytes} bytes")));
+    }
+    Ok(())
+}
