@@ -141,7 +141,18 @@ fn a_topic_keeps_less_only_for_a_user_who_may_delete() {
     for words in shorter {
         assert!(update(words).problem.contains("no permission"), "{words}");
     }
+    done(&cluster, "updateAcl -c RaftCluster -s User:ann -r Cluster:* -a Get,Update -d Allow");
+    let keep = |hours| {
+        as_user(
+            &cluster,
+            ANN,
+            &format!("updateBrokerConfig -b {leader} -k fileReservedTime -v {hours}"),
+        )
+    };
+    assert!(keep(1000).success());
+    assert!(keep(999).problem.contains("no permission"));
     grant("Create,Update,Delete");
+    assert!(keep(999).success());
     assert!(shorter.into_iter().all(|words| update(words).success()));
 }
 

@@ -15,8 +15,8 @@ use raftmq_protocol::{gateway, light_queue, names};
 
 use super::account::Account;
 use super::guard::Denied;
-use super::needs::{DELETE, PUB, SUB, SUB_OR_GET, UPDATE, to_topic};
-use super::policy::{Action, Resource, Rule};
+use super::needs::{DELETE, Need, PUB, SUB, SUB_OR_GET, UPDATE, to_topic};
+use super::policy::{Action, Resource, ResourceKind, Rule};
 
 /// The sender of a request, with its rights at the time of the request. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -99,6 +99,15 @@ impl Asker {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, DELETE).map(drop))
     }
 
+    /// Checks the right to delete messages of all topics.
+    ///
+    /// # Errors
+    /// The missing right.
+    pub fn may_delete_everywhere(&self) -> Result<(), Denied> {
+        let need = Need { kind: ResourceKind::Topic, name: None, actions: DELETE };
+        self.0.as_ref().map_or(Ok(()), |user| user.rule_for(&need).map(drop))
+    }
+
     /// Checks the right to a message with these properties that is stored in `topic`. `whole` gives the name by which
     /// rules know a stored topic.
     ///
@@ -145,9 +154,12 @@ impl Asker {
 
 impl User {
     fn rule(&self, topic: &str, actions: &'static [Action]) -> Result<&Rule, Denied> {
-        let need = to_topic(topic.into(), actions);
-        let rule = self.account.allowing(&need, need.actions, self.from);
-        rule.map_err(|reason| Denied::lacks(&self.name, &need, self.from, reason))
+        self.rule_for(&to_topic(topic.into(), actions))
+    }
+
+    fn rule_for(&self, need: &Need<'_>) -> Result<&Rule, Denied> {
+        let rule = self.account.allowing(need, need.actions, self.from);
+        rule.map_err(|reason| Denied::lacks(&self.name, need, self.from, reason))
     }
 }
 

@@ -339,7 +339,7 @@ async fn carry_out(
         request::GET_REMAINS => operate::retirement::remains(core).await,
         request::GET_BROKER_CONFIG => broker::config(core),
         request::UPDATE_BROKER_CONFIG => {
-            settings::update(core, command, connection.peer_addr()).await
+            settings::update(core, command, connection.peer_addr(), asker).await
         }
         request::AUTH_CREATE_USER
         | request::AUTH_UPDATE_USER

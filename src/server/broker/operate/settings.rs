@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 
 use raftmq_config::group::GroupSettings;
 use raftmq_config::{BrokerConfig, Configuration as _, Properties};
+use raftmq_engine::access::Asker;
 use raftmq_engine::state::{StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;
 use tokio::time::Instant;
@@ -20,9 +21,19 @@ use crate::broker::group_settings::effective;
 const CHANGE_BYTES_MAX: usize = 64 << 10;
 
 /// Changes settings of the group. Below the feature level for that, it changes those of this member.
-pub async fn update(core: &Core, command: &RemotingCommand, peer: SocketAddr) -> Outcome {
+pub async fn update(
+    core: &Core,
+    command: &RemotingCommand,
+    peer: SocketAddr,
+    asker: &Asker,
+) -> Outcome {
     let before = core.live.own();
     let (after, keys) = changed(before, &command.body)?;
+    let in_effect = core.settings();
+    let (wanted, _) = changed(in_effect, &command.body)?;
+    if wanted.keeping_more(in_effect) != wanted {
+        asker.may_delete_everywhere()?;
+    }
     if core.view.level() >= level::GROUP_SETTINGS {
         return lead_or_forward(core, command, peer, Instant::now(), || store(core, after, &keys))
             .await;
