@@ -91,6 +91,11 @@ impl Gateway {
         self.client.shared.remote.connections().take_shortcut(shortcut);
     }
 
+    /// Looks routes up at these name servers from now on.
+    pub fn set_name_servers(&self, addresses: &[String]) {
+        *self.client.shared.routes.asked.lock() = addresses.into();
+    }
+
     /// Says who leads the group of this process, as far as its member knows.
     pub fn set_leader(&self, broker_name: &str, leader: Option<&str>) {
         self.client.shared.routes.set_leader(broker_name, leader);

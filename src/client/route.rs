@@ -115,6 +115,8 @@ impl TopicRoute {
 pub(super) struct Routes {
     remote: Arc<Remote>,
     name_servers: Vec<String>,
+    /// Where routes are looked up: the same, unless a front end was given others.
+    pub(super) asked: Mutex<Arc<[String]>>,
     /// The NameServer that answered last.
     current: AtomicUsize,
     /// False in a front end, which reaches the members of a group without its balancer.
@@ -132,6 +134,7 @@ impl Routes {
     pub(super) fn new(remote: Arc<Remote>, name_servers: Vec<String>) -> Routes {
         Routes {
             remote,
+            asked: Mutex::new(name_servers[..].into()),
             name_servers,
             current: AtomicUsize::new(0),
             is_application: AtomicBool::new(true),
@@ -156,14 +159,14 @@ impl Routes {
     /// Asks the NameServers until one answers, beginning with the one that answered last. The answer of one that is cut
     /// off counts only if there is no other.
     pub(super) async fn ask_name_server(&self, ask: &Ask) -> Result<Answer, ClientError> {
-        let (start, count) = (self.current.load(Ordering::Relaxed), self.name_servers.len());
+        let name_servers = &Arc::clone(&self.asked.lock());
+        let (start, count) = (self.current.load(Ordering::Relaxed), name_servers.len());
         let mut unasked = (0..count).map(|step| (start + step) % count);
         let (mut asked, mut last) = (FuturesUnordered::new(), Err(ClientError::NoNameServer));
         loop {
             if let Some(index) = unasked.next() {
-                asked.push(async move {
-                    (index, self.remote.ask(&self.name_servers[index], ask).await)
-                });
+                asked
+                    .push(async move { (index, self.remote.ask(&name_servers[index], ask).await) });
             }
             let answered = tokio::select! {
                 biased;

@@ -6,6 +6,7 @@ use tokio::time::timeout;
 
 use super::ask::Ask;
 use super::cluster::{Cluster, LIMIT};
+use super::routes::{name_server, wait_for_leader};
 
 async fn until_all_show(cluster: &Cluster, line: &str) {
     let ask = Ask::new();
@@ -55,4 +56,44 @@ async fn a_leader_without_the_groups_archive_hands_over_although_it_is_preferred
     assert_eq!(moved.code, response::SUCCESS, "{moved:?}");
     until_leads(0).await;
     until_leads(1).await;
+}
+
+#[tokio::test]
+async fn a_group_moves_to_other_name_servers_until_its_files_change() {
+    let (old, new, ask) = (name_server().await, name_server().await, Ask::new());
+    let mut cluster = Cluster::start(3, &old.1).await;
+    let (leader, follower) = (cluster.leader().await, cluster.follower().await);
+    let change = async |list: &str| loop {
+        let change = RemotingCommand::request(request::UPDATE_BROKER_CONFIG)
+            .with_body(format!("namesrvAddr={list}"));
+        let answer = ask.request(&cluster.node(follower).address, change).await;
+        // A new group has its feature level after a moment.
+        if answer.code != response::REQUEST_CODE_NOT_SUPPORTED {
+            return answer.code;
+        }
+    };
+    for useless in ["", "no-port", &cluster.node(leader).address] {
+        assert_eq!(
+            timeout(LIMIT, change(useless)).await.unwrap(),
+            response::INVALID_PARAMETER,
+            "{useless}"
+        );
+    }
+    wait_for_leader(&ask, &old.1, "TBW102", &cluster.node(leader).address).await;
+    assert_eq!(change(&new.1).await, response::SUCCESS);
+    wait_for_leader(&ask, &new.1, "TBW102", &cluster.node(leader).address).await;
+    let route = || ask.fields(&old.1, request::GET_ROUTEINFO_BY_TOPIC, &[("topic", "TBW102")]);
+    timeout(LIMIT, async { while route().await.code == response::SUCCESS {} })
+        .await
+        .expect("all leave the old one");
+
+    let both = format!("{};{}", old.1, new.1);
+    for (file, in_effect) in [(&old.1, &new.1), (&both, &both)] {
+        for member in 0..3 {
+            cluster.restart_with(member, &format!("namesrvAddr={file}\n")).await;
+        }
+        until_all_show(&cluster, &format!("namesrvAddr={in_effect}")).await;
+        wait_for_leader(&ask, &new.1, "TBW102", &cluster.node(cluster.leader().await).address)
+            .await;
+    }
 }

@@ -12,6 +12,7 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::core::Core;
 use super::drain;
+use super::lead::name_server_list;
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 /// A former leader that lives answers its requests itself. After this much silence they fail, and go to its successor.
@@ -51,7 +52,7 @@ impl Core {
     }
 }
 
-/// Follows the group's leader for as long as the broker runs. `front` is its gRPC front end.
+/// Follows the group's leader and name servers for as long as the broker runs. `front` is its gRPC front end.
 pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
     let election_timeout = Duration::from_millis(core.config.raft_election_timeout_ms);
     let cut_off_after = (election_timeout * CUT_OFF_AFTER_ELECTIONS).max(CUT_OFF_AFTER_MIN);
@@ -59,6 +60,11 @@ pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
     let (mut status, mut led_at) = (core.status.clone(), Instant::now());
     let (mut known, mut last_leader, mut shedding_since) = (None, None::<String>, None);
     while !matches!(timeout(POLL_PERIOD, status.changed()).await, Ok(Err(_))) {
+        let name_servers = name_server_list::in_effect(&core);
+        if core.registrar.set_addresses(&name_servers) {
+            tracing::warn!(?name_servers, "the group's name servers have changed");
+            gateway.inspect(|it| it.set_name_servers(&name_servers));
+        }
         // A broker outside of its group takes no part in Raft, and has only the name servers to go by.
         let is_member = core.is_member();
         let leader = core.leader().filter(|_| is_member);

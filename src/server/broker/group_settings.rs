@@ -20,6 +20,7 @@ use tokio::time::{Duration, sleep};
 
 use super::core::Core;
 use super::lead::duties::bootstrap;
+use super::lead::name_server_list;
 
 /// In the answer to `RAFT_STATUS`: the values in the member's file, as a JSON object.
 pub const FILE_SETTINGS: &str = "fileSettings";
@@ -146,12 +147,25 @@ fn adopted(
 
 /// Runs while this member leads in that term, and its file has a value that is not adopted.
 pub async fn adopt_files(core: Arc<Core>, term: Term) {
-    while core.leads_in(term) && !pending(core.live.own(), &core.stored_settings()).is_empty() {
+    let own_list = name_server_list::of_file(&core);
+    let is_new = || {
+        !pending(core.live.own(), &core.stored_settings()).is_empty()
+            || name_server_list::is_outdated(&core, [&own_list].into_iter())
+    };
+    while core.leads_in(term) && is_new() {
         if core.view.level() >= level::GROUP_SETTINGS
-            && let Some(others) = files_of_other_voters(&core).await
+            && let Some(files) = Option::<Vec<_>>::from_iter(files_of_other_voters(&core).await)
         {
             let _turn = core.live.turn.lock().await;
-            let settings = adopted(core.live.own(), &others, &core.stored_settings());
+            let own = core.live.own();
+            let others = Vec::from_iter(
+                files.iter().map(|file| own.with(|key| file.get(key).map(String::as_str))),
+            );
+            let mut settings = adopted(own, &others, &core.stored_settings());
+            let lists = files.iter().filter_map(|file| file.get(name_server_list::KEY));
+            if name_server_list::is_outdated(&core, lists.chain([&own_list])) {
+                settings.insert(name_server_list::KEY.to_owned(), StoredSetting::default());
+            }
             let keys = Vec::from_iter(settings.keys().cloned());
             if !keys.is_empty() && core.store_settings(settings).await.is_ok() {
                 tracing::info!(?keys, "the group has adopted settings from its members' files");
@@ -161,20 +175,18 @@ pub async fn adopt_files(core: Arc<Core>, term: Term) {
     }
 }
 
-/// None unless all of them answer.
-async fn files_of_other_voters(core: &Core) -> Option<Vec<GroupSettings>> {
+/// The [`FILE_SETTINGS`] of each; none for one that does not answer.
+pub async fn files_of_other_voters(core: &Core) -> Vec<Option<BTreeMap<String, String>>> {
     let (status, members) = (&core.status.borrow().clone(), core.members());
     let ask = |id: u64| async move {
         let address = status.peers.iter().find(|peer| peer.id == id)?.client_addr.as_ref()?;
         let question = RemotingCommand::request(request::RAFT_STATUS);
         let answer = core.client.invoke(address, question, STATUS_TIMEOUT).await.ok()?;
-        let texts: BTreeMap<String, String> =
-            serde_json::from_str(answer.ext_fields.get(FILE_SETTINGS)?).ok()?;
-        Some(core.live.own().with(|key| texts.get(key).map(String::as_str)))
+        serde_json::from_str(answer.ext_fields.get(FILE_SETTINGS)?).ok()
     };
     let asked =
         Vec::from_iter(members.voters.iter().copied().filter(|id| *id != status.member).map(ask));
-    join_all(asked).await.into_iter().collect()
+    join_all(asked).await
 }
 
 #[cfg(test)]

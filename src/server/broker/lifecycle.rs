@@ -73,6 +73,8 @@ use raftmq_front::grpc;
 pub struct Broker {
     core: Arc<Core>,
     server: RemotingServer,
+    /// None after the broker has left the routes.
+    registering: Option<JoinHandle<()>>,
     tasks: Vec<JoinHandle<()>>,
     /// Serves metrics until the broker has stopped.
     #[cfg(not(madsim))]
@@ -243,8 +245,8 @@ pub async fn start<H: Host>(
         exporter.speaks_for(&core);
     }
     let heartbeats = RemotingClient::secured(ClientOptions::default(), security, None);
-    let mut tasks = name_servers::start(&core, &heartbeats);
-    tasks.extend([
+    let registering = Some(tokio::spawn(name_servers::run(core.clone(), heartbeats)));
+    let mut tasks = Vec::from([
         tokio::spawn(pull::answer_woken(core.clone())),
         tokio::spawn(forwarding::run(core.clone())),
         tokio::spawn(duties::sweep(core.clone())),
@@ -294,6 +296,7 @@ pub async fn start<H: Host>(
     Ok(Broker {
         core,
         server,
+        registering,
         tasks,
         #[cfg(not(madsim))]
         exporter,

@@ -92,7 +92,7 @@ fn route_request(topic: &str) -> RemotingCommand {
 }
 
 async fn ask_route(core: &Core, ask: RemotingCommand) -> Option<TopicRouteData> {
-    for name_server in &core.config.namesrv_addr {
+    for name_server in &core.registrar.addresses() {
         let answer = core.client.invoke(name_server, ask.clone(), ROUTE_LIMIT).await.ok();
         let answer = answer.filter(|answer| answer.code == response::SUCCESS);
         if let Some(route) = answer.and_then(|answer| TopicRouteData::decode(&answer.body).ok()) {

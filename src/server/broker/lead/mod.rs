@@ -9,6 +9,7 @@ pub mod history;
 pub mod inventory;
 pub mod kept_topics;
 pub mod members;
+pub mod name_server_list;
 pub mod name_servers;
 mod old_timers;
 mod pins;

@@ -1,4 +1,4 @@
-//! Keeps the name servers informed. Each has a task of its own, so that a name server that is down does not delay
+//! Keeps the name servers informed. Each has a loop of its own, so that a name server that is down does not delay
 //! the others.
 //!
 //! A name server is informed (see `registration`) as soon as anything has changed, after it closed the connection
@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::{join, join_all};
 use raftmq_net::remoting::RemotingClient;
 use raftmq_protocol::code::request;
 use raftmq_protocol::liveness::{HEARTBEAT_PERIOD, IS_UNKNOWN};
@@ -17,7 +18,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, broadcast};
 use tokio::time::{Duration, sleep};
 
-use super::registrar::Known;
+use super::registrar::{Known, NameServer};
 use super::registration::{Told, Untold, broker_id, identified, tell};
 use crate::broker::core::Core;
 
@@ -29,19 +30,33 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 const GOODBYE: Duration = Duration::from_secs(1);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Starts one task for each name server. Heartbeats have a client of their own: a late answer resets its connection,
+/// Runs until the broker stops. Heartbeats have a client of their own: a late answer resets its connection,
 /// and a name server forgets a broker with the connection of its registration.
-pub fn start(core: &Arc<Core>, heartbeats: &RemotingClient) -> Vec<tokio::task::JoinHandle<()>> {
-    let task = |at: usize| {
-        let (core, client, forgotten) = (core.clone(), heartbeats.clone(), Notify::new());
-        tokio::spawn(async move {
-            let beating =
-                send_heartbeats(&core, &client, &core.config.namesrv_addr[at], &forgotten);
-            futures_util::future::join(keep_registered(core.clone(), at, &forgotten), beating)
-                .await;
-        })
-    };
-    (0..core.registrar.name_servers.len()).map(task).collect()
+pub async fn run(core: Arc<Core>, heartbeats: RemotingClient) {
+    let (mut list, mut before) = (core.registrar.name_servers.subscribe(), Vec::new());
+    loop {
+        let all = list.borrow_and_update().clone();
+        before.retain(|address| all.iter().all(|(listed, _)| listed != address));
+        let leaving =
+            Vec::from_iter(before.iter().map(|address: &String| unregister_at(&core, address)));
+        let informing = Vec::from_iter(all.iter().map(|it| keep_informed(&core, &heartbeats, it)));
+        let changed = async {
+            join_all(leaving).await;
+            _ = list.changed().await;
+        };
+        tokio::select! {
+            biased;
+            () = changed => {}
+            _ = join_all(informing), if !all.is_empty() => {}
+        }
+        before = all.into_iter().map(|(address, _)| address).collect();
+    }
+}
+
+async fn keep_informed(core: &Arc<Core>, heartbeats: &RemotingClient, name_server: &NameServer) {
+    let forgotten = Notify::new();
+    let beating = send_heartbeats(core, heartbeats, &name_server.0, &forgotten);
+    join(keep_registered(core.clone(), name_server, &forgotten), beating).await;
 }
 
 async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, forgotten: &Notify) {
@@ -64,8 +79,8 @@ async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, fo
 
 /// Unregisters this broker from every name server.
 pub async fn unregister(core: &Core) {
-    let each = core.registrar.name_servers.iter().map(|(address, _)| unregister_at(core, address));
-    futures_util::future::join_all(each).await;
+    let addresses = core.registrar.addresses();
+    join_all(addresses.iter().map(|address| unregister_at(core, address))).await;
 }
 
 async fn unregister_at(core: &Core, address: &str) {
@@ -75,8 +90,7 @@ async fn unregister_at(core: &Core, address: &str) {
     }
 }
 
-async fn keep_registered(core: Arc<Core>, at: usize, forgotten: &Notify) {
-    let (address, known) = &core.registrar.name_servers[at];
+async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgotten: &Notify) {
     let mut wanted = core.registrar.wanted.subscribe();
     let mut closed = core.client.subscribe_closed();
     let mut retry = RETRY_MIN;

@@ -55,7 +55,7 @@ pub async fn keep_preferred(core: Arc<Core>) {
 /// The member that should lead instead of this one, for any of the reasons.
 async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
     let status = core.status.borrow().clone();
-    let (own, all) = (core.registrar.reached(), core.config.namesrv_addr.len());
+    let (own, all) = (core.registrar.reached(), core.registrar.addresses().len());
     let lacks_archive = core.lacks_archive();
     if !lacks_archive && !is_hard_to_find(own, all) && better_leader(&status, preferred).is_none() {
         return None;

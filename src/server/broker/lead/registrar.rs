@@ -31,6 +31,9 @@ pub(super) struct Known {
     pub(super) rival: Option<History>,
 }
 
+/// The address of a name server, and its state.
+pub(super) type NameServer = (String, watch::Sender<Known>);
+
 /// Collects the changes for the name servers.
 pub struct Registrar {
     changes: Mutex<TopicChanges>,
@@ -39,7 +42,7 @@ pub struct Registrar {
     sure_at: Mutex<Option<Instant>>,
     /// The number of the last change that the name servers have to know.
     pub(super) wanted: watch::Sender<u64>,
-    pub(super) name_servers: Vec<(String, watch::Sender<Known>)>,
+    pub(super) name_servers: watch::Sender<Vec<NameServer>>,
     /// The name servers that take heartbeats, and whether each has answered the last one.
     pub(super) heartbeats: Mutex<BTreeMap<String, bool>>,
 }
@@ -56,8 +59,31 @@ impl Registrar {
             sure_at: Mutex::default(),
             heartbeats: Mutex::default(),
             wanted: watch::channel(first).0,
-            name_servers: config.namesrv_addr.iter().map(known).collect(),
+            name_servers: watch::Sender::new(config.namesrv_addr.iter().map(known).collect()),
         }
+    }
+
+    pub(super) fn all(&self) -> Vec<NameServer> {
+        self.name_servers.borrow().clone()
+    }
+
+    /// The addresses of the name servers.
+    pub fn addresses(&self) -> Vec<String> {
+        self.name_servers.borrow().iter().map(|(address, _)| address.clone()).collect()
+    }
+
+    /// Registers with these name servers from now on. Returns whether they are others than before.
+    pub fn set_addresses(&self, addresses: &[String]) -> bool {
+        self.name_servers.send_if_modified(|all| {
+            let differs = all.iter().map(|(address, _)| address).ne(addresses);
+            if differs {
+                let mut before = BTreeMap::from_iter(all.drain(..));
+                all.extend(
+                    addresses.iter().map(|it| (it.clone(), before.remove(it).unwrap_or_default())),
+                );
+            }
+            differs
+        })
     }
 
     /// Reports a change of anything. Does not wait for the new registration.
@@ -94,8 +120,8 @@ impl Registrar {
 
     async fn asked(&self, number: u64) {
         let all = async {
-            for (_, known) in &self.name_servers {
-                // Cannot fail, because `self` owns the sender.
+            for (_, known) in self.all() {
+                // Cannot fail, because the sender is held here.
                 let _ = known.subscribe().wait_for(|known| known.tried >= number).await;
             }
         };
@@ -105,16 +131,27 @@ impl Registrar {
 
     /// Waits until every name server has been asked, and one of them has answered.
     pub async fn first_answers(&self) {
-        let mut all: Vec<_> =
-            self.name_servers.iter().map(|(_, known)| known.subscribe()).collect();
+        let mut list = self.name_servers.subscribe();
+        loop {
+            tokio::select! {
+                biased;
+                () = self.answers_of_present_list() => return,
+                _ = list.changed() => {}
+            }
+        }
+    }
+
+    async fn answers_of_present_list(&self) {
+        let name_servers = self.all();
+        let mut all: Vec<_> = name_servers.iter().map(|(_, known)| known.subscribe()).collect();
         for known in &mut all {
-            // Cannot fail, because `self` owns the sender.
+            // Cannot fail, because the sender is held here.
             let _ = known.wait_for(|known| known.tried > 0).await;
         }
         let answers = all
             .iter_mut()
             .map(|known| Box::pin(async { drop(known.wait_for(|known| known.answered).await) }));
-        if !self.name_servers.is_empty() {
+        if !name_servers.is_empty() {
             futures_util::future::select_all(answers).await;
         }
     }
@@ -137,15 +174,15 @@ impl Registrar {
     /// Whether this member may lead, as far as the name servers are concerned. After a start they first get the chance
     /// to refuse its history, or a group that was founded by mistake would take sends until their answer arrives.
     pub fn allows_leading(&self) -> bool {
-        let all = || self.name_servers.iter().map(|(_, known)| known.borrow());
+        let name_servers = self.all();
+        let all = || name_servers.iter().map(|(_, known)| known.borrow());
         let were_asked = all().any(|known| known.answered) || all().all(|known| known.tried > 0);
         (were_asked || self.started.elapsed() >= NAME_SERVER_PATIENCE) && self.rival().is_none()
     }
 
     /// The history that is listed in place of this member's, if no name server lists this member.
     pub fn rival(&self) -> Option<History> {
-        let all: Vec<Known> =
-            self.name_servers.iter().map(|(_, known)| known.borrow().clone()).collect();
+        let all: Vec<Known> = self.all().iter().map(|(_, known)| known.borrow().clone()).collect();
         let is_unlisted = all.iter().all(|known| known.tried > 0 && !known.answered);
         all.into_iter().find_map(|known| known.rival).filter(|_| is_unlisted)
     }
@@ -153,13 +190,13 @@ impl Registrar {
     /// The number of name servers that have accepted this member, and still answer.
     pub fn reached(&self) -> usize {
         let heartbeats = self.heartbeats.lock();
-        let accepted = self.name_servers.iter().filter(|(_, known)| known.borrow().answered);
+        let accepted = self.all().into_iter().filter(|(_, known)| known.borrow().answered);
         accepted.filter(|(address, _)| heartbeats.get(address) != Some(&false)).count()
     }
 
     /// Whether every name server that answers knows another member as leader.
     pub fn leader_is_elsewhere(&self) -> bool {
-        self.name_servers.iter().all(|(_, known)| {
+        self.all().iter().all(|(_, known)| {
             let known = known.borrow();
             !known.answered || known.leader.is_some()
         })
@@ -180,11 +217,7 @@ mod tests {
     async fn a_member_leads_once_a_name_server_lists_it_or_all_have_failed() {
         let registrar = with_two_name_servers();
         let tried = |at: usize, answered| {
-            registrar.name_servers[at].1.send_replace(Known {
-                tried: 1,
-                answered,
-                ..Known::default()
-            })
+            registrar.all()[at].1.send_replace(Known { tried: 1, answered, ..Known::default() })
         };
         assert!(!registrar.allows_leading());
         tried(0, false);

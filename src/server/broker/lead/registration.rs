@@ -242,7 +242,7 @@ async fn register(
     fields.insert("compressed", compressed);
     fields.insert("bodyCrc32", 0);
     fields.insert("raftTerm", term.0);
-    fields.insert(NAME_SERVERS, core.config.namesrv_addr.len() as u64);
+    fields.insert(NAME_SERVERS, core.registrar.addresses().len() as u64);
     if let Some(address) = core.group_address() {
         fields.insert(group_address::ADDRESS, address);
         if !core.config.group_address_only {

@@ -24,8 +24,7 @@ impl Broker {
     /// Stops the broker in an orderly way.
     pub async fn shutdown(self) {
         hand_over(&self.core).await;
-        let registrations = self.core.config.namesrv_addr.len();
-        self.close(registrations).await;
+        self.close().await;
     }
 
     /// As [`Broker::shutdown`], but serves connected clients until they have a route without this member.
@@ -33,21 +32,20 @@ impl Broker {
     pub async fn drain_and_shutdown(mut self) {
         self.core.replica.give_up_leading().await;
         hand_over(&self.core).await;
-        let mut registrations = self.core.config.namesrv_addr.len();
         if !self.core.serving() {
-            end(self.tasks.drain(..std::mem::take(&mut registrations))).await;
+            end(self.registering.take()).await;
             name_servers::unregister(&self.core).await;
             drain::wait(&self.core).await;
         }
-        self.close(registrations).await;
+        self.close().await;
     }
 
-    /// The first `registrations` of the tasks register with name servers.
-    async fn close(self, registrations: usize) {
+    async fn close(self) {
         let Broker {
             core,
             server,
-            mut tasks,
+            registering,
+            tasks,
             #[cfg(not(madsim))]
             exporter,
             #[cfg(not(madsim))]
@@ -60,9 +58,9 @@ impl Broker {
         core.stopping.send_replace(true);
         core.gateways.role_changed();
         core.consuming.release_waiting();
-        if registrations > 0 {
-            // These tasks end first, so that no registration follows the unregistration.
-            end(tasks.drain(..registrations)).await;
+        if registering.is_some() {
+            // That task ends first, so that no registration follows the unregistration.
+            end(registering).await;
             name_servers::unregister(&core).await;
         }
         server.shutdown().await;

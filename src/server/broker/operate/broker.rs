@@ -19,6 +19,7 @@ use raftmq_replication::{MemberName, ReplicaStatus};
 use crate::broker::answer::{Failure, Outcome, success, success_with};
 use crate::broker::core::Core;
 use crate::broker::group_settings::{FILE_SETTINGS, LACKS_ARCHIVE};
+use crate::broker::lead::name_server_list;
 use crate::broker::produce::delayed::queue_of_level;
 use crate::broker::stats::counters::{Mornings, shown_rates};
 use crate::broker::stats::store;
@@ -33,6 +34,7 @@ const IGNORED_ATTRIBUTES_MAX: usize = 10;
 pub fn config(core: &Core) -> Outcome {
     let mut values = core.config.effective();
     let mut of_group = core.settings().texts();
+    of_group.insert(name_server_list::KEY, name_server_list::in_effect(core).join(";"));
     for (spec, value) in &mut values {
         if let Some(now) = of_group.remove(spec.key) {
             *value = now;
@@ -197,7 +199,9 @@ pub async fn runtime_info(core: &Core) -> Outcome {
 }
 
 fn file_settings(core: &Core) -> String {
-    serde_json::json!(core.live.own().texts()).to_string()
+    let mut texts = core.live.own().texts();
+    texts.insert(name_server_list::KEY, name_server_list::of_file(core));
+    serde_json::json!(texts).to_string()
 }
 
 /// The first attributes without effect that topics got from an earlier release or an import, as `topic:key`.

@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 
 use raftmq_config::group::GroupSettings;
-use raftmq_config::{BrokerConfig, Configuration as _, Properties};
+use raftmq_config::{BrokerConfig, Configuration as _, Problem, Properties};
 use raftmq_engine::access::Asker;
 use raftmq_engine::state::{StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;
@@ -16,9 +16,18 @@ use crate::broker::audit;
 use crate::broker::core::Core;
 use crate::broker::forward::lead_or_forward;
 use crate::broker::group_settings::effective;
+use crate::broker::lead::{feature_level, name_server_list};
 
 /// The largest body of a change, in bytes.
 const CHANGE_BYTES_MAX: usize = 64 << 10;
+
+#[derive(Debug, PartialEq)]
+struct Change {
+    settings: GroupSettings,
+    /// The keys of these settings that the request names.
+    keys: Vec<&'static str>,
+    name_servers: Option<Vec<String>>,
+}
 
 /// Changes settings of the group. Below the feature level for that, it changes those of this member.
 pub async fn update(
@@ -27,17 +36,15 @@ pub async fn update(
     peer: SocketAddr,
     asker: &Asker,
 ) -> Outcome {
-    let before = core.live.own();
-    let (after, keys) = changed(before, &command.body)?;
     let in_effect = core.settings();
-    let (wanted, _) = changed(in_effect, &command.body)?;
-    if wanted.keeping_more(in_effect) != wanted {
+    let change = changed(in_effect, &command.body)?;
+    if change.settings.keeping_more(in_effect) != change.settings {
         asker.may_delete_everywhere()?;
     }
-    if core.view.level() >= level::GROUP_SETTINGS {
-        return lead_or_forward(core, command, peer, Instant::now(), || store(core, after, &keys))
-            .await;
+    if core.view.level() >= level::GROUP_SETTINGS || change.name_servers.is_some() {
+        return lead_or_forward(core, command, peer, Instant::now(), || store(core, &change)).await;
     }
+    let (before, Change { settings: after, keys, .. }) = (in_effect, change);
     core.live.set_own(after);
     let text = |settings: GroupSettings| {
         Vec::from_iter(keys.iter().map(|key| format!("{key}={}", settings.texts()[key]))).join(" ")
@@ -52,7 +59,8 @@ pub async fn update(
     Ok(success())
 }
 
-async fn store(core: &Core, wanted: GroupSettings, keys: &[&'static str]) -> Outcome {
+async fn store(core: &Core, Change { settings: wanted, keys, name_servers }: &Change) -> Outcome {
+    feature_level::require(core.view.level(), level::GROUP_SETTINGS, "this change")?;
     let _turn = core.live.turn.lock().await;
     let (own, stored, wanted) = (core.live.own(), core.stored_settings(), wanted.texts());
     let setting = |key: &&'static str| {
@@ -60,13 +68,20 @@ async fn store(core: &Core, wanted: GroupSettings, keys: &[&'static str]) -> Out
             stored.get(*key).map_or_else(|| own.texts()[key].clone(), |it| it.file_value.clone());
         ((*key).to_owned(), StoredSetting { value: wanted[key].clone(), file_value })
     };
-    let settings = StoredSettings::from_iter(keys.iter().map(setting));
+    let mut settings = StoredSettings::from_iter(keys.iter().map(setting));
     let in_effect = effective(own, &settings, false).texts();
     if let Some(key) = keys.iter().find(|key| in_effect[*key] != wanted[*key]) {
         return Err(Failure::invalid(format!(
             "the members' files differ in {key}, so the value that keeps more holds: make them equal first"
         )));
     }
+    if let Some(addresses) = name_servers {
+        settings.insert(
+            name_server_list::KEY.to_owned(),
+            name_server_list::setting(core, addresses).await?,
+        );
+    }
+    let keys = Vec::from_iter(settings.keys().cloned());
     core.store_settings(settings).await?;
     tracing::warn!(
         ?keys,
@@ -75,11 +90,8 @@ async fn store(core: &Core, wanted: GroupSettings, keys: &[&'static str]) -> Out
     Ok(success())
 }
 
-/// The settings after a change in the form of a properties file, and the keys that it names.
-fn changed(
-    mut settings: GroupSettings,
-    change: &[u8],
-) -> Result<(GroupSettings, Vec<&'static str>), Failure> {
+/// Reads a change to these settings, in the form of a properties file.
+fn changed(mut settings: GroupSettings, change: &[u8]) -> Result<Change, Failure> {
     if change.len() > CHANGE_BYTES_MAX {
         let remark = format!("the change is longer than {CHANGE_BYTES_MAX} bytes");
         return Err(Failure::invalid(remark));
@@ -88,25 +100,27 @@ fn changed(
         .map_err(|error| Failure::invalid(format!("the change is not UTF-8 text: {error}")))?;
     let properties =
         Properties::parse(text).map_err(|error| Failure::invalid(error.to_string()))?;
-    let mut keys = Vec::new();
+    let (mut keys, mut name_servers) = (Vec::new(), None);
+    let invalid = |problem: Problem| Failure::invalid(problem.to_string());
     for (key, _) in properties.iter() {
         let spec = BrokerConfig::keys().iter().find(|spec| spec.names().any(|name| name == key));
         let spec =
             spec.ok_or_else(|| Failure::invalid(format!("{key} is not a key of this broker")))?;
-        if !settings
-            .read(spec, &properties)
-            .map_err(|problem| Failure::invalid(problem.to_string()))?
-        {
+        if spec.key == name_server_list::KEY {
+            name_servers = Some(spec.read(&properties).map_err(invalid)?);
+            continue;
+        }
+        if !settings.read(spec, &properties).map_err(invalid)? {
             return Err(Failure::invalid(format!(
                 "{key} cannot be changed while the broker runs; change it in its file and restart it"
             )));
         }
         keys.push(spec.key);
     }
-    if keys.is_empty() {
+    if keys.is_empty() && name_servers.is_none() {
         return Err(Failure::invalid("the request names no key"));
     }
-    Ok((settings, keys))
+    Ok(Change { settings, keys, name_servers })
 }
 
 #[cfg(test)]
@@ -128,7 +142,10 @@ mod tests {
                 _ => "4",
             };
             let line = format!("{key}={other}");
-            assert_eq!(changed(file(""), line.as_bytes()).unwrap(), (file(&line), vec![key]));
+            assert_eq!(
+                changed(file(""), line.as_bytes()).unwrap(),
+                Change { settings: file(&line), keys: vec![key], name_servers: None }
+            );
             assert_eq!(file(&line).texts()[key], other);
         }
     }

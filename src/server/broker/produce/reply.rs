@@ -157,7 +157,7 @@ impl OtherGroups {
 
 async fn look_up(core: &Core) -> Vec<String> {
     let own = (&core.config.broker_cluster_name, &core.config.broker_name);
-    for name_server in &core.config.namesrv_addr {
+    for name_server in &core.registrar.addresses() {
         let ask = RemotingCommand::request(request::GET_BROKER_CLUSTER_INFO)
             .with_ext(raftmq_protocol::alias::WITHOUT, true);
         let Ok(answer) = core.client.invoke(name_server, ask, ELSEWHERE_LIMIT).await else {

@@ -1,0 +1,66 @@
+//! The name servers that an operator has set for the group at run time.
+//!
+//! The stored setting names the lists that it replaces. A member whose file has another list goes by its file, so
+//! editing a file always works, and a store that is restored at another site does not register at the first one.
+
+use futures_util::future::join_all;
+use raftmq_engine::state::StoredSetting;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use tokio::time::Duration;
+
+use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+use crate::broker::group_settings::files_of_other_voters;
+
+pub const KEY: &str = "namesrvAddr";
+const NAME_SERVERS_MAX: usize = 64;
+/// With the time for the other members, less than the 3 s for which tools wait.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(800);
+
+/// The list in this member's file, in a form that does not depend on its order.
+pub fn of_file(core: &Core) -> String {
+    let mut addresses = core.config.namesrv_addr.clone();
+    addresses.sort();
+    addresses.join(";")
+}
+
+/// The name servers with which this member should register.
+pub fn in_effect(core: &Core) -> Vec<String> {
+    match core.stored_settings().get(KEY).filter(|it| replaces(it, &of_file(core))) {
+        Some(setting) => setting.value.split(';').map(str::to_owned).collect(),
+        None => core.config.namesrv_addr.clone(),
+    }
+}
+
+fn replaces(setting: &StoredSetting, file: &str) -> bool {
+    !setting.value.is_empty() && setting.file_value.split(' ').any(|list| list == file)
+}
+
+/// Whether a list is stored, and none of these files is one that it replaces.
+pub fn is_outdated<'a>(core: &Core, mut files: impl Iterator<Item = &'a String>) -> bool {
+    core.stored_settings()
+        .get(KEY)
+        .is_some_and(|it| !it.value.is_empty() && !files.any(|file| replaces(it, file)))
+}
+
+/// The setting for a new list. A list without a living name server would take the group out of all routes.
+pub async fn setting(core: &Core, addresses: &[String]) -> Result<StoredSetting, Failure> {
+    if addresses.len() > NAME_SERVERS_MAX {
+        return Err(Failure::invalid(format!(
+            "{KEY} may have at most {NAME_SERVERS_MAX} addresses"
+        )));
+    }
+    let probe = RemotingCommand::request(request::GET_BROKER_CLUSTER_INFO);
+    let asked = Vec::from_iter(
+        addresses.iter().map(|at| core.client.invoke(at, probe.clone(), PROBE_TIMEOUT)),
+    );
+    if !join_all(asked).await.iter().flatten().any(|answer| answer.code == response::SUCCESS) {
+        return Err(Failure::invalid(format!(
+            "no name server of this {KEY} answers: check the addresses, or start one"
+        )));
+    }
+    let others = files_of_other_voters(core).await.into_iter().filter_map(|file| file?.remove(KEY));
+    let file_value = Vec::from_iter(others.chain([of_file(core)])).join(" ");
+    Ok(StoredSetting { value: addresses.join(";"), file_value })
+}
