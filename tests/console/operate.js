@@ -182,12 +182,13 @@ await run({
     await rows("Found", "order-7").waitFor();
   },
 
-  async "a topic shows its size, and a broker its settings"() {
+  async "a topic shows its size, and a broker its inventory and settings"() {
     await open("topic", { name: "Orders" });
     await figure("Size, about", "[23]\\d KiB");
     await open("overview");
     await page.locator(".member a").first().click();
     await loaded();
+    await rows("Inventory", "Unconsumed messages").waitFor();
     await card("Settings").getByLabel("Search").fill("brokerClusterName");
     await rows("Settings", "RaftCluster").waitFor();
   },

@@ -206,6 +206,7 @@ impl Draw<'_> {
                 "CLIENT_TABLE",
                 "GROUP_TIMELINE",
                 "POP_TABLE",
+                "INVENTORY_TABLE",
                 "STAGE_TABLE",
                 "STUCK_TABLE",
                 "GATEWAY_TABLE",

@@ -1,4 +1,4 @@
-//! Everything that a group holds for somebody. Retention, tiers, retiring and `doctor` go by this one list.
+//! Everything that a group holds for somebody. Retention, tiers, retiring, `doctor` and the console go by this list.
 //!
 //! Every question is a `match` without a wildcard, so a new kind does not compile until it answers all of them.
 
@@ -141,6 +141,13 @@ impl Holding {
             Self::MqttState => counts::mqtt_state(core, remains),
         }
         Ok(())
+    }
+
+    /// How many messages, transactions, queues or sessions it has.
+    pub fn size(self, core: &Core) -> Result<i64, Failure> {
+        let mut it = Remains::default();
+        self.count(core, &mut it)?;
+        Ok(it.unconsumed + it.unread + it.waiting + it.open_transactions + it.kept)
     }
 
     /// What it is, and how an operator ends it.

@@ -16,6 +16,7 @@ use crate::broker::answer::{Outcome, success_json};
 use crate::broker::clients::heartbeat::client_connection;
 use crate::broker::consume::stuck;
 use crate::broker::core::Core;
+use crate::broker::lead::inventory::Holding;
 
 /// The most stuck queues that are named.
 const STUCK_MAX: usize = 100;
@@ -26,6 +27,7 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
         "TOPIC_TABLE" => success_json(&topics(core)),
         "GROUP_TABLE" => success_json(&groups(core)),
         "CLIENT_TABLE" => success_json(&clients(core)),
+        "INVENTORY_TABLE" => inventory(core),
         "POP_TABLE" => success_json(&popped(core)),
         "STAGE_TABLE" => success_json(&stages(core)),
         report::TABLE => success_json(&core.gateways.reports()),
@@ -39,6 +41,16 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
         "GROUP_TIMELINE" => success_json(&core.stats.timeline.lock().of_group(key)),
         _ => return None,
     })
+}
+
+/// Kind, size, and whether retention waits for it. Popped messages count among the backlogs.
+fn inventory(core: &Core) -> Outcome {
+    let mut rows = Vec::new();
+    for holding in Holding::ALL {
+        let pins = core.disk.held_by() == Some(holding.remedy());
+        rows.push((format!("{holding:?}"), holding.size(core)?, pins));
+    }
+    success_json(&rows)
 }
 
 /// Bytes, carried bytes, keys and their live bytes, logical queues, and the number of pipelines that store its
