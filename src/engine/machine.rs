@@ -236,8 +236,8 @@ impl Machine for GroupMachine {
             payload_position: entry.payload_position,
             payload: entry.payload,
         };
-        debug_assert!(entry.index > self.applied(), "entries are applied once, in order");
-        debug_assert!(entry.position >= self.applied_end(), "positions rise");
+        assert!(entry.index > self.applied(), "entries are applied once, in order");
+        assert!(entry.position >= self.applied_end(), "positions rise");
         assert!(!is_encrypted(&entry.payload), "an entry is decrypted before it is applied");
         if let Some(seal) = self.decrypted_with.take() {
             self.shared.state.write().note_seal(seal);

@@ -110,7 +110,7 @@ impl Plan {
             let entering = self.sends.iter_mut().flat_map(PlannedSend::entering);
             renumber(&mut entering.collect::<Vec<_>>());
         }
-        debug_assert!(
+        assert!(
             self.sends.iter().zip(self.sends.iter().skip(1)).all(|(before, send)| {
                 let next = before.first_offset + before.records.messages.len() as i64;
                 before.ordinal != send.ordinal || next == send.first_offset

@@ -107,6 +107,26 @@ pub(crate) struct Table<D: Disk> {
 }
 
 impl<D: Disk> Table<D> {
+    /// Checks the module's invariants. It visits every segment, so it is called only when their list has changed.
+    pub(crate) fn assert_whole(&self) {
+        let (first, last) = (&self.segments[0], &self.segments[self.segments.len() - 1]);
+        assert_eq!(first.base_index, self.start.index.0 + 1, "the log begins behind its snapshot");
+        for (before, held) in self.segments.iter().zip(&self.segments[1..]) {
+            assert_eq!(before.segment.end(), held.segment.start, "segments are contiguous");
+            assert_eq!(
+                before.base_index + before.index.count(),
+                held.base_index,
+                "indexes are contiguous"
+            );
+        }
+        assert_eq!(
+            last.base_index + last.index.count(),
+            self.end.index.0 + 1,
+            "every entry is indexed"
+        );
+        assert!(self.end.position.0 <= last.segment.end(), "the log ends in its last segment");
+    }
+
     pub(crate) fn first_position(&self) -> u64 {
         self.start.position.0
     }

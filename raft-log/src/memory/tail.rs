@@ -143,6 +143,7 @@ impl Tail {
     pub(crate) fn push(&mut self, entry: TailEntry) {
         if let Some(last) = self.entries.back() {
             assert_eq!(entry.index, last.index + 1, "the tail has no gaps");
+            assert!(entry.position >= last.end(), "entries do not overlap");
         }
         self.memory_bytes += entry.memory_bytes();
         self.entries.push_back(entry);

@@ -38,6 +38,7 @@ impl<D: Disk> Run<D> {
         let fields = EntryHeader::of(entry, position, before.chain_crc);
         let (header, crc) = fields.encode();
         let offset = position - segment.start;
+        assert!(position + fields.stored_bytes() <= segment.end(), "an entry lies in one segment");
         self.pieces.push(Piece {
             segment: segment.clone(),
             offset,
@@ -149,6 +150,7 @@ impl<D: Disk> Log<D> {
 
     /// Publishes entries in memory and hands them to the next group that is written.
     fn add_entries(&mut self, entries: &[Entry]) -> Result<(), LogError> {
+        assert!(self.cut.is_none(), "truncated entries are erased before others take their place");
         let mut end = self.shared.table().end;
         let mut run = Run::new();
         for entry in entries {
@@ -183,7 +185,13 @@ impl<D: Disk> Log<D> {
             let written_to = self.shared.written_position.load(Ordering::Acquire);
             let mut table = self.shared.table_mut();
             let last = table.segments.last().expect("a log has a segment");
-            if last.segment.start != self.active.start {
+            let begins_segment = last.segment.start != self.active.start;
+            assert_eq!(
+                table.end.index.0 + run.entries.len() as u64,
+                end.index.0,
+                "entries are published in order"
+            );
+            if begins_segment {
                 let before = table.end;
                 table.segments.push(TableSegment {
                     segment: self.active.clone(),
@@ -202,6 +210,9 @@ impl<D: Disk> Log<D> {
             }
             table.tail.shrink(written_to);
             table.end = end;
+            if begins_segment {
+                table.assert_whole();
+            }
         }
         self.shared.unwritten().extend(run.pieces);
     }

@@ -86,7 +86,9 @@ impl<D: Disk> Log<D> {
         let keep = table.segments.partition_point(|held| held.segment.start < position.0);
         table.start = boundary;
         table.damaged.compact(position.0);
-        Ok(table.segments.drain(..keep).map(|held| held.segment).collect())
+        let removed = table.segments.drain(..keep).map(|held| held.segment).collect();
+        table.assert_whole();
+        Ok(removed)
     }
 
     /// Has the disk's helper remove files that are not part of the log any more. A busy disk takes seconds to free
@@ -128,6 +130,7 @@ fn remove_oldest_first<D: Disk>(
     room: Room,
 ) -> Result<bool, LogError> {
     let (disk, dir) = (&shared.disk, &shared.dir);
+    assert!(segments.is_sorted_by_key(|it| it.start), "what remains is contiguous");
     for segment in segments {
         let _background = shared.background();
         if shared.closed.load(Ordering::Acquire) {

@@ -155,6 +155,8 @@ impl<D: Disk> Shared<D> {
             persist.witnessed = persist.durable;
             persist.writer.covers(&last);
         }
+        assert!(pieces.is_sorted_by_key(Piece::position), "entries are written in order");
+        assert!(persist.witnessed <= persist.durable, "a trailer speaks only of what is durable");
         persist.writer.write(pieces, durable)?;
         if let Some(last) = pieces.last() {
             self.written_position.fetch_max(last.end(), Ordering::AcqRel);

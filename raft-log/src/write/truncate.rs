@@ -122,6 +122,7 @@ impl<D: Disk> Log<D> {
         table.tail.cut(keep.position.0);
         table.damaged.cut(keep.index.0 + 1);
         self.shared.checksums().cut(keep.position.0);
+        table.assert_whole();
         Ok(Removed { end, target, target_was_sealed, segments })
     }
 
