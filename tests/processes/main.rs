@@ -20,6 +20,7 @@ mod dedup;
 mod delayed;
 mod derived;
 mod doctor;
+mod every_feature;
 mod exactly_once;
 mod examples;
 mod failover;

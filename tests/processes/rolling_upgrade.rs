@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 use raftmq_protocol::code::{request, response};
 use serde_json::json;
 
+use crate::every_feature::{self, Leader};
 use crate::support::accounts;
-use crate::support::cluster::{BROKER_NAME, Cluster, built};
+use crate::support::cluster::{BROKER_NAME, Cluster, GATEWAYS, built};
 use crate::support::official::say;
 use crate::support::poll;
 use crate::support::restless::{Consumer, Place, Producers};
@@ -57,9 +58,9 @@ struct Upgrade {
 
 impl Upgrade {
     /// Starts a group of a release, which has this feature level, and its clients.
-    fn start(program: &Path, level: u64) -> Upgrade {
+    fn start(program: &Path, level: u64, settings: &str) -> Upgrade {
         let began = Instant::now();
-        let cluster = Cluster::start_of(program, SETTINGS);
+        let cluster = Cluster::start_of(program, &format!("{SETTINGS}{settings}"));
         let (leader, _) = cluster.await_leader(None);
         cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();
         let members = (0..MEMBERS).map(|member| cluster.address(member)).collect();
@@ -120,6 +121,12 @@ impl Upgrade {
         self.replace(2, program);
     }
 
+    fn leader(&self) -> Leader {
+        let (cluster, at) = (&self.cluster, self.cluster.await_leader(None).0);
+        let (mqtt, amqp) = (cluster.mqtt_addresses()[at], cluster.amqp_addresses()[at]);
+        Leader { broker_name: BROKER_NAME, remoting: cluster.address(at), mqtt, amqp }
+    }
+
     fn raise_level(&self) {
         self.cluster.admin(&["raiseFeatureLevel", "-c", "RaftCluster"]);
         let raised = || self.levels().filter(|levels| *levels == [LEVEL; MEMBERS]);
@@ -134,7 +141,7 @@ impl Upgrade {
     }
 
     /// Stops the clients, and compares what they were told with what each member has.
-    fn finish(self) {
+    fn finish(self) -> Cluster {
         let Upgrade { mut cluster, producers, consumer, began } = self;
         let (leader, _) = cluster.await_leader(None);
         let (all, longest) = producers.finish();
@@ -147,7 +154,6 @@ impl Upgrade {
             all.assert_stored(&mut cluster.connect(member), TOPIC, QUEUES);
         }
         cluster.kill_all();
-        assert_equal_snapshots(cluster.directory());
         say(&format!(
             "rolling upgrade: {} acknowledged, 0 lost, {} consumed again, longest gap of a producer {} ms, {} s in all",
             all.len(),
@@ -155,13 +161,14 @@ impl Upgrade {
             longest.as_millis(),
             began.elapsed().as_secs()
         ));
+        cluster
     }
 }
 
 #[test]
 fn members_of_the_last_release_and_of_this_version_work_in_one_group() {
     let last = released(LAST);
-    let mut upgrade = Upgrade::start(&last, LAST_LEVEL);
+    let mut upgrade = Upgrade::start(&last, LAST_LEVEL, "");
     // The name server comes last, so that each version's members register with the other's.
     for program in [built(), &last] {
         upgrade.replace_all(program);
@@ -171,13 +178,31 @@ fn members_of_the_last_release_and_of_this_version_work_in_one_group() {
     }
     upgrade.replace_all(built());
     upgrade.raise_level();
+    assert_equal_snapshots(upgrade.finish().directory());
+}
+
+#[test]
+fn a_group_of_the_last_release_is_upgraded_with_every_feature_on() {
+    let shared = tempfile::tempdir().unwrap();
+    let settings = format!("{STEADY}{GATEWAYS}{}", every_feature::settings(shared.path()));
+    let mut upgrade = Upgrade::start(&released(LAST), LAST_LEVEL, &settings);
+    upgrade.leader().write(1 << 20);
+    for member in 0..MEMBERS {
+        upgrade.replace(member, built());
+        for leader in [member, (member + 1) % MEMBERS] {
+            upgrade.lead(leader);
+            upgrade.leader().check();
+        }
+    }
+    upgrade.raise_level();
+    upgrade.leader().check();
     upgrade.finish();
 }
 
 #[test]
 fn a_group_is_upgraded_under_load_and_goes_back_until_its_level_is_raised() {
     let earlier = released(EARLIER);
-    let mut upgrade = Upgrade::start(&earlier, EARLIER_LEVEL);
+    let mut upgrade = Upgrade::start(&earlier, EARLIER_LEVEL, "");
 
     upgrade.cluster.replace_name_server(built());
     upgrade.replace(0, built());
@@ -212,7 +237,7 @@ fn a_group_is_upgraded_under_load_and_goes_back_until_its_level_is_raised() {
     upgrade.sends_go_on();
     upgrade.cluster.kill(late);
     upgrade.cluster.restart(late);
-    upgrade.finish();
+    assert_equal_snapshots(upgrade.finish().directory());
 }
 
 /// Compares the snapshots that members keep at the ends of segments.

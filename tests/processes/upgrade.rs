@@ -6,6 +6,7 @@
 //! members. A later format or level gets another archive beside them, written by
 //! `RAFTMQ_KEEP_STORE=tests/fixtures/store-level-N.tar.gz cargo test --test processes upgrade::`.
 //! `RAFTMQ_WRITER=PATH` has another program write it.
+//! `RAFTMQ_KEEP_FEATURES=tests/fixtures/features-level-N.tar.gz` keeps the store of [`every_feature`] in the same way.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::every_feature::{self, Leader};
 use crate::support::admin;
 use crate::support::cluster::{BOOT_LIMIT, built};
 use crate::support::disk::ROOMY_DISK;
@@ -130,12 +132,47 @@ fn the_program_that_makes_such_a_store_still_does() {
     let writer = std::env::var_os("RAFTMQ_WRITER");
     make(writer.as_ref().map_or(built(), Path::new), folder.path());
     check_files(folder.path());
-    if let Some(archive) = std::env::var_os("RAFTMQ_KEEP_STORE") {
-        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(archive);
-        let owner = ["--owner=0", "--group=0", "--numeric-owner"];
-        tar(&[&owner[..], &["-czf", archive.to_str().unwrap(), "store"]].concat(), folder.path());
-    }
+    keep("RAFTMQ_KEEP_STORE", folder.path(), &["store"]);
     check(folder.path(), LEVEL);
+}
+
+/// Packs directories into the file that a variable of the environment names, if it is set.
+fn keep(variable: &str, folder: &Path, directories: &[&str]) {
+    let Some(archive) = std::env::var_os(variable) else { return };
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(archive);
+    let flags = ["--owner=0", "--group=0", "--numeric-owner", "-czf", archive.to_str().unwrap()];
+    tar(&[&flags[..], directories].concat(), folder);
+}
+
+#[test]
+fn a_store_of_the_last_release_with_every_feature_is_taken_over() {
+    let folder = tempfile::tempdir().unwrap();
+    tar(&["-xzf", fixtures().join("features-level-12.tar.gz").to_str().unwrap()], folder.path());
+    with_every_feature(built(), folder.path(), Leader::check);
+}
+
+#[test]
+fn a_store_with_every_feature_can_still_be_made() {
+    let (folder, writer) = (tempfile::tempdir().unwrap(), std::env::var_os("RAFTMQ_WRITER"));
+    with_every_feature(writer.as_ref().map_or(built(), Path::new), folder.path(), |leader| {
+        leader.write(65_536)
+    });
+    keep("RAFTMQ_KEEP_FEATURES", folder.path(), &["store", "disk1", "disk2", "archive"]);
+    with_every_feature(built(), folder.path(), Leader::check);
+}
+
+fn with_every_feature(program: &Path, folder: &Path, act: impl FnOnce(&Leader)) {
+    let held = HeldPorts::new(2);
+    let [mqtt, amqp] = [0, 1].map(|at| SocketAddr::from((Ipv4Addr::LOCALHOST, held.numbers()[at])));
+    let settings = format!(
+        "{}storePathRootDir=store\nmqttPort={}\namqpPort={}",
+        every_feature::settings(folder),
+        mqtt.port(),
+        amqp.port()
+    );
+    let (mut member, _) = Member::start_as(program, folder, &settings);
+    act(&Leader { broker_name: "broker-a", remoting: member.address, mqtt, amqp });
+    member.process.kill();
 }
 
 #[test]

@@ -1,0 +1,171 @@
+//! Leaves data of each feature of levels 7 to 12 in a group, and finds it again after an upgrade.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use raftmq_model::{amqp, mqtt};
+use raftmq_protocol::code::request;
+use serde_json::json;
+
+use crate::support::gateways::{amqp_at, mqtt_at};
+use crate::support::wire::Wire;
+use crate::support::{admin, poll};
+
+const LIMIT: Duration = Duration::from_secs(60);
+const TOPICS: [(&str, &str); 5] = [
+    ("In", "+message.type=NORMAL"),
+    ("Out", "+message.type=NORMAL"),
+    ("Once", "+dedup=true"),
+    ("State", "+cleanup.policy=COMPACTION"),
+    ("Audit", "+reserve.time=36500d"),
+];
+const LIGHT_QUEUE: &str = "%LMQ%audit";
+
+/// Lines for a member that runs in the folder of its store. Full segments move to the archive at once.
+pub fn settings(shared: &Path) -> String {
+    let (key, archive) = (shared.join("key"), shared.join("archive"));
+    std::fs::create_dir_all(&archive).unwrap();
+    std::fs::write(&key, "5a".repeat(32)).unwrap();
+    format!(
+        "encryptionKeyFile={}\nstorePathCommitLog=disk1,disk2\ntieredStoreFilePath={}\narchiveIntervalMs=100\n\
+         tieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime=0\ntieredStoreLocalBytesMax=1\n\
+         cleanResourceInterval=100\nenableLmq=true\nenableMultiDispatch=true\nrouteAliasEnable=true\n",
+        key.display(),
+        archive.display()
+    )
+}
+
+/// The ports of a group's leader.
+pub struct Leader {
+    pub broker_name: &'static str,
+    pub remoting: SocketAddr,
+    pub mqtt: SocketAddr,
+    pub amqp: SocketAddr,
+}
+
+impl Leader {
+    /// Repeats a command until it succeeds: a new group first has to reach its feature level.
+    fn admin(&self, line: &str) -> String {
+        let line = format!("{line} -b {}", self.remoting);
+        let run = || Some(admin::run(&Vec::from_iter(line.split(' ')))).filter(|it| it.success());
+        poll::until(&line, LIMIT, run).printed
+    }
+
+    fn wire(&self) -> Wire {
+        Wire::connect(self.remoting).unwrap()
+    }
+
+    /// Returns the queue offset.
+    fn send(&self, topic: &str, property: (&str, &str), body: &str) -> i64 {
+        let mut wire = self.wire();
+        wire.request_send_with(topic, 0, &[property], body.as_bytes()).unwrap();
+        wire.receive().unwrap().succeeded().unwrap().number("queueOffset")
+    }
+
+    fn send_output(&self) -> i64 {
+        let position = self.wire().pull_all("In", 0, 0).unwrap()[0].position;
+        self.send(
+            "Out",
+            ("RAFTMQ_OUTPUT_OF", &format!("stage:{}:{position}:id", self.broker_name)),
+            "Out",
+        )
+    }
+
+    fn device() -> mqtt::Connect<'static> {
+        mqtt::Connect { client_id: "device", expiry_s: u32::MAX, ..Default::default() }
+    }
+
+    pub fn write(&self, segment_bytes: usize) {
+        for (topic, attribute) in TOPICS {
+            self.admin(&format!("updateTopic -t {topic} -r 1 -w 1 -a {attribute}"));
+        }
+        self.admin("updateSubGroup -g stage");
+        self.admin("createUser -u ann -p ann-secret");
+        let topic = json!({
+            "topic": "Static", "defaultTopic": "TBW102", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6",
+            "topicFilterType": "SINGLE_TAG",
+        });
+        let mapping = json!({
+            "bname": self.broker_name, "epoch": 1, "scope": "__global__", "topic": "Static", "totalQueues": 1,
+            "hostedQueues": {"0": [{"bname": self.broker_name}]},
+        });
+        let made = self.wire().call(
+            request::UPDATE_AND_CREATE_STATIC_TOPIC,
+            topic,
+            mapping.to_string().as_bytes(),
+        );
+        made.unwrap().succeeded().unwrap();
+        for (topic, property) in [
+            ("In", ("UNIQ_KEY", "id")),
+            ("State", ("KEYS", "key")),
+            ("Static", ("KEYS", "key")),
+            ("Audit", ("INNER_MULTI_DISPATCH", LIGHT_QUEUE)),
+        ] {
+            self.send(topic, property, topic);
+        }
+        assert_eq!(self.send_output(), 0);
+
+        let mut device = mqtt_at(self.mqtt, Self::device());
+        assert_eq!(device.ask(&mqtt::subscribe("lamp/#", 1)), Some(mqtt::Packet::Subscribed(1)));
+        assert_eq!(device.ask(&mqtt::DISCONNECT), None);
+        let retained = mqtt::Publish { is_retained: true, ..mqtt::Publish::new("lamp/1", "on", 1) };
+        let answer = mqtt_at(self.mqtt, mqtt::Connect::default()).ask(&retained.encode());
+        assert_eq!(answer, Some(mqtt::Packet::Ack(mqtt::PUBACK, 1, 0)));
+        let (mut worker, declare) =
+            (amqp_at(self.amqp, ("", "")), amqp::declare_queue("jobs", amqp::DURABLE, &[]));
+        worker.ask(&declare);
+        worker.send(&amqp::publish("", "jobs", "job"));
+        assert_eq!(worker.ask(&declare), Some(amqp::Event::Declared(1)));
+
+        for _ in 0..8 {
+            self.send("Filler", ("KEYS", "key"), &"-".repeat(segment_bytes / 8));
+        }
+        poll::until("only the archive has all that", LIMIT, || {
+            self.admin("brokerStatus").contains("tieredBytes").then_some(())
+        });
+    }
+
+    /// Acknowledges nothing, so it can be repeated.
+    pub fn check(&self) {
+        let status = self.admin("brokerStatus");
+        assert!(["tieredBytes", "AES-256-GCM"].iter().all(|it| status.contains(it)), "{status}");
+        assert!(self.admin("listUser").contains("ann"));
+        assert_eq!(self.send_output(), -1, "the input is done");
+        let key = ("RAFTMQ_DEDUP_KEY", &*self.wire().max_offset("Once", 0).unwrap().to_string());
+        assert_eq!(self.send("Once", key, "first"), self.send("Once", key, "again"));
+        let topics = ["In", "Out", "State", "Static", "Audit"].map(|topic| (topic, topic));
+        for (queue, body) in topics.into_iter().chain([(LIGHT_QUEUE, "Audit")]) {
+            let records = self.wire().pull_all(queue, 0, 0).unwrap();
+            assert_eq!(
+                Vec::from_iter(records.iter().map(|it| &it.body)),
+                [body.as_bytes()],
+                "{queue}"
+            );
+        }
+        for (topic, rule) in
+            [("State", "COMPACTION"), ("Audit", "36500d"), ("Static", "hostedQueues")]
+        {
+            let config = self
+                .wire()
+                .call(request::GET_TOPIC_CONFIG, json!({ "topic": topic, "lo": "true" }), b"")
+                .unwrap();
+            assert!(String::from_utf8_lossy(&config.body).contains(rule), "{topic}");
+        }
+
+        let mut newcomer = mqtt_at(self.mqtt, mqtt::Connect::default());
+        newcomer.ask(&mqtt::subscribe("lamp/#", 1));
+        for packet in [newcomer.next(), mqtt_at(self.mqtt, Self::device()).next()] {
+            assert!(
+                matches!(&packet, Some(mqtt::Packet::Publish(it)) if it.payload == b"on"),
+                "{packet:?}"
+            );
+        }
+        let mut worker = amqp_at(self.amqp, ("", ""));
+        let job = poll::until("the job is ready", LIMIT, || match worker.ask(&amqp::get("jobs")) {
+            Some(amqp::Event::Delivery(job)) => Some(job.body),
+            _ => None,
+        });
+        assert_eq!(job, b"job");
+    }
+}
