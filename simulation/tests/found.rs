@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// (seed, what it found)
-const FOUND: [(u64, &str); 61] = [
+const FOUND: [(u64, &str); 62] = [
+    (204, "a check of a transaction that was proposed twice counted twice"),
     (212, "the only voter of a group led before its term was durable"),
     (263, "a connection whose end the simulation hid did not end by its silence either"),
     (264, "a commit that came by a detour took a newer one back"),

@@ -25,6 +25,8 @@ pub(crate) enum Key {
     Mirror(u32, i32),
     /// An input is marked, by its pipeline's number and its offset.
     Input(usize, i64),
+    /// A transaction's producers are asked for its outcome.
+    Checked(i64),
     /// A transaction ends.
     Ended(i64),
     /// A given-up transaction is opened again, by the offset of its given-up message.

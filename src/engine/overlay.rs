@@ -251,6 +251,10 @@ impl Overlay {
             Some(Kind::EndTransaction(ended)) => {
                 self.in_flight.add(Key::Ended(ended.transaction), entry)
             }
+            Some(Kind::CheckTransactions(check)) => check
+                .transactions
+                .iter()
+                .for_each(|it| self.in_flight.add(Key::Checked(*it), entry)),
             Some(Kind::AckMessages(ack)) => {
                 ack.batches.iter().for_each(|it| self.in_flight.add(Key::of_batch(it), entry))
             }
@@ -276,7 +280,6 @@ impl Overlay {
                 | Kind::LockQueues(_)
                 | Kind::ReleaseLocks(_)
                 | Kind::ResetsTaken(_)
-                | Kind::CheckTransactions(_)
                 | Kind::KeepTransaction(_)
                 | Kind::PopMessages(_)
                 | Kind::SetRequestMode(_)

@@ -4,6 +4,7 @@
 //! only if the transaction is open, entries in flight included. So a second request to end it finds it ended.
 
 use super::former_lives::Life;
+use super::in_flight::Key;
 use super::postpone::postpone;
 use super::sequencer::GroupSequencer;
 use super::write::{Records, TransactionChange, WriteError};
@@ -59,8 +60,17 @@ impl GroupSequencer {
                 Command::keep_transaction(*transaction, ANY_OFFSET)
             }
             TransactionChange::Check { transactions, check_after_ms } => {
-                let open: Vec<i64> =
-                    transactions.iter().copied().filter(|asked| is_open(*asked)).collect();
+                // Each check brings a transaction closer to being given up, so one that is proposed twice counts once.
+                let is_repeated = |transaction| {
+                    let known = state.transactions().get(transaction);
+                    known.is_some_and(|it| it.checks > 0 && it.check_at_ms > now_ms)
+                        || self.overlay.in_flight.has(Key::Checked(transaction))
+                };
+                let open: Vec<i64> = transactions
+                    .iter()
+                    .copied()
+                    .filter(|asked| is_open(*asked) && !is_repeated(*asked))
+                    .collect();
                 if open.is_empty() {
                     return Err(WriteError::Stale);
                 }

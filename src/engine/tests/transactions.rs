@@ -94,6 +94,18 @@ fn what_a_lost_leader_had_in_flight_is_ended_by_the_next() {
 }
 
 #[test]
+fn a_check_that_is_proposed_again_before_its_time_counts_once() {
+    let (mut node, outcomes) = with_two_open();
+    let check = || TransactionChange::Check { transactions: vec![0], check_after_ms: 30 };
+    for (now_ms, checks) in [(1_000, 1), (1_029, 1), (1_030, 2)] {
+        node.now_ms = now_ms;
+        (0..2).for_each(|_| offer(&mut node, &outcomes, check(), None));
+        node.settle();
+        assert_eq!(open_now(&node), [(0, checks), (1, 0)]);
+    }
+}
+
+#[test]
 fn only_those_that_stay_open_are_checked() {
     let (mut node, outcomes) = with_two_open();
     let check = || TransactionChange::Check { transactions: vec![0, 1], check_after_ms: 30 };

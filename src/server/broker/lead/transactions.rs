@@ -89,7 +89,7 @@ async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     };
     match core.change(Write::new(Guard::Transaction(change), [])).await {
         Ok(_) => {}
-        // All of these transactions have ended meanwhile.
+        // All of these transactions have ended or were checked meanwhile.
         Err(WriteError::Stale) => return pause,
         outcome => {
             tracing::debug!(?outcome, "transactions are checked later");
