@@ -175,3 +175,15 @@ fn attributes_that_an_earlier_release_has_stored_have_no_effect() {
         assert_eq!(node.restart().group.view.rules("t"), None);
     }
 }
+
+#[test]
+fn only_tombstones_may_take_the_last_room_of_a_disk() {
+    use raftmq_replication::machine::Urgency;
+    let urgency = |bodies: &[&str]| {
+        let messages = bodies.iter().map(|body| message(body, "", "key")).collect();
+        Write::new(Guard::None, [Records { topic: "t".into(), queue_id: 0, messages }]).urgency()
+    };
+    assert_eq!(urgency(&[""]), Urgency::MakesRoom);
+    assert_eq!(urgency(&["", "value"]), Urgency::Ordinary);
+    assert_eq!(Write::from(Command::raise_level(1)).urgency(), Urgency::Small);
+}

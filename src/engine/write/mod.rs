@@ -118,8 +118,12 @@ impl Write {
             }
             Guard::Advance { advance: Advance::Timers(it), .. } if it.rolls() => Urgency::MakesRoom,
             Guard::None if self.commands.iter().any(removes) => Urgency::MakesRoom,
-            Guard::None if self.messages().all(|it| is_deletion(&it.body, &it.properties)) => {
-                Urgency::Small
+            // Tombstones are the only way out when a compacted topic has used up the disk's reserve.
+            Guard::None
+                if self.commands.is_empty()
+                    && self.messages().all(|it| is_deletion(&it.body, &it.properties)) =>
+            {
+                Urgency::MakesRoom
             }
             _ if self.has_records() => Urgency::Ordinary,
             _ => Urgency::Small,
