@@ -194,8 +194,11 @@ pub(crate) fn remove_if_exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, L
     if !exists(disk, path)? {
         return Ok(false);
     }
-    disk.remove(path).during("remove", path)?;
-    Ok(true)
+    match disk.remove(path) {
+        // Another thread was faster, as happens with the reserve when the disk fills.
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
+        removed => removed.during("remove", path).map(|()| true),
+    }
 }
 
 /// Removes a file, durably, when it exists.

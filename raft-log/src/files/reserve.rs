@@ -31,3 +31,26 @@ pub(crate) fn with_reserve<D: Disk, T>(
         written => written,
     }
 }
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::disk::fault::SimDisk;
+
+    #[test]
+    fn several_threads_may_give_the_reserve_up_at_once() {
+        let (disk, dir) = (SimDisk::new(), Path::new("/"));
+        let race = || {
+            for _ in 0..20_000 {
+                // The other thread may have made it.
+                drop(disk.create(&dir.join(files::RESERVE)));
+                give_up(&disk, dir).unwrap();
+            }
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(race);
+            race();
+        });
+    }
+}
