@@ -21,7 +21,7 @@ use raftmq_base::hooks::mistake::{self, Mistake};
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::record::records;
-use raftmq_server::config::{BrokerConfig, Configuration as _};
+use raftmq_server::config::BrokerConfig;
 use raftmq_server::store::restore::{Plan, Target, restore};
 use simulation::cluster::{Cluster, client_address};
 use simulation::dice::Dice;

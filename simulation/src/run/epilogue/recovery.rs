@@ -57,7 +57,7 @@ impl Epilogue<'_> {
         let mut opened = Vec::new();
         for number in left {
             let member = &self.cluster.members[*number];
-            match Survivor::open(&member.machine.boot(), &member.config(GROUP).into()) {
+            match Survivor::open(&member.machine.boot(), &member.config(GROUP)) {
                 Ok(survivor) => opened.push((*number, survivor)),
                 Err(error) => return self.fail(&format!("n{number}'s log does not open: {error}")),
             }
