@@ -142,7 +142,8 @@ impl Machine for AppMachine {
                 let _ = reply.send(Ok((entry.index, entry.payload_position)));
             }
         }
-        ApplyOutcome { compact_to: state.compact_to.take() }
+        // A follower that lags has no snapshot at that position yet.
+        ApplyOutcome { compact_to: state.compact_to.take_if(|to| *to <= entry.position) }
     }
 
     fn batch_applied(&mut self) {}
