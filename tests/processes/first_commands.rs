@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use crate::support::cluster::{BOOT_LIMIT, raftmq};
+use crate::support::disk::ROOMY_DISK;
 use crate::support::poll;
 use crate::support::ports::{HeldPorts, OWN_PORTS};
 use crate::support::wire::{SUCCESS, Wire};
@@ -44,7 +45,7 @@ fn rocketmqs_own_file_starts_a_group_of_one_that_its_tools_can_read() {
         "brokerClusterName = DefaultCluster\nbrokerName = broker-a\nbrokerId = 0\ndeleteWhen = 04\n\
          fileReservedTime = 48\nbrokerRole = ASYNC_MASTER\nflushDiskType = ASYNC_FLUSH\n\
          brokerIP1 = localhost\nlistenPort = {client}\nnamesrvAddr = 127.0.0.1:{names}\n\
-         storePathRootDir = {}/store\n{OWN_PORTS}",
+         storePathRootDir = {}/store\n{OWN_PORTS}{ROOMY_DISK}",
         directory.display()
     );
     std::fs::write(directory.join("broker.conf"), &file).unwrap();
