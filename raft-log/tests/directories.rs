@@ -140,6 +140,15 @@ fn a_missing_or_foreign_directory_is_refused_and_nothing_is_changed() {
 }
 
 #[test]
+fn another_members_log_takes_no_new_directory_into_use() {
+    let (disk, new) = (filled(), directories(&["/d"], &[]));
+    let before = disk.contents();
+    let refused = SpreadDisk::attach(disk.clone(), &new, &options("n1"), Box::new(|_| 0));
+    assert!(refused.err().unwrap().to_string().contains("its member is"));
+    assert_eq!(disk.contents(), before);
+}
+
+#[test]
 fn whichever_disk_is_replaced_a_peer_fills_it_and_the_member_counts_as_lost() {
     let mut peer = Log::open(SimDisk::new(), Path::new("/peer"), options("n1")).unwrap();
     fill(&mut peer);

@@ -12,6 +12,7 @@ use super::{Directories, DiskGauge};
 use crate::disk::Disk;
 use crate::error::{IoContext as _, LogError};
 use crate::files;
+use crate::files::identity::Identity;
 use crate::open;
 use crate::options::LogOptions;
 
@@ -34,6 +35,10 @@ impl<D: Disk> SpreadDisk<D> {
             return Ok(Self::new(disk, None));
         }
         let _lock = open::lock(&disk, first)?;
+        // Opening the log reports an identity that cannot be read.
+        if let Ok(Some(identity)) = Identity::load(&disk, first) {
+            identity.check(options, first)?;
+        }
         let mut further = Vec::new();
         for dir in configured {
             if is_usable(&disk, first, &dir, listed.contains(&dir), options)? {
