@@ -17,6 +17,7 @@ use raftmq_net::remoting::limits::ANSWER_BYTES_MAX;
 use raftmq_net::remoting::{ClientOptions as RemotingOptions, Connection, RemotingClient};
 use raftmq_net::remoting::{Request, RequestHandler, Responder, Security};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::heartbeat::{ConsumerData, HeartbeatData, ProducerData};
 use raftmq_protocol::message_id::UniqueIdGenerator;
@@ -50,6 +51,7 @@ pub struct Client {
 pub(super) struct Shared {
     pub options: ClientOptions,
     pub client_id: String,
+    pub credentials: Option<Arc<Credentials>>,
     pub remote: Arc<Remote>,
     pub routes: Routes,
     unique_ids: UniqueIdGenerator,
@@ -202,11 +204,13 @@ impl Client {
             RemotingOptions { frame_bytes_max: ANSWER_BYTES_MAX, ..RemotingOptions::default() };
         let security =
             Security { credentials: security.credentials.map(Arc::new), tls: security.tls };
+        let credentials = security.credentials.clone();
         let remoting = RemotingClient::secured(remoting_options, security, Some(handler));
         let remote = Arc::new(Remote::new(remoting, options.request_timeout));
         let ip = local_ip(&options.name_servers[0]).await;
         let (process, salt) = (raftmq_base::process::number(), salt());
         let shared = Arc::new(Shared {
+            credentials,
             client_id: client_id(&format!("{ip}@{process}#{salt:08x}"), &options),
             routes: Routes::new(remote.clone(), options.name_servers.clone()),
             remote,

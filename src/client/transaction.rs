@@ -16,8 +16,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use raftmq_net::remoting::header::{CheckTransactionHeader, EndTransactionHeader};
+use raftmq_net::remoting::signature;
 use raftmq_net::remoting::{Connection, RemotingCommand};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::message_id::OffsetMessageId;
 use raftmq_protocol::record::RecordView;
 use raftmq_protocol::sysflag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
@@ -172,7 +174,8 @@ impl TransactionProducer {
         };
         let check: Arc<Check> = Arc::new(move |message| Box::pin(check(message)));
         let (running, client) = (Arc::new(Ids::default()), client.clone());
-        tokio::spawn(answer(questions, Arc::clone(&group), Arc::clone(&running), check));
+        let user = client.shared.credentials.clone();
+        tokio::spawn(answer(questions, Arc::clone(&group), Arc::clone(&running), check, user));
         Ok(TransactionProducer { producer, client, group, running })
     }
 
@@ -263,15 +266,16 @@ async fn answer(
     group: Arc<str>,
     running: Arc<Ids>,
     check: Arc<Check>,
+    user: Option<Arc<Credentials>>,
 ) {
     let permits = Arc::new(Semaphore::new(CHECKS_AT_ONCE));
     while let Some(question) = questions.recv().await {
         let permit = Arc::clone(&permits).acquire_owned().await;
         let permit = permit.expect("the semaphore is never closed");
         let (group, running) = (Arc::clone(&group), Arc::clone(&running));
-        let check = Arc::clone(&check);
+        let (check, user) = (Arc::clone(&check), user.clone());
         tokio::spawn(async move {
-            if let Err(reason) = answer_one(&question, &group, &running, &*check).await {
+            if let Err(reason) = answer_one(&question, &group, &running, &*check, user).await {
                 tracing::warn!(
                     %group, reason,
                     "a broker's question about a transaction is malformed"
@@ -287,6 +291,7 @@ async fn answer_one(
     group: &str,
     running: &Ids,
     check: &Check,
+    user: Option<Arc<Credentials>>,
 ) -> Result<(), String> {
     let command = &question.command;
     let asked =
@@ -309,7 +314,12 @@ async fn answer_one(
         transaction_id: asked.transaction_id,
     };
     // The answer uses the connection of the question. If that is closed, the broker asks again.
-    question.connection.send_oneway(header.to_request());
+    let mut outcome = header.to_request();
+    // It is a request of its own, and goes past the remoting client, which signs all others.
+    if let Some(user) = user {
+        signature::sign(&mut outcome, &user);
+    }
+    question.connection.send_oneway(outcome);
     Ok(())
 }
 
