@@ -177,8 +177,17 @@ impl<D: Disk> DamagedLog<D> {
         segment.sync()
     }
 
+    /// Whether the member counts as one that has lost its log, so that no promise rests on what is left of it.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub fn is_lost(&self) -> Result<bool, LogError> {
+        Ok(Standing::load(&self.disk, &self.dir)? == Standing::Lost)
+    }
+
     /// Gives up this log, and opens an empty one of a member that is lost. To be called only when every other
-    /// member holds everything that may go: all entries up to [`DamagedLog::reach`], committed.
+    /// member holds everything that may go: all entries up to [`DamagedLog::reach`], committed. Or when this member
+    /// [is lost](DamagedLog::is_lost) already.
     ///
     /// # Errors
     /// All are fatal.

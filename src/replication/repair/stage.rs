@@ -303,8 +303,8 @@ impl<D: Disk> Stage<D> {
                 if others_begin.values().min().is_some_and(|&first| log.reach() < first) {
                     return Ok(Help::Anew);
                 }
-                if let Some(snapshot) = self.ask_for_start(log, damage, &others_begin).await? {
-                    return Ok(Help::Start(snapshot));
+                if let Some(help) = self.ask_for_start(log, damage, &others_begin).await? {
+                    return Ok(help);
                 }
             }
             let tell = |reason: &str| {
@@ -325,14 +325,14 @@ impl<D: Disk> Stage<D> {
         log: &DamagedLog<D>,
         damage: &Damage,
         others_begin: &BTreeMap<u64, LogIndex>,
-    ) -> Result<Option<BoundarySnapshot>, StartError> {
+    ) -> Result<Option<Help>, StartError> {
         let mut may_come = false;
         for (id, &first) in others_begin {
             let Some(position) = log.start_at(first)? else { continue };
             let Some(peer) = self.identity.roster.table().get(id).cloned() else { return Ok(None) };
             let given = fetch_snapshot(&self.identity, &peer, position).await;
             match given.map(|encoded| log.check_start(encoded)) {
-                Ok(Ok(snapshot)) => return Ok(Some(snapshot)),
+                Ok(Ok(snapshot)) => return Ok(Some(Help::Start(snapshot))),
                 // The peer's log differs from this one before that position, so nothing in this log
                 // follows its snapshot.
                 Ok(Err(LogError::BadSnapshot(_))) => {}
@@ -341,7 +341,12 @@ impl<D: Disk> Stage<D> {
                 Err(_) => may_come = true,
             }
         }
-        if may_come { Ok(None) } else { Err(damage.error().into()) }
+        match may_come {
+            true => Ok(None),
+            // After one of several disks was replaced, the others may begin at a segment that it held.
+            false if log.is_lost()? => Ok(Some(Help::Anew)),
+            false => Err(damage.error().into()),
+        }
     }
 }
 

@@ -208,6 +208,20 @@ async fn entries_that_another_member_has_not_applied_for_good_are_not_given_up()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_member_begins_anew_when_the_others_begin_at_a_segment_that_it_lacks() {
+    let (mut cluster, leader, _, lost) = without_a_segment().await;
+    cluster.lose_segment(lost, 5);
+    #[allow(clippy::disallowed_methods)] // a standing that cannot be read counts as lost
+    std::fs::write(cluster.log_dir(lost).join("standing"), b"damaged").unwrap();
+    let others: Vec<u64> = (1..=3).filter(|&id| id != lost).collect();
+    cluster.compact(leader, &others, 5, 2000).await;
+    cluster.start_member(lost).await;
+    cluster.converge(leader).await;
+    cluster.wait_whole(lost).await;
+    assert_eq!(values(&cluster, lost), (0..2010).collect::<Vec<_>>());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_cannot_read_its_first_snapshot_gets_it_and_sends_it() {
     let (mut cluster, leader) = Cluster::with_segments().await;
     let [behind, other] = cluster.others(leader)[..] else { unreachable!("three members") };
