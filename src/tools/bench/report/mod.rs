@@ -11,11 +11,10 @@ mod histogram;
 mod machine;
 mod page;
 mod side;
-mod style;
-mod svg;
 #[cfg(test)]
 mod tests;
 
+use raftmq_scenario::page::{style, svg};
 use std::path::Path;
 
 use super::directory::Broker;

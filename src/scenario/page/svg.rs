@@ -6,29 +6,29 @@ use std::fmt::{Display, Write as _};
 
 /// The elements, in the order in which they are painted.
 #[derive(Debug, Default)]
-pub(super) struct Svg(String);
+pub struct Svg(String);
 
 /// The part of a text that lies at its coordinates.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Anchor {
+pub enum Anchor {
     Start,
     Middle,
     End,
 }
 
 impl Svg {
-    pub(super) fn into_text(self) -> String {
+    pub fn into_text(self) -> String {
         self.0
     }
 
-    pub(super) fn line(&mut self, class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) {
+    pub fn line(&mut self, class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) {
         self.put(format_args!(
             r#"<line class="{class}" x1="{x1:.1}" y1="{y1:.1}" x2="{x2:.1}" y2="{y2:.1}"/>"#
         ));
     }
 
     /// Adds a rectangle between two opposite corners. A viewer shows `title` under the pointer.
-    pub(super) fn rect(&mut self, class: &str, a: (f64, f64), b: (f64, f64), title: Option<&str>) {
+    pub fn rect(&mut self, class: &str, a: (f64, f64), b: (f64, f64), title: Option<&str>) {
         let (x, y) = (a.0.min(b.0), a.1.min(b.1));
         let (width, height) = ((a.0 - b.0).abs(), (a.1 - b.1).abs());
         let end = match title {
@@ -40,7 +40,7 @@ impl Svg {
         ));
     }
 
-    pub(super) fn text(&mut self, class: &str, anchor: Anchor, at: (f64, f64), text: &str) {
+    pub fn text(&mut self, class: &str, anchor: Anchor, at: (f64, f64), text: &str) {
         let anchor = match anchor {
             Anchor::Start => "start",
             Anchor::Middle => "middle",
@@ -53,7 +53,7 @@ impl Svg {
     }
 
     /// Adds a line through points. The line is interrupted where a point is missing.
-    pub(super) fn path(&mut self, class: &str, points: impl Iterator<Item = Option<(f64, f64)>>) {
+    pub fn path(&mut self, class: &str, points: impl Iterator<Item = Option<(f64, f64)>>) {
         let mut moves = String::new();
         let mut drawing = false;
         for point in points {
@@ -72,7 +72,7 @@ impl Svg {
         }
     }
 
-    pub(super) fn dot(&mut self, class: &str, (x, y): (f64, f64), radius: f64) {
+    pub fn dot(&mut self, class: &str, (x, y): (f64, f64), radius: f64) {
         self.put(format_args!(
             r#"<circle class="{class}" cx="{x:.1}" cy="{y:.1}" r="{radius:.1}"/>"#
         ));
@@ -85,7 +85,7 @@ impl Svg {
 }
 
 /// Escapes a text for use between tags and in attributes.
-pub(super) fn escape(text: &str) -> String {
+pub fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         match character {

@@ -3,7 +3,7 @@
 //! Invariant: things with different colours also differ in line, shape or text.
 
 /// The style of pages and of pictures in their own file. Both follow the reader's choice of light or dark.
-pub(super) const STYLE: &str = "\
+pub const STYLE: &str = "\
 :root{--paper:#ffffff;--ink:#1c2128;--soft:#57606a;--rule:#d8dee4;--panel:#f6f8fa;\
 --main:#0a5cbf;--second:#a8480a;--third:#57606a;--bad:#c01f2e;--band:#f3c1c5}
 @media (prefers-color-scheme:dark){:root{--paper:#0f1419;--ink:#e6edf3;--soft:#9aa5b1;--rule:#2d353e;\
@@ -36,7 +36,7 @@ path{fill:none;stroke-width:1.8;stroke-linejoin:round;stroke-linecap:round}
 ";
 
 /// The style of the rest of a page.
-pub(super) const PAGE_STYLE: &str = "\
+pub const PAGE_STYLE: &str = "\
 body{margin:0;background:var(--paper);color:var(--ink);font:15px/1.45 system-ui,-apple-system,'Segoe UI',sans-serif}
 main{max-width:920px;margin:0 auto;padding:24px 20px 60px}
 h1{font-size:24px;margin:0 0 4px}h2{font-size:17px;margin:32px 0 8px}

@@ -1,0 +1,225 @@
+//! Reads a scenario from TOML.
+//!
+//! Invariant: every refusal of a file's content names its line.
+
+use std::ops::{Range, RangeInclusive};
+use std::path::Path;
+use std::time::Duration;
+
+use raftmq_base::text_file;
+use serde::Deserialize;
+use toml::Spanned;
+
+use crate::{Action, Fault, Scenario, Settings, Target};
+
+const DURATION_MAX: Duration = Duration::from_secs(24 * 3_600);
+const DELAY_MAX: Duration = Duration::from_secs(10);
+const MACHINES: RangeInclusive<u64> = 3..=7;
+const SENDS_PER_SECOND: RangeInclusive<u64> = 1..=2_000;
+const BODY_BYTES: RangeInclusive<u64> = 16..=16_384;
+const FAULTS_MAX: usize = 10_000;
+
+type Text = Spanned<String>;
+type Number = Option<Spanned<u64>>;
+/// The bytes of the file that are wrong, and what to do.
+type Slip = (Range<usize>, String);
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    title: Option<String>,
+    machines: Number,
+    brokers: Option<Spanned<Vec<String>>>,
+    duration: Text,
+    #[serde(default)]
+    load: Load,
+    #[serde(default)]
+    faults: Vec<Row>,
+    #[serde(default)]
+    expect: Expect,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Load {
+    sends_per_second: Number,
+    body_bytes: Number,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Row {
+    at: Text,
+    #[serde(rename = "do")]
+    action: Spanned<Action>,
+    on: Text,
+    #[serde(rename = "for")]
+    lasts: Option<Text>,
+    by: Option<Text>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Expect {
+    lost: Number,
+    longest_pause: Option<Text>,
+}
+
+/// Reads a duration such as `1m 30s`.
+///
+/// # Errors
+/// Says how to write one.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    let parsed = humantime::parse_duration(text).ok().filter(|it| *it <= DURATION_MAX);
+    parsed.ok_or_else(|| {
+        format!("{text:?} is no time of up to 24h; write it like 500ms, 10s or 1m 30s")
+    })
+}
+
+fn duration(text: &Text) -> Result<Duration, Slip> {
+    parse_duration(text.get_ref()).map_err(|advice| (text.span(), advice))
+}
+
+fn refuse<T, U>(value: &Spanned<U>, advice: impl Into<String>) -> Result<T, Slip> {
+    Err((value.span(), advice.into()))
+}
+
+fn number(given: Number, allowed: RangeInclusive<u64>) -> Result<Option<u64>, Slip> {
+    match given {
+        Some(given) if !allowed.contains(given.get_ref()) => {
+            refuse(&given, format!("write a number from {} to {}", allowed.start(), allowed.end()))
+        }
+        _ => Ok(given.map(Spanned::into_inner)),
+    }
+}
+
+fn line_of(text: &str, span: &Range<usize>) -> usize {
+    1 + text.bytes().take(span.start).filter(|byte| *byte == b'\n').count()
+}
+
+/// The text without the characters that a terminal would act on.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+impl Scenario {
+    /// Reads a file. The broker files that it names are found from its directory.
+    ///
+    /// # Errors
+    /// Names the file, the line, and what to do.
+    pub fn read(path: &Path) -> Result<Scenario, String> {
+        let text = text_file::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+        Scenario::parse(&text, path)
+    }
+
+    /// As [`Scenario::read`], with the file's text.
+    ///
+    /// # Errors
+    /// As [`Scenario::read`].
+    pub fn parse(text: &str, path: &Path) -> Result<Scenario, String> {
+        let file = toml::from_str::<File>(text);
+        let file =
+            file.map_err(|error| (error.span().unwrap_or_default(), error.message().to_owned()));
+        file.and_then(|file| file.checked(text, path)).map_err(|(span, advice)| {
+            printable(&format!("{}, line {}: {advice}", path.display(), line_of(text, &span)))
+        })
+    }
+
+    /// Gives the machines the settings of broker files: one for all machines, or one for each.
+    ///
+    /// # Errors
+    /// When a file is wrong, or their number is.
+    pub fn use_brokers(&mut self, paths: &[impl AsRef<Path>]) -> Result<(), String> {
+        let count = self.machines.len();
+        if paths.len() != 1 && paths.len() != count {
+            return Err(format!(
+                "name one broker file for all machines, or one for each of the {count}"
+            ));
+        }
+        let each = paths.iter().cycle().take(count).map(|path| Settings::read(path.as_ref()));
+        self.machines = each.collect::<Result<_, _>>().map_err(|error| printable(&error))?;
+        Ok(())
+    }
+}
+
+impl File {
+    fn checked(self, text: &str, path: &Path) -> Result<Scenario, Slip> {
+        let usual = Scenario::default();
+        let machines =
+            number(self.machines, MACHINES)?.map_or(usual.machines.len(), |it| it as usize);
+        let mut scenario = Scenario {
+            title: printable(&self.title.unwrap_or_else(|| path.display().to_string())),
+            machines: vec![Settings::default(); machines],
+            duration: duration(&self.duration)?,
+            sends_per_second: number(self.load.sends_per_second, SENDS_PER_SECOND)?
+                .unwrap_or(usual.sends_per_second),
+            body_bytes: number(self.load.body_bytes, BODY_BYTES)?.unwrap_or(usual.body_bytes),
+            faults: Vec::new(),
+            longest_pause: self.expect.longest_pause.as_ref().map(duration).transpose()?,
+        };
+        if let Some(lost) = self.expect.lost.filter(|lost| *lost.get_ref() > 0) {
+            return refuse(&lost, "write 0: a run that loses an acknowledged message always fails");
+        }
+        if let Some(row) = self.faults.get(FAULTS_MAX) {
+            return refuse(&row.at, format!("a file has at most {FAULTS_MAX} faults"));
+        }
+        if let Some(brokers) = self.brokers {
+            let paths =
+                Vec::from_iter(brokers.get_ref().iter().map(|name| path.with_file_name(name)));
+            scenario.use_brokers(&paths).or_else(|advice| refuse(&brokers, advice))?;
+        }
+        for row in &self.faults {
+            scenario.faults.push(row.checked(&scenario, line_of(text, &row.action.span()))?);
+        }
+        Ok(scenario)
+    }
+}
+
+impl Row {
+    fn checked(&self, scenario: &Scenario, line: usize) -> Result<Fault, Slip> {
+        let (at, action) = (duration(&self.at)?, *self.action.get_ref());
+        if at >= scenario.duration {
+            return refuse(&self.at, "the run is over by then; raise its duration");
+        }
+        let until = match (&self.lasts, action) {
+            (Some(lasts), Action::FlipBit) => {
+                return refuse(lasts, "a bit flips at once; remove `for`");
+            }
+            (Some(lasts), _) => (at + duration(lasts)?).min(scenario.duration),
+            (None, Action::Restart | Action::LoseDisk | Action::FlipBit) => at,
+            (None, _) => scenario.duration,
+        };
+        let by = match (&self.by, matches!(action, Action::Delay | Action::SlowDisk)) {
+            (Some(by), true) if duration(by)? > DELAY_MAX => {
+                return refuse(by, format!("write at most {DELAY_MAX:?}"));
+            }
+            (Some(by), true) => duration(by)?,
+            (Some(by), false) => {
+                return refuse(by, "only delay and slow-disk take `by`; remove it");
+            }
+            (None, true) => return refuse(&self.action, "say how much, such as by = \"200ms\""),
+            (None, false) => Duration::ZERO,
+        };
+        Ok(Fault { at, until, action, target: self.target(scenario.machines.len())?, by, line })
+    }
+
+    fn target(&self, machines: usize) -> Result<Target, Slip> {
+        match (self.on.get_ref().as_str(), self.action.get_ref()) {
+            ("leader", _) => Ok(Target::Leader),
+            ("follower", _) => Ok(Target::Follower),
+            ("all", Action::LoseDisk | Action::FlipBit) => {
+                refuse(&self.on, "that leaves no copy; name one machine")
+            }
+            ("all", _) => Ok(Target::All),
+            ("name-server", Action::Kill | Action::Silence) => Ok(Target::NameServer),
+            ("name-server", _) => refuse(&self.on, "the name server takes only kill and silence"),
+            (name, _) => match (0..machines).find(|number| name == format!("n{number}")) {
+                Some(number) => Ok(Target::Machine(number)),
+                None => refuse(
+                    &self.on,
+                    format!("write leader, follower, all, name-server, or n0 to n{}", machines - 1),
+                ),
+            },
+        }
+    }
+}

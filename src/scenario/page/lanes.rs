@@ -1,0 +1,108 @@
+//! Draws a lane for each machine, with its times as leader and its faults, and below them the sends.
+
+use super::svg::{Anchor, Svg};
+use crate::Chronicle;
+use crate::chronicle::{LEADS, STEP, Span};
+
+const WIDTH: f64 = 920.0;
+const LEFT: f64 = 92.0;
+const RIGHT: f64 = WIDTH - 20.0;
+const LANE: f64 = 46.0;
+const BAR: f64 = 18.0;
+const SENDS_HEIGHT: f64 = 90.0;
+const COLUMNS_MAX: usize = 400;
+const LETTER_WIDTH: f64 = 7.0;
+const TICKS_S: [u64; 11] = [1, 2, 5, 10, 30, 60, 120, 300, 600, 3_600, 10_800];
+const TICKS_MAX: u64 = 12;
+
+struct Picture<'a> {
+    chronicle: &'a Chronicle,
+    svg: Svg,
+    length_s: f64,
+}
+
+pub(super) fn draw(chronicle: &Chronicle) -> String {
+    let told = chronicle.story.last().map(|(at, _)| *at).unwrap_or_default();
+    let length_s = told.max(STEP * chronicle.sends.len().max(1) as u32).as_secs_f64();
+    let mut picture = Picture { chronicle, svg: Svg::default(), length_s };
+    let bottom = LANE * (chronicle.members + 1) as f64 + SENDS_HEIGHT + BAR;
+    picture.axis(bottom);
+    (0..=chronicle.members).for_each(|machine| picture.lane(machine));
+    picture.sends(bottom);
+    let (height, content) = (bottom + 2.0 * BAR + 6.0, picture.svg.into_text());
+    let label = "Leaders, faults and sends over time";
+    format!(
+        r#"<svg viewBox="0 0 {WIDTH} {height}" role="img" aria-label="{label}">{content}</svg>"#
+    )
+}
+
+impl Picture<'_> {
+    fn x(&self, at_s: f64) -> f64 {
+        LEFT + (RIGHT - LEFT) * (at_s / self.length_s).min(1.0)
+    }
+
+    fn axis(&mut self, bottom: f64) {
+        let length_s = self.length_s as u64;
+        let step_s = TICKS_S.into_iter().find(|it| length_s / it <= TICKS_MAX).unwrap_or(length_s);
+        for at_s in (0..=length_s).step_by(step_s as usize) {
+            let x = self.x(at_s as f64);
+            self.svg.line("grid", (x, 0.0), (x, bottom));
+            self.svg.text("tick", Anchor::Middle, (x, bottom + 2.0 * BAR), &format!("{at_s} s"));
+        }
+    }
+
+    fn lane(&mut self, machine: usize) {
+        let (chronicle, top) = (self.chronicle, LANE * machine as f64);
+        let name = chronicle.name_of(machine);
+        self.svg.text("", Anchor::End, (LEFT - 8.0, top + LANE / 2.0 + 4.0), &name);
+        self.svg.line("base", (LEFT, top + LANE), (RIGHT, top + LANE));
+        // A fault's name may reach beyond it, up to the next one.
+        let mut free_to = WIDTH;
+        for Span { label, from, until, .. } in
+            chronicle.spans.iter().rev().filter(|it| it.machine == machine)
+        {
+            let (from_s, until_s) =
+                (from.as_secs_f64(), until.map_or(self.length_s, |it| it.as_secs_f64()));
+            let (left, right) = (self.x(from_s), self.x(until_s).max(self.x(from_s) + 2.0));
+            let (class, ink, y) = if *label == LEADS {
+                ("bar", "inside", top + 4.0)
+            } else {
+                ("band", "", top + 6.0 + BAR)
+            };
+            let title = format!("{name}: {label}, from {from_s:.3} s to {until_s:.3} s");
+            self.svg.rect(class, (left, y), (right, y + BAR), Some(&title));
+            let end = if *label == LEADS { right } else { std::mem::replace(&mut free_to, left) };
+            if end - left > LETTER_WIDTH * label.len() as f64 + 4.0 {
+                self.svg.text(ink, Anchor::Start, (left + 4.0, y + BAR - 5.0), label);
+            }
+        }
+    }
+
+    /// Acknowledged sends stand on the line, and a mark below it shows failed ones.
+    fn sends(&mut self, bottom: f64) {
+        let steps = self.chronicle.sends.len().div_ceil(COLUMNS_MAX).max(1);
+        let sums =
+            |column: &[[u32; 2]]| [0, 1].map(|kind| column.iter().map(|it| it[kind]).sum::<u32>());
+        let columns = Vec::from_iter(self.chronicle.sends.chunks(steps).map(sums));
+        let most = f64::from(columns.iter().map(|column| column[0]).max().unwrap_or(0).max(1));
+        let column_s = STEP.as_secs_f64() * steps as f64;
+        for (at, [acknowledged, failed]) in columns.into_iter().enumerate() {
+            let (left, right) = (self.x(column_s * at as f64), self.x(column_s * (at + 1) as f64));
+            let top = bottom - SENDS_HEIGHT * f64::from(acknowledged) / most;
+            self.svg.rect("other", (left, top), (right, bottom), None);
+            if failed > 0 {
+                let title = format!("{failed} failed");
+                self.svg.rect("failed", (left, bottom + 4.0), (right, bottom + BAR), Some(&title));
+            }
+        }
+        self.svg.line("base", (LEFT, bottom), (RIGHT, bottom));
+        let rate = format!("{:.0} a second", most / column_s);
+        for (class, above, text) in [
+            ("tick", SENDS_HEIGHT - 8.0, &*rate),
+            ("", SENDS_HEIGHT / 2.0, "sends"),
+            ("", 3.0 - BAR, "failed"),
+        ] {
+            self.svg.text(class, Anchor::End, (LEFT - 8.0, bottom - above), text);
+        }
+    }
+}

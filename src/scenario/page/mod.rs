@@ -1,0 +1,62 @@
+//! The page of a run: its verdict, a lane for each machine, and its story. It is one file, without scripts. The pages
+//! of `raftmq bench` share its style.
+//!
+//! Invariant: every text is escaped.
+
+mod lanes;
+pub mod style;
+pub mod svg;
+
+use self::style::{PAGE_STYLE, STYLE};
+use self::svg::escape;
+use crate::Chronicle;
+
+/// What a page shows.
+pub struct Page<'a> {
+    /// The scenario's title.
+    pub title: &'a str,
+    /// What happened.
+    pub chronicle: &'a Chronicle,
+    /// The main figures, each with its name.
+    pub figures: &'a [(&'static str, String)],
+    /// Why the run has failed; empty if it has passed.
+    pub findings: &'a [String],
+    /// A table of the application's consumer groups, as text; empty without any.
+    pub groups: &'a str,
+    /// The command that repeats the run.
+    pub again: &'a str,
+}
+
+impl Page<'_> {
+    /// The page as HTML.
+    pub fn html(&self) -> String {
+        let verdict =
+            ("verdict", if self.findings.is_empty() { "passed" } else { "failed" }.to_owned());
+        let figure = |(name, value): &(&str, String)| {
+            format!("<div><dt>{name}</dt><dd>{}</dd></div>", escape(value))
+        };
+        let figures: String = [verdict].iter().chain(self.figures).map(figure).collect();
+        let block = |heading: &str, text: &str| match text {
+            "" => String::new(),
+            _ => format!(
+                "<h2>{heading}</h2><pre>{}</pre>",
+                Vec::from_iter(text.lines().map(escape)).join("\n")
+            ),
+        };
+        let story = self.chronicle.story.iter();
+        let story: String =
+            story.map(|(at, line)| format!("{:>9.3} s  {line}\n", at.as_secs_f64())).collect();
+        let title = escape(self.title);
+        format!(
+            "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\">\
+             <meta name=\"viewport\" content=\"width=device-width,initial-scale=1\"><title>{title}</title>\
+             <style>{STYLE}{PAGE_STYLE}</style><main><h1>{title}</h1><dl class=\"head\">{figures}</dl>\
+             {}<div class=\"wide\">{}</div>{}{}{}</main></html>\n",
+            block("What failed", &self.findings.join("\n")),
+            lanes::draw(self.chronicle),
+            block("The application's groups", self.groups),
+            block("To repeat it", self.again),
+            block("The story", &story),
+        )
+    }
+}

@@ -1,0 +1,128 @@
+//! Plays a timeline: it says when faults begin and end, and what holds for each machine meanwhile.
+//!
+//! Machines are numbered from zero, and the name server comes after the members.
+//!
+//! Invariant: faults may overlap. A machine is well again only when its last fault has ended.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::{Action, Chronicle, Fault, Scenario, Target};
+
+/// A fault begins or ends on one machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Change {
+    /// What the fault does.
+    pub action: Action,
+    /// The machine's number.
+    pub machine: usize,
+    /// False at the fault's end.
+    pub begins: bool,
+}
+
+impl Change {
+    /// The line for the story, if the fault would have hit what may be the last copy of a message.
+    pub fn left_out(self) -> String {
+        format!(
+            "n{}: {} is left out, because the log is too short or a member lacks a part",
+            self.machine,
+            self.action.name()
+        )
+    }
+}
+
+/// See the module.
+pub struct Playback {
+    members: usize,
+    /// Faults that have not begun, the next one last.
+    coming: Vec<Fault>,
+    /// The faults that last, by their machine and their place in `coming`.
+    lasting: BTreeMap<(usize, usize), Fault>,
+}
+
+impl Playback {
+    /// Stands before the first fault.
+    pub fn new(scenario: &Scenario) -> Playback {
+        let mut coming = scenario.faults.clone();
+        coming.sort_by_key(|fault| fault.at);
+        coming.reverse();
+        Playback { members: scenario.machines.len(), coming, lasting: BTreeMap::new() }
+    }
+
+    /// Moves on to a time since the timeline's beginning. `leader` is the member that has led last.
+    pub fn advance(&mut self, now: Duration, leader: usize) -> Vec<Change> {
+        let ended = self.lasting.extract_if(.., |_, fault| fault.until <= now);
+        let ended =
+            ended.map(|((machine, _), it)| Change { action: it.action, machine, begins: false });
+        let mut changes = Vec::from_iter(ended);
+        while let Some(fault) = self.coming.pop_if(|fault| fault.at <= now) {
+            for machine in self.machines_of(fault.target, leader) {
+                changes.push(Change { action: fault.action, machine, begins: true });
+                self.lasting.insert((machine, self.coming.len()), fault.clone());
+            }
+        }
+        changes
+    }
+
+    fn machines_of(&self, target: Target, leader: usize) -> Vec<usize> {
+        let followers = (1..self.members).map(|step| (leader + step) % self.members);
+        match target {
+            Target::Leader => vec![leader],
+            Target::Follower => {
+                Vec::from_iter(followers.min_by_key(|it| self.faults_of(*it).count()))
+            }
+            Target::Machine(number) => vec![number],
+            Target::All => (0..self.members).collect(),
+            Target::NameServer => vec![self.members],
+        }
+    }
+
+    fn faults_of(&self, machine: usize) -> impl Iterator<Item = &Fault> {
+        self.lasting.range((machine, 0)..(machine + 1, 0)).map(|(_, fault)| fault)
+    }
+
+    /// Whether every fault has begun and ended.
+    pub fn is_over(&self) -> bool {
+        self.coming.is_empty() && self.lasting.is_empty()
+    }
+
+    /// Whether a machine has such a fault now.
+    pub fn has(&self, machine: usize, action: Action) -> bool {
+        self.faults_of(machine).any(|fault| fault.action == action)
+    }
+
+    /// Whether a machine's process must not be started now.
+    pub fn is_down(&self, machine: usize) -> bool {
+        use Action::{Kill, LoseDisk, PowerLoss, Restart};
+        [Kill, Restart, LoseDisk, PowerLoss].into_iter().any(|action| self.has(machine, action))
+    }
+
+    /// By how much a machine's network or disk is slower now.
+    pub fn slower_by(&self, machine: usize, action: Action) -> Duration {
+        self.faults_of(machine).filter(|fault| fault.action == action).map(|fault| fault.by).sum()
+    }
+
+    /// Whether nothing passes between two machines. A number above the name server's stands for the clients.
+    pub fn is_cut(&self, one: usize, other: usize) -> bool {
+        let either = |action| self.has(one, action) || self.has(other, action);
+        either(Action::Silence) || either(Action::Partition) && one.max(other) < self.members
+    }
+
+    /// Enters a change that has taken effect, and returns its line for the story.
+    pub fn record(
+        &self,
+        change: Change,
+        at: Duration,
+        chronicle: &mut Chronicle,
+    ) -> Option<String> {
+        let Change { action, machine, begins } = change;
+        let was_on = chronicle.set(machine, action.name(), at, begins || self.has(machine, action));
+        let (name, fault) = (chronicle.name_of(machine), action.name());
+        // A member recovers from these in its own time.
+        let has_end = !matches!(action, Action::Restart | Action::LoseDisk | Action::FlipBit);
+        match begins {
+            true => Some(format!("{name}: {fault}")),
+            false => (was_on && has_end).then(|| format!("{name}: {fault} is over")),
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! What a scenario takes from a user's broker file.
+//!
+//! Invariant: no path and no address of the file is taken, so a run cannot reach what the file was written for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use raftmq_base::text_file;
+use raftmq_config::{BrokerConfig, Configuration as _, Environment, KeyTrait, Properties};
+
+/// Beside a member's own keys, those that begin so name other machines, or open ports and processes.
+const OF_THE_SITE: [&str; 9] = [
+    "namesrvAddr",
+    "dLeger",
+    "groupAddress",
+    "proxyProtocol",
+    "vipChannel",
+    "tls",
+    "objectStore",
+    "metrics",
+    "watchdog",
+];
+
+/// What a file switches on by naming a path or an address. A run provides its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Equipment {
+    Key,
+    Archive,
+    Disks,
+    Mqtt,
+    Amqp,
+    Balancer,
+}
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Settings {
+    /// The keys that are taken, with their values.
+    pub values: BTreeMap<&'static str, String>,
+    /// What the others have switched on.
+    pub equipment: BTreeSet<Equipment>,
+}
+
+impl Settings {
+    pub(crate) fn read(path: &Path) -> Result<Settings, String> {
+        let text = text_file::read(path).map_err(|error| error.to_string());
+        text.and_then(|text| Settings::parse(&text))
+            .map_err(|error| format!("{}: {error}", path.display()))
+    }
+
+    pub(crate) fn parse(text: &str) -> Result<Settings, String> {
+        let file = Properties::parse(text).map_err(|error| error.to_string())?;
+        let (config, _) = BrokerConfig::with_remarks(&file, &Environment::fixed())
+            .map_err(|error| error.to_string())?;
+        let is_taken = |key: &str| {
+            let is_of_site = OF_THE_SITE.iter().any(|start| key.starts_with(start));
+            !KeyTrait::Member.applies_to(key) && !is_of_site || key == "groupAddressOnly"
+        };
+        let taken = BrokerConfig::KEYS.iter().filter(|spec| is_taken(spec.key));
+        let values = taken.filter_map(|spec| {
+            Some((spec.key, spec.names().find_map(|it| file.get(it))?.to_owned()))
+        });
+        let equipment = [
+            (Equipment::Key, !config.encryption_key_file.as_os_str().is_empty()),
+            (Equipment::Archive, config.archive_location().is_some()),
+            (Equipment::Disks, !config.segment_paths.0.is_empty()),
+            (Equipment::Mqtt, config.mqtt_port > 0),
+            (Equipment::Amqp, config.amqp_port > 0),
+            (Equipment::Balancer, file.get("groupAddress").is_some_and(|it| !it.is_empty())),
+        ];
+        let equipment = equipment.into_iter().filter_map(|(one, is_on)| is_on.then_some(one));
+        Ok(Settings { values: values.collect(), equipment: equipment.collect() })
+    }
+
+    /// The values as lines of a file. A line break in a value begins no other key.
+    pub fn text(&self) -> String {
+        let escaped =
+            |value: &str| value.replace('\\', r"\\").replace('\n', r"\n").replace('\r', r"\r");
+        self.values.iter().map(|(key, value)| format!("{key}={}\n", escaped(value))).collect()
+    }
+}

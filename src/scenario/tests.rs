@@ -1,0 +1,119 @@
+//! Tests of files, timelines and pages.
+
+use std::path::Path;
+
+use raftmq_config::{BrokerConfig, KeyTrait, Properties};
+
+use super::page::Page;
+use super::*;
+
+fn with_faults(rows: &str) -> Result<Scenario, String> {
+    Scenario::parse(&format!("duration = '30s'\r\nfaults = [\r\n{rows}\r\n]"), Path::new("my.toml"))
+}
+
+fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+#[test]
+fn a_slip_is_named_with_its_line() {
+    for (row, advice) in [
+        ("at = '5s', do = 'kil', on = 'n0'", "`kill`"),
+        ("at = '5', do = 'kill', on = 'n0'", "like 500ms"),
+        ("at = '30s', do = 'kill', on = 'n0'", "raise its duration"),
+        ("at = '5s', do = 'kill', on = 'n3'", "n0 to n2"),
+        ("at = '5s', do = 'kill'", "`on`"),
+        ("at = '5s', do = 'kill', on = 'n0', fro = '1s'", "`for`"),
+        ("at = '5s', do = 'delay', on = 'n0'", "say how much"),
+        ("at = '5s', do = 'lose-disk', on = 'all'", "no copy"),
+        ("at = '5s', do = 'kill', on = 'n0', for = '99999999999y'", "up to 24h"),
+    ] {
+        let error = with_faults(&format!("{{ {row} }}")).unwrap_err();
+        assert!(error.starts_with("my.toml, line 3: ") && error.contains(advice), "{error}");
+    }
+    for line in [
+        "machines = 2",
+        "brokers = ['none.conf']",
+        "brokers = []",
+        "expect.lost = 1",
+        "title = \"a",
+    ] {
+        let error =
+            Scenario::parse(&format!("duration = '1s'\n{line}"), Path::new("my.toml")).unwrap_err();
+        assert!(error.starts_with("my.toml, line 2: "), "{error}");
+    }
+}
+
+#[test]
+fn a_machine_is_well_when_its_last_fault_has_ended() {
+    let rows = "{ at = '2s', do = 'silence', on = 'n1', for = '4s' },
+                { at = '1s', do = 'partition', on = 'follower', for = '2s' },
+                { at = '2s', do = 'kill', on = 'follower' },";
+    let mut playback = Playback::new(&with_faults(rows).unwrap());
+    let name_server = 3;
+    for (at_s, expected) in
+        [(1, [true, false, false]), (2, [true; 3]), (3, [true; 3]), (6, [false, false, true])]
+    {
+        playback.advance(seconds(at_s), 0);
+        assert_eq!(
+            [playback.is_cut(0, 1), playback.is_cut(1, name_server), playback.is_down(2)],
+            expected
+        );
+    }
+    playback.advance(seconds(30), 0);
+    assert!(playback.is_over());
+}
+
+#[test]
+fn a_seed_draws_one_fault_at_a_time_and_all_kinds() {
+    let [short, long] = [60, 3_600].map(|length_s| Scenario::drawn(7, seconds(length_s)).faults);
+    assert!(!short.is_empty() && long.starts_with(&short));
+    assert!(long.windows(2).all(|pair| pair[0].until < pair[1].at));
+    assert!(Action::REAL.iter().all(|action| long.iter().any(|fault| fault.action == *action)));
+}
+
+#[test]
+fn no_path_and_no_address_of_a_users_file_is_taken() {
+    let file = "storePathRootDir=/real\nnamesrvAddr=real:9876\nobjectStoreBucket=real\nencryptionKeyFile=/real/key\n\
+                fileReservedTime=48\nmqttAnonymousUser=a\\nlogDir=/elsewhere\n";
+    let settings = Settings::parse(file).unwrap();
+    let taken = Properties::parse(&settings.text()).unwrap();
+    assert_eq!(
+        Vec::from_iter(taken.iter().map(|(key, _)| key)),
+        ["fileReservedTime", "mqttAnonymousUser"]
+    );
+    assert_eq!(settings.equipment, [Equipment::Key, Equipment::Archive].into());
+    let is_path =
+        |key: &&str| ["Path", "Paths", "Dir", "File"].iter().any(|end| key.ends_with(end));
+    for key in BrokerConfig::KEYS.iter().map(|spec| spec.key).filter(is_path) {
+        assert!(KeyTrait::Member.applies_to(key) || key.starts_with("tls"), "{key} would be taken");
+    }
+}
+
+#[test]
+fn a_pause_counts_even_if_no_send_ends_it() {
+    let scenario = Scenario { longest_pause: Some(seconds(2)), ..Scenario::default() };
+    let mut chronicle = Chronicle::new(3);
+    [5, 7].into_iter().for_each(|at_s| chronicle.count_send(seconds(at_s), true));
+    assert_eq!(scenario.missed_by(&chronicle), None);
+    chronicle.count_send(seconds(10), false);
+    assert!(scenario.missed_by(&chronicle).unwrap().contains("for 3000 ms from 7.000 s"));
+}
+
+#[test]
+fn users_texts_stay_text() {
+    let (text, mut chronicle) = ("<script>", Chronicle::new(3));
+    chronicle.story.push((seconds(1), text.to_owned()));
+    let findings = &[text.to_owned()];
+    let html = Page {
+        title: text,
+        chronicle: &chronicle,
+        figures: &[],
+        findings,
+        groups: text,
+        again: text,
+    }
+    .html();
+    assert!(!html.contains(text) && html.contains("<dd>failed</dd>"));
+    assert_eq!(["a.jar", "it's $HOME", ""].map(quoted), ["a.jar", r"'it'\''s $HOME'", "''"]);
+}
