@@ -49,7 +49,9 @@ pub(super) async fn run(layout: Layout, messages: u32) -> Result<ExitCode, Quick
     group.stop().await;
     let summary = summary?;
     output::announce(&summary);
-    Ok(if summary.lost == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    // A group that refuses every send has lost none.
+    let is_refused = summary.acknowledged == 0 && messages > 0;
+    Ok(if summary.lost == 0 && !is_refused { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 async fn exchange(group: &mut Group, messages: u32) -> Result<Summary, QuickstartError> {
