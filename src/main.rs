@@ -77,6 +77,8 @@ enum Command {
     Bench(Tool<bench::BenchArgs>),
     /// Starts a name server and a group of three brokers, each a child process of this one.
     Quickstart(Tool<quickstart::QuickstartCommand>),
+    /// Injects faults into a cluster of its own while your application runs, and gives a verdict.
+    Chaos(raftmq_tools::chaos::ChaosArgs),
     /// Copies the messages and offsets of a running cluster into another one.
     Mirror(Tool<raftmq_tools::mirror::MirrorArgs>),
     /// Kills the process that started it when that stands still; brokers run it by themselves.
@@ -184,7 +186,10 @@ fn main() -> ExitCode {
             return if mistaken { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
         }
     };
-    let logging = Logging::start();
+    let logging = match command_line.command {
+        Command::Chaos(_) => Logging::start_quiet(),
+        _ => Logging::start(),
+    };
     contained::end_on_panic();
     match command_line.command {
         Command::Namesrv(arguments) => namesrv(&arguments, &logging),
@@ -201,6 +206,7 @@ fn main() -> ExitCode {
         Command::Bench(tool) => tool.run(bench::run),
         Command::Console(tool) => tool.run(raftmq_tools::console::run),
         Command::Quickstart(tool) => tool.run(quickstart::run_command),
+        Command::Chaos(arguments) => raftmq_tools::chaos::run(arguments),
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))
         }

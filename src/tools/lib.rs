@@ -11,6 +11,8 @@
 pub mod admin;
 pub mod backup;
 pub mod bench;
+pub mod chaos;
+mod child;
 pub mod console;
 pub mod disk;
 pub mod import;

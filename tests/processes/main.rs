@@ -12,6 +12,7 @@ mod bad_input;
 mod bad_start;
 mod balanced;
 mod bench;
+mod chaos;
 mod closed_output;
 mod console;
 mod crash;

@@ -57,9 +57,19 @@ impl Logging {
     /// selects what is logged.
     #[must_use]
     pub fn start() -> Logging {
+        Logging::with_filter(FILTER)
+    }
+
+    /// As [`Logging::start`], for a command that provokes warnings: by default it logs only errors.
+    #[doc(hidden)]
+    pub fn start_quiet() -> Logging {
+        Logging::with_filter("error")
+    }
+
+    fn with_filter(default: &str) -> Logging {
         let given = std::env::var(EnvFilter::DEFAULT_ENV).ok();
         let filter = given.and_then(|given| EnvFilter::try_new(with_present_targets(&given)).ok());
-        let filter = filter.unwrap_or_else(|| EnvFilter::new(FILTER));
+        let filter = filter.unwrap_or_else(|| EnvFilter::new(default));
         let lines = fmt::layer()
             .with_writer(BoxMakeWriter::new(stderr))
             .with_ansi(output::has_colours(stderr().is_terminal()))

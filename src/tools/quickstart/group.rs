@@ -1,23 +1,18 @@
 //! The four processes of a quickstart.
-//!
-//! Invariant: every process started here is killed when the group is dropped. If this process ends without dropping
-//! the group, the children stop by themselves.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
 use std::time::Duration;
 
 use raftmq_client::{Admin, Client, ClientOptions};
 use raftmq_net::spare_port;
 use raftmq_protocol::route::MASTER_ID;
 use tokio::net::TcpListener;
-use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::{Instant, sleep};
 
+use super::QuickstartError;
 use super::layout::{BROKER_NAME, Layout, MEMBERS};
-use super::{OWNED_FLAG, QuickstartError};
+use crate::child::Server;
 
 const LEADER_LIMIT: Duration = Duration::from_secs(60);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
@@ -32,11 +27,7 @@ pub(super) struct Group {
 
 struct Process {
     role: String,
-    log: PathBuf,
-    child: Child,
-    /// The child's standard input. Nothing is written to it; when it ends, the child knows that this process has
-    /// ended.
-    _tie: Option<ChildStdin>,
+    server: Server,
     reported: bool,
 }
 
@@ -116,8 +107,8 @@ impl Group {
 
     fn check_running(&mut self) -> Result<(), QuickstartError> {
         for process in std::iter::once(&mut self.name_server).chain(&mut self.brokers) {
-            if let Some(status) = process.child.try_wait()? {
-                let (role, log) = (process.role.clone(), process.log.clone());
+            if let Some(status) = process.server.child.try_wait()? {
+                let (role, log) = (process.role.clone(), process.server.log.clone());
                 return Err(QuickstartError::Ended { role, status: status.to_string(), log });
             }
         }
@@ -128,7 +119,7 @@ impl Group {
     pub(super) fn ended_brokers(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for process in self.brokers.iter_mut().filter(|process| !process.reported) {
-            if let Ok(Some(status)) = process.child.try_wait() {
+            if let Ok(Some(status)) = process.server.child.try_wait() {
                 process.reported = true;
                 lines.push(format!("{} ended ({status})", process.role));
             }
@@ -138,13 +129,13 @@ impl Group {
 
     /// Kills a broker at once and without a shutdown, like a power failure.
     pub(super) fn kill_broker(&mut self, member: u16) -> Result<(), QuickstartError> {
-        Ok(self.brokers[usize::from(member)].child.start_kill()?)
+        Ok(self.brokers[usize::from(member)].server.child.start_kill()?)
     }
 
     /// Ends all processes and waits for them.
     pub(super) async fn stop(mut self) {
         for process in self.brokers.iter_mut().chain([&mut self.name_server]) {
-            if let Err(error) = process.child.kill().await {
+            if let Err(error) = process.server.child.kill().await {
                 tracing::warn!(role = process.role, %error, "process not stopped");
             }
         }
@@ -153,22 +144,6 @@ impl Group {
 
 fn spawn(subcommand: &str, role: &str, config: &Path) -> Result<Process, QuickstartError> {
     let failed = |source| QuickstartError::Spawn { role: role.to_owned(), source };
-    let log = config.with_extension("log");
-    let output =
-        File::create(&log).map_err(|source| QuickstartError::File { path: log.clone(), source })?;
-    let errors = output.try_clone().map_err(failed)?;
-    let mut child = Command::new(std::env::current_exe().map_err(failed)?)
-        .arg(subcommand)
-        .arg(format!("--{OWNED_FLAG}"))
-        .arg("-c")
-        .arg(config)
-        .stdin(Stdio::piped())
-        .stdout(output)
-        .stderr(errors)
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(failed)?;
-    // `Child::wait` would close the pipe if the child still held it.
-    let tie = child.stdin.take();
-    Ok(Process { role: role.to_owned(), log, child, _tie: tie, reported: false })
+    let server = Server::start(subcommand, config).map_err(failed)?;
+    Ok(Process { role: role.to_owned(), server, reported: false })
 }

@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use super::QuickstartError;
+use crate::child::WORKSTATION_DISK;
 
 /// Number of members in the group.
 pub(super) const MEMBERS: u16 = 3;
@@ -147,6 +148,7 @@ impl Layout {
             write!(peers, "{separator}n{peer}-127.0.0.1:{port}").expect("text can be appended");
         }
         let store = dir.join(format!("store-n{member}"));
+        let (watermark, percent) = WORKSTATION_DISK;
         let grpc = match self.grpc_ports[usize::from(member)] {
             // Without the key, the member gives the port up to a process that is configured for it.
             GRPC_PORT_DEFAULT => String::new(),
@@ -162,6 +164,7 @@ impl Layout {
              namesrvAddr={}\n\
              storePathRootDir={}\n\
              mappedFileSizeCommitLog=134217728\n\
+             {watermark}={percent}\n\
              enableDLegerCommitLog=true\n\
              dLegerGroup={BROKER_NAME}\n\
              dLegerPeers={peers}\n\

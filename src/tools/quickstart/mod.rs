@@ -21,6 +21,7 @@ use raftmq_base::output;
 use raftmq_client::ClientError;
 use tokio::time::sleep;
 
+use crate::child::interrupted;
 use crate::console::{Console, ConsoleError};
 use group::{Group, Roles};
 use layout::Layout;
@@ -156,20 +157,5 @@ async fn tell_changes(mut group: Group, mut shown: Roles) -> Infallible {
             output::announce(roles.describe(&group.layout).trim_end());
             shown = roles;
         }
-    }
-}
-
-/// Waits for Ctrl-C or SIGTERM.
-async fn interrupted() {
-    use tokio::signal::unix::{SignalKind, signal};
-    let (interrupt, terminate) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
-    match (interrupt, terminate) {
-        (Ok(mut interrupt), Ok(mut terminate)) => tokio::select! {
-            biased;
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        },
-        // Without these handlers the signals end the process as usual.
-        _ => std::future::pending().await,
     }
 }

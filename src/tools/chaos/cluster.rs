@@ -1,0 +1,194 @@
+//! The processes of a run, and the faults that hit them.
+//!
+//! Invariant: a disk is lost or damaged only while all members are whole, so the group can survive every timeline.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use raftmq_client::{Admin, Client};
+use raftmq_protocol::body::RaftStatus;
+use raftmq_scenario::{Action, Change, Playback};
+use rustix::process::Signal;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::site::Site;
+use crate::child::Server;
+
+const STATUS_PERIOD: Duration = Duration::from_millis(50);
+const STATUS_LIMIT: Duration = Duration::from_secs(1);
+/// After so long a process that ended by itself is started again, as a service manager would.
+const REVIVAL: Duration = Duration::from_secs(1);
+const LAST_WORDS_BYTES: u64 = 4 << 10;
+
+#[derive(Default)]
+struct Machine {
+    server: Option<Server>,
+    is_stopping: bool,
+    is_frozen: bool,
+    failed_at: Option<Instant>,
+    /// What its present process has said last.
+    status: Option<watch::Receiver<Option<RaftStatus>>>,
+}
+
+/// See the module.
+pub(super) struct Cluster {
+    /// The members, and then the name server.
+    machines: Vec<Machine>,
+    pub site: Site,
+    pub client: Client,
+    /// The member that has led last.
+    pub last_leader: usize,
+}
+
+/// Asks a member for its status, for as long as somebody listens.
+fn follow(client: &Client, address: String) -> watch::Receiver<Option<RaftStatus>> {
+    let (admin, (sender, status)) = (Admin::new(client), watch::channel(None));
+    tokio::spawn(async move {
+        while sender
+            .send(
+                timeout(STATUS_LIMIT, admin.raft_status(&address)).await.ok().and_then(Result::ok),
+            )
+            .is_ok()
+        {
+            sleep(STATUS_PERIOD).await;
+        }
+    });
+    status
+}
+
+/// The last line of a log.
+fn last_words(log: &Path) -> io::Result<String> {
+    let (mut file, mut bytes) = (File::options().read(true).open(log)?, Vec::new());
+    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LAST_WORDS_BYTES)))?;
+    file.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes)
+        .lines()
+        .last()
+        .unwrap_or_default()
+        .replace(char::is_control, " "))
+}
+
+impl Cluster {
+    /// No process runs before the first [`Cluster::supervise`].
+    pub(super) fn new(site: Site, client: Client) -> Cluster {
+        let machines = (0..=site.configs.len()).map(|_| Machine::default()).collect();
+        Cluster { machines, site, client, last_leader: 0 }
+    }
+
+    fn statuses(&self) -> impl Iterator<Item = Option<RaftStatus>> {
+        let members = self.machines.iter().take(self.site.configs.len());
+        members.map(|member| member.status.as_ref().filter(|_| !member.is_frozen)?.borrow().clone())
+    }
+
+    /// The member that serves in the highest term.
+    pub(super) fn leader(&self) -> Option<usize> {
+        let terms = self.statuses().map(|status| status.filter(|it| it.serving).map(|it| it.term));
+        terms.enumerate().filter_map(|(member, term)| Some((term?, member))).max().map(|it| it.1)
+    }
+
+    /// Whether all members run and take part.
+    pub(super) fn is_whole(&self) -> bool {
+        let takes_part = |it: RaftStatus| {
+            it.serving || it.role.eq_ignore_ascii_case("follower") && it.leader.is_some()
+        };
+        self.leader().is_some() && self.statuses().all(|status| status.is_some_and(takes_part))
+    }
+
+    /// Starts, freezes and wakes processes as the present faults say. Returns the machines whose process has ended
+    /// without a fault, each with its exit status and last words.
+    pub(super) fn supervise(&mut self, playback: &Playback) -> io::Result<Vec<(usize, String)>> {
+        let mut failures = Vec::new();
+        for (number, machine) in self.machines.iter_mut().enumerate() {
+            let Some(server) = &mut machine.server else {
+                if !playback.is_down(number)
+                    && machine.failed_at.is_none_or(|at| at.elapsed() >= REVIVAL)
+                {
+                    let is_member = number < self.site.configs.len();
+                    let subcommand = if is_member { "broker" } else { "namesrv" };
+                    machine.server = Some(Server::start(subcommand, &self.site.file_of(number))?);
+                    machine.status =
+                        is_member.then(|| follow(&self.client, self.site.direct(number)));
+                }
+                continue;
+            };
+            if let Some(status) = server.child.try_wait()? {
+                // A process that is still starting has no handler, so a stop may end it by the signal.
+                let has_failed =
+                    !machine.is_stopping || status.code().is_some_and(|code| code != 0);
+                if has_failed {
+                    failures.push((number, format!("({status}): {}", last_words(&server.log)?)));
+                }
+                *machine =
+                    Machine { failed_at: has_failed.then(Instant::now), ..Machine::default() };
+            } else if machine.is_frozen != playback.has(number, Action::Freeze) {
+                machine.is_frozen = !machine.is_frozen;
+                server.signal(if machine.is_frozen { Signal::STOP } else { Signal::CONT })?;
+            }
+        }
+        self.last_leader = self.leader().unwrap_or(self.last_leader);
+        self.site.wire(playback, self.last_leader, |number| self.machines[number].server.is_some());
+        Ok(failures)
+    }
+
+    /// Does what happens at the beginning of a fault. A bit flips at `position` of the log. Returns false if the
+    /// fault has to be left out.
+    pub(super) async fn strike(&mut self, change: Change, position: u64) -> io::Result<bool> {
+        let number = change.machine;
+        match change.action {
+            Action::LoseDisk | Action::FlipBit if !self.is_whole() => return Ok(false),
+            Action::FlipBit => return self.flip_bit(number, position),
+            Action::Kill => self.kill(number).await?,
+            Action::LoseDisk => {
+                self.kill(number).await?;
+                fs::remove_dir_all(self.site.store_of(number))?;
+            }
+            Action::Restart => {
+                if let Machine { server: Some(server), is_stopping, .. } =
+                    &mut self.machines[number]
+                {
+                    *is_stopping = true;
+                    server.signal(Signal::TERM)?;
+                }
+            }
+            Action::Freeze | Action::Partition | Action::Silence | Action::Delay => {}
+            Action::PowerLoss | Action::SlowDisk => unreachable!("such a file was refused"),
+        }
+        Ok(true)
+    }
+
+    async fn kill(&mut self, number: usize) -> io::Result<()> {
+        match std::mem::take(&mut self.machines[number]).server {
+            Some(mut server) => server.child.kill().await,
+            None => Ok(()),
+        }
+    }
+
+    /// False if the member has no record there.
+    fn flip_bit(&self, member: usize, position: u64) -> io::Result<bool> {
+        let config = &self.site.configs[member];
+        let offset = position % config.mapped_file_size_commit_log;
+        let name = format!("{:020}", position - offset);
+        let open = |dir: &Path| File::options().read(true).write(true).open(dir.join(&name)).ok();
+        let Some(file) = config.directories().writable.iter().find_map(|dir| open(dir)) else {
+            return Ok(false);
+        };
+        let mut head = [0; 8];
+        if file.read_exact_at(&mut head, offset).is_err() || head == [0; 8] {
+            return Ok(false);
+        }
+        file.write_all_at(&[head[0] ^ 1], offset).map(|()| true)
+    }
+
+    /// Ends all processes, waits for them, and removes the directory unless it is to be kept.
+    pub(super) async fn remove(mut self, keeps_directory: bool) -> io::Result<()> {
+        for number in 0..self.machines.len() {
+            self.kill(number).await?;
+        }
+        self.site.dir.disable_cleanup(keeps_directory);
+        if keeps_directory { Ok(()) } else { self.site.dir.close() }
+    }
+}

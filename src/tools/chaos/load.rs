@@ -1,0 +1,204 @@
+//! The checked load: a sender for each queue of its own topic, a consumer, and in the end a second consumer that reads
+//! everything back.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use parking_lot::Mutex;
+use raftmq_client::{
+    Admin, Client, ClientError, ConsumeFrom, ConsumeResult, ConsumerOptions, Message, Producer,
+    ProducerOptions, PushConsumer,
+};
+use raftmq_protocol::body::GroupConfigList;
+use raftmq_protocol::group::SubscriptionGroupConfig;
+use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::queue::MessageQueue;
+use raftmq_protocol::topic::TopicConfig;
+use raftmq_scenario::dice::Dice;
+use raftmq_scenario::{Chronicle, Scenario};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
+
+use super::ledger::{Id, Ledger, Reader};
+
+const TOPIC: &str = "RaftmqChaos";
+/// The groups of the two readers.
+pub(super) const GROUPS: [&str; 2] = ["raftmq_chaos_live", "raftmq_chaos_final"];
+const QUEUES: u32 = 8;
+/// After so long without progress, the messages that are missing count as lost.
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+const POLL_PERIOD: Duration = Duration::from_millis(500);
+/// A bit flips so many messages before the end of the log. At the end itself it would look like a torn write.
+const RECENT_MAX: usize = 100;
+
+/// What the tasks of a run write down.
+pub(super) struct Books {
+    pub began: Instant,
+    pub chronicle: Chronicle,
+    pub ledger: Ledger,
+    /// The positions of the last acknowledged messages.
+    pub recent: VecDeque<u64>,
+    /// Why a send has failed last.
+    pub refusal: String,
+    is_closing: bool,
+}
+
+/// See the module.
+pub(super) struct Load {
+    books: Arc<Mutex<Books>>,
+    client: Client,
+    queues: Vec<MessageQueue>,
+    body_bytes: usize,
+    senders: JoinSet<()>,
+    consumers: Vec<PushConsumer>,
+}
+
+impl Books {
+    pub(super) fn new(members: usize) -> Books {
+        let (ledger, recent, refusal, is_closing) = Default::default();
+        Books {
+            began: Instant::now(),
+            chronicle: Chronicle::new(members),
+            ledger,
+            recent,
+            refusal,
+            is_closing,
+        }
+    }
+}
+
+/// An id, and bytes that follow from it.
+fn body_of((queue, number): Id, body_bytes: usize) -> Vec<u8> {
+    let head = number as u64 * u64::from(QUEUES) + queue as u64;
+    let mut dice = Dice::of(head, "body");
+    let words = std::iter::once(head).chain(std::iter::repeat_with(|| dice.roll()));
+    words.flat_map(u64::to_be_bytes).take(body_bytes).collect()
+}
+
+fn id_of(body: &[u8], body_bytes: usize) -> Option<Id> {
+    let head = u64::from_be_bytes(*body.first_chunk()?) as usize;
+    Some((head % QUEUES as usize, head / QUEUES as usize))
+        .filter(|id| body_of(*id, body_bytes) == body)
+}
+
+/// Creates the topic and the groups at a leader, and returns the queues once the name server has them.
+pub(super) async fn prepare(
+    client: &Client,
+    leader: &str,
+) -> Result<Vec<MessageQueue>, ClientError> {
+    let admin = Admin::new(client);
+    let group_config_list = GROUPS.map(SubscriptionGroupConfig::new).to_vec();
+    admin.update_groups(leader, &GroupConfigList { group_config_list }).await?;
+    admin.update_topic(leader, &TopicConfig::new(TOPIC, QUEUES.cast_signed(), 6), None).await?;
+    admin.readable_queues(TOPIC).await
+}
+
+impl Load {
+    pub(super) async fn start(
+        client: &Client,
+        queues: Vec<MessageQueue>,
+        scenario: &Scenario,
+        books: &Arc<Mutex<Books>>,
+    ) -> Result<Load, ClientError> {
+        let (books, client, body_bytes) =
+            (Arc::clone(books), client.clone(), scenario.body_bytes as usize);
+        let mut load = Load {
+            books,
+            client,
+            queues,
+            body_bytes,
+            senders: JoinSet::new(),
+            consumers: Vec::new(),
+        };
+        load.consume(Reader::Live).await?;
+        let producer = Producer::start(&load.client, ProducerOptions::new("raftmq_chaos"))?;
+        let spacing = Duration::from_secs(1) / scenario.sends_per_second as u32;
+        for (turn, queue) in (0..).zip(load.queues.clone()) {
+            let (books, producer) = (Arc::clone(&load.books), producer.clone());
+            let mut turns = interval_at(Instant::now() + spacing * turn, spacing * QUEUES);
+            turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
+            load.senders.spawn(async move {
+                // The last send shows that the queue still ends where it did.
+                loop {
+                    turns.tick().await;
+                    let is_last = books.lock().is_closing;
+                    if send(&producer, &queue, body_bytes, &books).await && is_last {
+                        return;
+                    }
+                }
+            });
+        }
+        Ok(load)
+    }
+
+    async fn consume(&mut self, reader: Reader) -> Result<(), ClientError> {
+        let mut options = ConsumerOptions::new(GROUPS[reader as usize]).subscribe(TOPIC, "*");
+        options.consume_from = ConsumeFrom::First;
+        options.consume_batch_max = 32;
+        let (books, body_bytes) = (Arc::clone(&self.books), self.body_bytes);
+        let consumer = PushConsumer::start(&self.client, options, move |messages| {
+            messages
+                .iter()
+                .for_each(|it| books.lock().ledger.read(id_of(&it.body, body_bytes), reader));
+            async { ConsumeResult::Success }
+        });
+        self.consumers.push(consumer.await?);
+        Ok(())
+    }
+
+    /// Ends the senders. False if a queue acknowledges no last send.
+    pub(super) async fn stop_sending(&mut self) -> bool {
+        self.books.lock().is_closing = true;
+        timeout(PATIENCE, std::mem::take(&mut self.senders).join_all()).await.is_ok()
+    }
+
+    /// Reads everything back, and returns how many acknowledged messages are lost.
+    pub(super) async fn count_lost(&mut self) -> Result<usize, ClientError> {
+        self.consume(Reader::Final).await?;
+        let (admin, mut first_offsets) = (Admin::new(&self.client), vec![0; self.queues.len()]);
+        let (mut least_unread, mut moved_at) = (usize::MAX, Instant::now());
+        loop {
+            if let Ok(bounds) =
+                try_join_all(self.queues.iter().map(|queue| admin.offsets_of(queue))).await
+            {
+                first_offsets = bounds.into_iter().map(|(first, _)| first).collect();
+            }
+            let (unread, overwritten) =
+                self.books.lock().ledger.unread_and_overwritten(&first_offsets);
+            if unread < least_unread {
+                (least_unread, moved_at) = (unread, Instant::now());
+            }
+            if unread == 0 || moved_at.elapsed() > PATIENCE {
+                return Ok(unread + overwritten);
+            }
+            sleep(POLL_PERIOD).await;
+        }
+    }
+}
+
+/// Returns whether the send was acknowledged.
+async fn send(
+    producer: &Producer,
+    queue: &MessageQueue,
+    body_bytes: usize,
+    books: &Mutex<Books>,
+) -> bool {
+    let id = books.lock().ledger.enter(queue.queue_id as usize);
+    let outcome = producer.send_to(&Message::new(TOPIC, body_of(id, body_bytes)), queue).await;
+    let Books { began, chronicle, ledger, recent, refusal, .. } = &mut *books.lock();
+    chronicle.count_send(began.elapsed(), outcome.is_ok());
+    match &outcome {
+        Ok(sent) => {
+            ledger.acknowledged(id, sent.queue_offset);
+            recent.extend(
+                OffsetMessageId::decode(&sent.offset_message_id)
+                    .map(|it| it.offset.cast_unsigned()),
+            );
+            recent.drain(..recent.len().saturating_sub(RECENT_MAX));
+        }
+        Err(error) => *refusal = error.to_string(),
+    }
+    outcome.is_ok()
+}

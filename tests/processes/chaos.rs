@@ -1,0 +1,156 @@
+//! `raftmq chaos`: its faults are real, its verdict can fail, and it leaves nothing behind.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use crate::support::poll;
+use crate::support::process::{Process, signal};
+
+const LIMIT: Duration = Duration::from_secs(240);
+/// Stores are small, damage is found soon, and a busy disk causes no handover.
+const SETTINGS: &str =
+    "mappedFileSizeCommitLog=1048576\nlogScrubIntervalMs=500\nraftSlowSyncMs=0\n";
+
+struct Chaos {
+    process: Process,
+    /// The run's own directory.
+    own: PathBuf,
+    home: TempDir,
+}
+
+impl Chaos {
+    /// Each fault is its time, action and target, and perhaps its length and its delay.
+    fn start(settings: &str, duration: &str, faults: &[&str], more: &[&str]) -> Chaos {
+        let home = tempfile::tempdir().unwrap();
+        let row = |fault: &&str| {
+            let fields = ["at", "do", "on", "for", "by"].iter().zip(fault.split(' '));
+            String::from_iter(fields.map(|(key, value)| format!("{key} = '{value}'\n")))
+        };
+        let rows =
+            String::from_iter(faults.iter().map(|fault| format!("[[faults]]\n{}", row(fault))));
+        let scenario = format!(
+            "brokers = ['my.conf']\nduration = '{duration}'\nload.sends_per_second = 50\n{rows}"
+        );
+        std::fs::write(home.path().join("my.toml"), scenario).unwrap();
+        std::fs::write(home.path().join("my.conf"), format!("{SETTINGS}{settings}")).unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_raftmq"));
+        command
+            .args(["chaos", "--file", "my.toml", "--dir", "."])
+            .args(more)
+            .current_dir(home.path());
+        let process = Process::spawn("chaos", command, &home.path().join("chaos.log"));
+        let named =
+            || Some(process.output().split_once("directory: ")?.1.split_once('\n')?.0.into());
+        Chaos { own: poll::until("it names its directory", LIMIT, named), process, home }
+    }
+
+    fn await_story(&self, part: &str, count: usize) {
+        poll::until(part, LIMIT, || {
+            (self.process.output().matches(part).count() >= count).then_some(())
+        });
+    }
+
+    fn exit_code(&mut self) -> Option<i32> {
+        poll::until("it ends", LIMIT, || self.process.ended()).code()
+    }
+
+    /// The processes that run in the test's directory.
+    fn processes(&self) -> usize {
+        let all = std::fs::read_dir("/proc").unwrap().flatten();
+        all.filter(|it| it.path().join("cwd").read_link().is_ok_and(|cwd| cwd == self.home.path()))
+            .count()
+    }
+
+    fn await_no_process(&self) {
+        poll::until("no process is left", LIMIT, || (self.processes() == 0).then_some(()));
+    }
+}
+
+fn shell(script: &str, dir: &Path) {
+    assert!(Command::new("sh").args(["-ec", script]).current_dir(dir).status().unwrap().success());
+}
+
+#[test]
+fn each_fault_strikes_and_nothing_that_the_users_file_names_is_touched() {
+    let (production, server) =
+        (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (dir, address) = (production.path().display(), server.local_addr().unwrap());
+    let settings = format!(
+        "storePathRootDir={dir}/store\nlogDir={dir}/logs\ntieredStoreFilePath={dir}\nnamesrvAddr={address}\n\
+         groupAddress={address}\nautoCreateTopicEnable=false\nautoCreateSubscriptionGroup=false\n"
+    );
+    let faults = [
+        "4s flip-bit leader",
+        "8s partition leader 6s",
+        "18s silence leader 6s",
+        "28s freeze leader 6s",
+        "38s restart leader",
+        "42s delay all 2s 50ms",
+        "50s lose-disk follower",
+    ];
+    let mut chaos = Chaos::start(&settings, "52s", &faults, &["--keep", "--report", "run.html"]);
+    assert_eq!(chaos.exit_code(), Some(0), "{}", chaos.process.tail());
+    chaos.await_story("raftmq chaos --file my.toml", 1);
+    let story = chaos.process.output();
+    for fault in ["partition", "silence", "freeze"] {
+        let meanwhile = story.split(&format!(": {fault}")).nth(1).unwrap();
+        assert!(meanwhile.contains(" leads"), "{fault} causes no election: {story}");
+    }
+    let logs = [0, 1, 2]
+        .map(|it| std::fs::read_to_string(chaos.own.join(format!("broker-n{it}.log"))).unwrap());
+    // On a busy machine a member may answer too late to count as whole.
+    assert!(
+        logs.concat().contains("is damaged") || story.contains("flip-bit is left out"),
+        "{story}"
+    );
+    let page = std::fs::read_to_string(chaos.home.path().join("run.html")).unwrap();
+    assert!(page.contains("<dd>passed</dd>") && page.contains(": freeze, from "));
+    assert_eq!(production.path().read_dir().unwrap().count(), 0);
+    server.set_nonblocking(true).unwrap();
+    assert!(server.accept().is_err());
+    chaos.await_no_process();
+}
+
+#[test]
+fn stores_that_are_set_back_behind_its_back_fail_the_run() {
+    let faults = ["2s kill all 3s", "25s kill name-server 3s", "25s kill all 3s"];
+    let mut chaos = Chaos::start("", "30s", &faults, &[]);
+    for (count, script) in
+        [(1, "mkdir ../old; cp -a store-* ../old"), (2, "rm -r store-*; mv ../old/* .")]
+    {
+        chaos.await_story("n2: kill\n", count);
+        chaos.process.pause();
+        shell(script, &chaos.own);
+        chaos.process.resume();
+    }
+    assert_eq!(chaos.exit_code(), Some(1), "{}", chaos.process.tail());
+    chaos.await_story("acknowledged messages are lost", 1);
+    assert!(!chaos.own.exists());
+}
+
+#[test]
+fn the_application_finds_the_cluster_and_its_failure_counts() {
+    let script = "\"$0\" admin clusterList && exit 3";
+    let mut chaos =
+        Chaos::start("", "10s", &[], &["--", "sh", "-c", script, env!("CARGO_BIN_EXE_raftmq")]);
+    assert_eq!(chaos.exit_code(), Some(1), "{}", chaos.process.tail());
+    chaos.await_story("FOUND the application has failed (exit status: 3)", 1);
+}
+
+#[test]
+fn ctrl_c_leaves_no_directory_and_no_process_even_if_it_is_frozen() {
+    let mut chaos =
+        Chaos::start("", "5m", &["1s freeze n1"], &["--", "sh", "-c", "sleep 300 & wait"]);
+    chaos.await_story("n1: freeze", 1);
+    poll::until("itself, four servers and two of the application", LIMIT, || {
+        (chaos.processes() == 7).then_some(())
+    });
+    signal("INT", chaos.process.id());
+    assert_eq!(chaos.exit_code(), Some(130));
+    assert!(!chaos.own.exists());
+    chaos.await_no_process();
+}
