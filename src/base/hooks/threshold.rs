@@ -19,6 +19,10 @@ pub enum Threshold {
     ListedClients,
     /// The bytes of the log's tail in memory.
     TailBytes,
+    /// The length of an hour in the settings of retention and of the archive.
+    HourMs,
+    /// The feature level at which a new group begins, as if an earlier release had founded it.
+    FoundingLevel,
 }
 
 thread_local! {

@@ -78,7 +78,9 @@ impl State {
         Some(Seal { key: KeyId(self.storage.key), cipher })
     }
 
-    pub(crate) fn note_seal(&mut self, seal: Seal) {
+    /// Notes how the entry that is being applied was encrypted.
+    #[doc(hidden)]
+    pub fn note_seal(&mut self, seal: Seal) {
         (self.storage.key, self.storage.cipher) = (seal.key.0, seal.cipher as u32);
     }
 

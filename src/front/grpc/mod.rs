@@ -126,7 +126,12 @@ impl Front {
         Self::start_with(options, None, Signatures::default(), 0).await
     }
 
-    async fn start_with(
+    /// As [`Front::start`], with TLS to the brokers and with signatures.
+    ///
+    /// # Errors
+    /// As [`Front::start`].
+    #[doc(hidden)]
+    pub async fn start_with(
         options: Options,
         tls: Option<Dialer>,
         signatures: Signatures,

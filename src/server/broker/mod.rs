@@ -67,6 +67,8 @@ mod requests;
 mod rights;
 mod secured;
 // This module handles signals, which a simulation does not have.
+#[cfg(madsim)]
+pub mod observe;
 #[cfg(not(madsim))]
 mod run;
 mod seen_callers;

@@ -91,6 +91,7 @@ pub async fn begin(core: Arc<Core>, term: Term) {
             Ok(now) if leads(&now) => known_by_all(&now),
             _ => return,
         };
+        let level = threshold!(FoundingLevel, level as usize) as u32;
         if core.view.level() > 0 || raise(&core, level).await.is_ok() {
             return;
         }

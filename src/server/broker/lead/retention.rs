@@ -39,7 +39,7 @@ const SEGMENTS_AT_ONCE: usize = 10;
 const TIME_SEARCH_BYTES: usize = if cfg!(madsim) { 4 << 10 } else { 64 << 10 };
 /// No disk is so full.
 const NEVER_PERCENT: u8 = u8::MAX;
-const HOUR_MS: i64 = 3_600_000;
+const HOUR_MS: usize = 3_600_000;
 /// The disk is checked again when the log has grown by this part of the free space. Indexes grow along with the log,
 /// and other members may use the same disk.
 const POLL_PER_FREE: u64 = 16;
@@ -275,8 +275,9 @@ pub fn log_keeps_ms(core: &Core) -> i64 {
     reserved_ms(tiered_hours.max(settings.file_reserved_time_hours))
 }
 
-pub(super) fn reserved_ms(hours: u64) -> i64 {
-    i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(HOUR_MS)
+/// A time that the settings give in hours.
+pub fn reserved_ms(hours: u64) -> i64 {
+    i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(threshold!(HourMs, HOUR_MS) as i64)
 }
 
 /// Lowers a position to what the archive has. An archive that is down must not stop sends, so on a disk that is too
@@ -292,7 +293,7 @@ fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position
 }
 
 fn log_removal(core: &Core, choice: &Choice, fullest: Fullest) {
-    let (position, reserved_hours) = (choice.position, choice.reserved_ms / HOUR_MS);
+    let (position, reserved_hours) = (choice.position, choice.reserved_ms / reserved_ms(1));
     let Fullest { used_percent, elsewhere, .. } = fullest;
     let early = is_early(&choice.segments, position, core.replica.now_ms(), choice.reserved_ms);
     match early {

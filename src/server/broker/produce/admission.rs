@@ -98,6 +98,8 @@ impl Core {
                 Rule::Retirement => self.check_not_retired(topic.map_or("", |it| &it.topic_name)),
             }?;
         }
+        #[cfg(madsim)]
+        crate::broker::observe::admitted(origin);
         Ok(WritePermit(()))
     }
 

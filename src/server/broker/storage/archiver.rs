@@ -15,6 +15,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{Written, note};
 use crate::broker::core::Core;
+use crate::broker::lead::retention::reserved_ms;
 use crate::store::state_facts;
 
 /// Full blocks are written this often. Bursts of a whole interval would delay sends.
@@ -23,8 +24,6 @@ const READ_BYTES: usize = 1 << 20;
 /// A follower lists the runs once in so many intervals.
 const INTERVALS_PER_LOOK: u32 = 5;
 const SEEN_RUNS_MAX: usize = 8;
-const PRUNE_PERIOD: Duration = Duration::from_secs(3_600);
-const HOUR_MS: i64 = 3_600_000;
 
 /// Whatever fails is shown to the operator, and tried again.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -207,8 +206,8 @@ impl<D: Disk> Archiver<'_, D> {
 /// Has the leader give up the moments that are older than `archiveReservedTime`.
 pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
     loop {
-        sleep(PRUNE_PERIOD).await;
-        let reserved_ms = core.settings().archive_reserved_time_hours.saturating_mul(HOUR_MS);
+        sleep(Duration::from_millis(reserved_ms(1).unsigned_abs())).await;
+        let reserved_ms = reserved_ms(core.settings().archive_reserved_time_hours.unsigned_abs());
         if reserved_ms > 0
             && core.serving()
             && let Err(error) = archive.prune(core.replica.now_ms() - reserved_ms).await

@@ -1,0 +1,21 @@
+//! What a simulation sees of the write path.
+//!
+//! Invariant: observing changes nothing.
+
+use std::cell::RefCell;
+
+pub use super::produce::admission::Origin;
+
+thread_local! {
+    /// A simulation lives on one thread.
+    static ADMITTED: RefCell<Vec<Origin>> = const { RefCell::new(Vec::new()) };
+}
+
+pub(super) fn admitted(origin: Origin) {
+    ADMITTED.with_borrow_mut(|origins| origins.push(origin));
+}
+
+/// The origins of the writes that were admitted since this was last asked.
+pub fn take_admitted() -> Vec<Origin> {
+    ADMITTED.take()
+}
