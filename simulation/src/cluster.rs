@@ -8,6 +8,7 @@
 //! it, so faults may overlap. A process that reports a fatal error is killed before it does anything else. That
 //! is a finding, unless a fault explains the error.
 
+mod feature_settings;
 mod processes;
 mod settings;
 
@@ -28,13 +29,17 @@ use raftmq_server::config::{BrokerConfig, MemoryShares};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+pub use self::feature_settings::{AMQP_PORT, DRAIN_MS, MQTT_PORT, TIERED_HOURS};
 use self::processes::{start_member, start_name_server};
 pub use self::settings::Listing;
+use crate::coverage::Work;
 use crate::faults::Flips;
+use crate::features::Feature;
 use crate::invariants::Findings;
 use crate::invariants::one_membership::Memberships;
 use crate::machine::Machine;
 use crate::network::Network;
+use crate::object_store::SimStore;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
@@ -206,6 +211,10 @@ pub struct Cluster {
     pub findings: Findings,
     /// The bits that flipped under running members.
     pub flips: Flips,
+    /// The store of the groups' archives.
+    pub object_store: Arc<SimStore>,
+    /// What the features did.
+    pub work: Work,
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     name_server_up: AtomicBool,
@@ -223,6 +232,7 @@ impl Cluster {
         trace: Trace,
         findings: Findings,
     ) -> Arc<Cluster> {
+        crate::clients::set_signing(parameters.has(Feature::Accounts));
         let name_server = start_name_server(&parameters);
         let members: Vec<Member> =
             (0..parameters.members).map(|number| start_member(&parameters, number)).collect();
@@ -246,6 +256,8 @@ impl Cluster {
             trace,
             findings,
             flips: Flips::default(),
+            object_store: SimStore::attach(parameters.seed),
+            work: Work::default(),
             parameters,
             name_server_up,
             dark: AtomicBool::new(false),
@@ -391,6 +403,13 @@ impl Cluster {
         ));
     }
 
+    /// Changes the files of all machines. The next processes read them.
+    pub fn edit_files(&self, edit: fn(&mut BrokerConfig)) {
+        for member in &self.members {
+            member.files.send_modify(|configs| configs.iter_mut().for_each(edit));
+        }
+    }
+
     /// Pauses the process. Its connections stay open.
     pub fn pause(&self, number: usize) {
         let member = &self.members[number];
@@ -429,6 +448,9 @@ impl Cluster {
         let in_time = timeout(STOP_LIMIT, stopped).await.is_ok();
         if member.running() == Running::Down {
             return;
+        }
+        if in_time && self.parameters.has(Feature::Drain) {
+            self.work.did(Feature::Drain);
         }
         let how = if in_time { "has stopped" } else { "does not stop, and is killed" };
         self.trace.tell(format_args!("{} {how}", member.machine.name));
@@ -598,6 +620,7 @@ fn port(first: u16, group: usize) -> u16 {
     first + PORTS_APART * u16::try_from(group).expect("there are few groups")
 }
 
-fn member_ip(number: usize) -> String {
+/// The address of a machine.
+pub fn member_ip(number: usize) -> String {
     format!("10.0.0.{}", number + 1)
 }

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use simulation::features::Features;
 use simulation::flaws::find_flaws;
 use simulation::machine::Flaw;
 use simulation::parameters::Parameters;
@@ -34,9 +35,15 @@ struct Arguments {
     /// Number of processes that run at the same time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Fail if a kind of fault strikes fewer times than this in all --seeds together.
+    /// Fail if a kind of fault, a command, an origin or a feature occurs fewer times than this in all --seeds.
     #[arg(long, value_name = "TIMES", default_value_t = 0)]
     at_least: u64,
+    /// Fail if two features that can meet do work together in fewer of the --seeds than this.
+    #[arg(long, value_name = "SEEDS", default_value_t = 0)]
+    pairs: u64,
+    /// Use these features in place of those that the seed draws: names with commas between, or `none`.
+    #[arg(long, value_name = "NAMES", conflicts_with_all = ["scenario", "sequences", "flaws"])]
+    features: Option<Features>,
     /// Start no further seed after this many minutes.
     #[arg(long)]
     minutes: Option<f64>,
@@ -78,11 +85,11 @@ pub fn main() -> ExitCode {
     if let Some(filter) = &arguments.log {
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
     }
-    if let Some(seeds) = arguments.seeds {
+    if let Some(seeds) = arguments.seeds.clone() {
         let limit = arguments.minutes.map(|minutes| Duration::from_secs_f64(minutes * 60.0));
         let (jobs, at_least) = (arguments.jobs.max(1), arguments.at_least);
-        let (keep, flaw) = (arguments.keep, arguments.flaw);
-        let sweep = Sweep { seeds, jobs, limit, at_least, keep, flaw };
+        let (options, pairs, keep) = (options(&arguments), arguments.pairs, arguments.keep);
+        let sweep = Sweep { seeds, jobs, limit, at_least, pairs, keep, options };
         let why =
             |error: std::io::Error| print::failure(format_args!("the sweep cannot run: {error}"));
         return sweep.run().unwrap_or_else(why);
@@ -104,8 +111,10 @@ pub fn main() -> ExitCode {
         Ok(flaw) => flaw,
         Err(code) => return code,
     };
-    let parameters = Parameters { flaw, ..Parameters::of(arguments.seed) };
-    let again = again(&format!("--seed {}", arguments.seed), flaw);
+    let features = arguments.features.clone().unwrap_or_else(|| Features::of(arguments.seed));
+    let parameters =
+        Parameters { flaw, ..Parameters::without_features(arguments.seed).with(&features) };
+    let again = format!("--seed {}{}", arguments.seed, options(&arguments));
     print::line(&parameters);
     let report = play(parameters, Plan::Swarm, telling(&arguments, Telling::Silent));
     finish(&report, &again, arguments.record)
@@ -123,12 +132,10 @@ fn flaw(arguments: &Arguments) -> Result<Option<Flaw>, ExitCode> {
     Ok(flaw)
 }
 
-/// The arguments that repeat the run.
-fn again(plan: &str, flaw: Option<Flaw>) -> String {
-    match flaw {
-        Some(flaw) => format!("{plan} --flaw {}", flaw.name()),
-        None => plan.to_owned(),
-    }
+/// The arguments that change what a seed plays, each after a space.
+fn options(arguments: &Arguments) -> String {
+    let features = arguments.features.iter().map(|features| format!(" --features {features}"));
+    features.chain(arguments.flaw.iter().map(|flaw| format!(" --flaw {flaw}"))).collect()
 }
 
 fn telling(arguments: &Arguments, otherwise: Telling) -> Telling {
@@ -151,7 +158,7 @@ fn tell(name: &str, arguments: &Arguments) -> ExitCode {
         Err(code) => return code,
     };
     let parameters = Parameters { flaw, ..(scenario.parameters)(arguments.seed) };
-    let again = again(&format!("--scenario {name} --seed {}", arguments.seed), flaw);
+    let again = format!("--scenario {name} --seed {}{}", arguments.seed, options(arguments));
     print::line(scenario.question);
     print::line(&parameters);
     let report = play(parameters, Plan::Scenario(scenario), telling(arguments, Telling::Story));

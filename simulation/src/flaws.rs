@@ -14,7 +14,7 @@ use crate::machine::Flaw;
 use crate::print;
 use crate::sweep::{FOUND, play_apart};
 
-/// A mistake and a seed that finds it, on each line. Trying that seed first saves most of the search.
+/// On each line a mistake, a seed that finds it, and further arguments. Trying that first saves most of the search.
 const NOTED_SEEDS: &str = include_str!("flaw_seeds.txt");
 
 /// For each mistake, or only the one with this name, plays the noted seed and then up to `seeds` seeds until one
@@ -54,17 +54,19 @@ pub fn find_flaws(seeds: u64, jobs: usize, only: Option<&str>) -> io::Result<Exi
 }
 
 /// The seed that found this mistake when `flaw_seeds.txt` was written.
-fn noted_seed(name: &str) -> Option<u64> {
-    let pairs = NOTED_SEEDS.lines().filter_map(|line| line.split_once(' '));
-    pairs.filter(|(noted, _)| *noted == name).find_map(|(_, seed)| seed.trim().parse().ok())
+fn noted_seed(name: &str) -> Option<&'static str> {
+    let mut pairs = NOTED_SEEDS.lines().filter_map(|line| line.split_once(' '));
+    pairs.find_map(|(noted, seed)| (noted == name).then_some(seed))
 }
 
 fn is_found(program: &Path, flaw: Flaw, seeds: u64) -> io::Result<bool> {
     let name = flaw.name();
     let noted = noted_seed(name);
-    for seed in noted.into_iter().chain((0..seeds).filter(|seed| Some(*seed) != noted)) {
-        if let Some(invariant) = finding(program, flaw, seed)? {
-            let hint = if Some(seed) == noted { "" } else { " (note this seed in flaw_seeds.txt)" };
+    for seed in noted.map(str::to_owned).into_iter().chain((0..seeds).map(|seed| seed.to_string()))
+    {
+        if let Some(invariant) = finding(program, flaw, &seed)? {
+            let hint =
+                if Some(&*seed) == noted { "" } else { " (note this seed in flaw_seeds.txt)" };
             print::line(format_args!("{name:<28} seed {seed:>3}  {invariant}{hint}"));
             return Ok(true);
         }
@@ -74,8 +76,8 @@ fn is_found(program: &Path, flaw: Flaw, seeds: u64) -> io::Result<bool> {
 }
 
 /// The check that noticed the mistake first with this seed.
-fn finding(program: &Path, flaw: Flaw, seed: u64) -> io::Result<Option<String>> {
-    let output = play_apart(program, seed, Some(flaw.name()))?;
+fn finding(program: &Path, flaw: Flaw, seed: &str) -> io::Result<Option<String>> {
+    let output = play_apart(program, &format!("{seed} --flaw {}", flaw.name()))?;
     if output.status.success() {
         return Ok(None);
     }

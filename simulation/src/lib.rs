@@ -23,7 +23,11 @@ compile_error!(
 );
 
 #[cfg(madsim)]
+pub mod clients;
+#[cfg(madsim)]
 pub mod cluster;
+#[cfg(madsim)]
+pub mod coverage;
 #[cfg(madsim)]
 pub mod dice;
 #[cfg(madsim)]
@@ -31,11 +35,15 @@ pub mod entropy;
 #[cfg(madsim)]
 pub mod faults;
 #[cfg(madsim)]
+pub mod features;
+#[cfg(madsim)]
 pub mod flaws;
 #[cfg(madsim)]
 pub mod history;
 #[cfg(madsim)]
 pub mod invariants;
+#[cfg(madsim)]
+pub mod ledger;
 #[cfg(madsim)]
 pub mod machine;
 #[cfg(madsim)]
@@ -44,6 +52,8 @@ pub mod memory;
 pub mod model;
 #[cfg(madsim)]
 pub mod network;
+#[cfg(madsim)]
+pub mod object_store;
 #[cfg(madsim)]
 pub mod oracle;
 #[cfg(madsim)]

@@ -11,10 +11,11 @@ use raftmq_base::hooks::threshold::Threshold;
 
 use crate::dice::Dice;
 use crate::faults::Kind;
+use crate::features::Features;
 use crate::machine::{Flaw, Pace};
 
 /// At this disk use groups remove old segments whatever their age, but refuse no sends yet.
-const LEAN_USED_PERCENT: u8 = 87;
+pub const LEAN_USED_PERCENT: u8 = 87;
 /// The seeds of `tests/found.rs`, apart from the first. They found something without what was added since, and play the
 /// same as then.
 const KEPT: RangeInclusive<u64> = 10_000..=999_999;
@@ -124,6 +125,8 @@ pub struct Parameters {
     pub epilogue: Option<Kind>,
     /// Further lines of each broker's file. They replace those with the same key.
     pub more_settings: &'static str,
+    /// The features that no other parameter decides.
+    pub features: Features,
     /// A deliberate mistake.
     pub flaw: Option<Flaw>,
 }
@@ -131,6 +134,11 @@ pub struct Parameters {
 impl Parameters {
     /// The parameters that belong to a seed.
     pub fn of(seed: u64) -> Parameters {
+        Parameters::without_features(seed).with(&Features::of(seed))
+    }
+
+    /// The cluster, the faults and the basic workloads of a seed.
+    pub fn without_features(seed: u64) -> Parameters {
         let dice = &mut Dice::of(seed, "parameters");
         let heartbeat_interval_ms = dice.pick(&[20, 50, 100]);
         let segment_bytes = dice.pick(&[64 << 10, 64 << 10, 128 << 10, 256 << 10]);
@@ -152,6 +160,8 @@ impl Parameters {
             Kind::WrongFiles,
             Kind::Recovery,
             Kind::LateFounder,
+            Kind::Restore,
+            Kind::Cleanup,
         ];
         let others = Kind::ALL.iter().copied().filter(|kind| !apart.contains(kind));
         let mut faults = dice.some(&others.collect::<Vec<_>>());
@@ -268,6 +278,7 @@ impl Parameters {
             safety_seconds: shorter(dice.between(20, 60)),
             epilogue: None,
             more_settings: "",
+            features: Features::default(),
             flaw: None,
         };
         let begins_later =
@@ -317,10 +328,15 @@ impl Parameters {
 
     /// Whether retention may remove messages before consumers have them.
     pub fn may_lose_the_beginning(&self) -> bool {
+        self.retention || self.fills_disks()
+    }
+
+    /// Whether a disk may be so full that messages are removed whatever their age.
+    pub fn fills_disks(&self) -> bool {
         // A leader that learns of a full disk has all members remove the oldest messages.
         let fills =
             |kind: &Kind| matches!(kind, Kind::FullDisk | Kind::FullFollowers | Kind::NoSpace);
-        self.lean || self.retention || self.faults.iter().any(fills)
+        self.lean || self.faults.iter().any(fills)
     }
 
     /// The disk use that machines report when no fault fills them.
@@ -378,7 +394,7 @@ impl Parameters {
             epilogue: None,
             apply_lag_ms: 0,
             more_settings: "",
-            ..Parameters::of(seed)
+            ..Parameters::without_features(seed)
         }
     }
 
@@ -415,7 +431,7 @@ impl fmt::Display for Parameters {
              transactions {}, copies {}, timers {}, light queues {}, {} couriers, {} listeners, \
              tenants {}, topics {}; thresholds {:?}; \
              send pause up to {} ms, network {}-{} ms, disk {}-{} us; \
-             {} s of faults up to {} ms apart: {}",
+             {} s of faults up to {} ms apart: {}; features: {}",
             self.seed,
             self.groups,
             self.members,
@@ -466,6 +482,7 @@ impl fmt::Display for Parameters {
             self.safety_seconds,
             self.fault_pause_ms,
             if faults.is_empty() { "none".to_owned() } else { faults.join(", ") },
+            self.features,
         )
     }
 }
@@ -486,7 +503,7 @@ mod tests {
     fn every_fault_is_drawn_by_some_seed() {
         for kind in Kind::ALL {
             let has_it = |seed| Parameters::of(seed).kinds().any(|drawn| drawn == *kind);
-            assert!((0..50).any(has_it), "{kind:?}");
+            assert!((0..150).any(has_it), "{kind:?}");
         }
     }
 }

@@ -7,6 +7,7 @@ mod dark;
 mod epilogue;
 mod inspect;
 mod liveness;
+mod read_back;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +38,7 @@ use crate::record::Record;
 use crate::scenarios::Scenario;
 use crate::sweep::CHOICE;
 use crate::trace::{Telling, Trace};
+use crate::workload::shared::{Clients, Shared};
 use crate::workload::{
     Carry, Chat, Consume, Consumers, GivenUp, KeepBooks, Kind as ConsumerKind, Lock, Operate, Pay,
     Produce, Remind, Repeat, Sense, SetBack, Tenant, carry, chat, keep_books, keep_changing,
@@ -65,7 +67,8 @@ pub struct Report {
     pub simulated: Duration,
     /// The faults as `kind=count`, separated by spaces.
     pub faults: String,
-    /// The unusual choices of brokers as `choice:point=count`, separated by spaces.
+    /// The unusual choices of brokers as `choice:point=count`, and the figures of [`crate::coverage`], separated
+    /// by spaces.
     pub choices: String,
     /// The numbers of sends that were acknowledged, that failed, and whose outcome is unknown.
     pub sends: [usize; 3],
@@ -143,6 +146,7 @@ struct World {
     parcels: Parcels,
     chats: Parcels,
     light_queues: LightQueues,
+    shared: Arc<Shared>,
     counts: Counts,
     cluster: Arc<Cluster>,
     producers: Vec<NodeId>,
@@ -182,15 +186,24 @@ async fn whole(
     if world.findings.is_empty() && world.parameters.ends_dark {
         left = world.all_power_goes(&inspector, &mut took).await;
     } else if world.findings.is_empty() {
-        world.liveness_phase(&mut took).await;
+        world.liveness_phase(&inspector, &mut took).await;
     }
     // From here on the checks read the disks too, and their calls must not trigger a planned loss of power.
     world.cluster.members.iter().for_each(|member| member.machine.disk.keep_power());
+    if world.findings.is_empty() && !world.parameters.ends_dark {
+        inspector.judge_shared_topics(&world).await;
+    }
     if world.findings.is_empty() {
         inspector.read_everywhere(&world).await;
     }
     if world.findings.is_empty() {
         inspector.until_mended(&world).await;
+        // A member that was started again meanwhile has an empty cache.
+        for member in &world.cluster.members {
+            for group in 0..world.parameters.groups {
+                world.fetch_archived(member, group).await;
+            }
+        }
     }
     inspector.look(&world);
     world.cluster.end();
@@ -255,6 +268,7 @@ impl World {
             findings: findings.clone(),
         });
         World {
+            shared: Shared::new(&cluster, &history),
             lives: (0..parameters.groups).map(|_| Lives::default()).collect(),
             parameters,
             trace,
@@ -349,6 +363,9 @@ impl World {
                 };
                 drop(operator.spawn(set_back(with)));
             }
+        }
+        if !self.parameters.features.is_empty() {
+            drop(self.shared.spawn(&operator, Clients::run));
         }
         self.start_lockers(&operator);
         if self.parameters.transactions {
@@ -451,7 +468,7 @@ impl World {
     /// Faults strike for a while, the leader included.
     async fn safety_phase(&self) {
         let stop = watch::Sender::new(false);
-        let torments: Vec<_> = (0..self.parameters.tormentors())
+        let mut torments: Vec<_> = (0..self.parameters.tormentors())
             .map(|number| {
                 tokio::spawn(faults::torment(
                     Arc::clone(&self.cluster),
@@ -463,6 +480,12 @@ impl World {
                 ))
             })
             .collect();
+        if !self.parameters.features.is_empty() {
+            let (cluster, counts) = (Arc::clone(&self.cluster), self.counts.clone());
+            let trouble =
+                faults::trouble_storage(cluster, self.consumers.clone(), counts, stop.subscribe());
+            torments.push(tokio::spawn(trouble));
+        }
         let end = self.trace.elapsed() + Duration::from_secs(self.parameters.safety_seconds);
         while self.trace.elapsed() < end && self.findings.is_empty() {
             sleep(LOOK).await;
@@ -475,7 +498,7 @@ impl World {
     }
 
     /// Faults end and a majority runs. The other members start later.
-    async fn liveness_phase(&mut self, took: &mut Took) {
+    async fn liveness_phase(&mut self, inspector: &Inspector, took: &mut Took) {
         self.history.calm_down();
         faults::heal(&self.cluster, &self.consumers, &self.parameters);
         let members = self.cluster.members.len();
@@ -505,7 +528,7 @@ impl World {
         (0..members).for_each(|number| self.cluster.start_again(number));
         if self.stop_producers().await.is_some() {
             // `settles` has already reported what was missing.
-            let _ = liveness::settles(self, took).await;
+            let _ = liveness::settles(self, inspector, took).await;
         }
     }
 
@@ -535,7 +558,7 @@ impl World {
         let chosen = raftmq_base::hooks::buggify::chosen().into_iter();
         let choices: Vec<String> =
             chosen.map(|(point, count)| format!("{CHOICE}{}={count}", point.name())).collect();
-        let choices = choices.join(" ");
+        let choices = format!("{}{}", choices.join(" "), self.cluster.work);
         Report {
             hash: self.trace.hash(),
             events: self.trace.events(),

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use raftmq_base::output;
 
+use crate::coverage::{self, Pairs};
 use crate::faults::Kind;
 use crate::print;
 use crate::record;
@@ -26,6 +27,7 @@ pub const CHOICE: &str = "choice:";
 pub const FOUND: &str = "FOUND ";
 /// How often the sweep prints its progress.
 const PROGRESS: Duration = Duration::from_secs(10);
+const RAREST_SHOWN: usize = 5;
 /// The figures that do not count faults.
 const OWN: &[&str] = &[
     "simulated_ms",
@@ -46,28 +48,26 @@ pub struct Sweep {
     pub jobs: usize,
     /// After this time no further seed starts.
     pub limit: Option<Duration>,
-    /// How often each kind of fault has to strike in all seeds together.
+    /// How often each kind of fault, command, origin and feature has to occur in all seeds together.
     pub at_least: u64,
     /// The folder for the records of failed seeds.
     pub keep: PathBuf,
-    /// A deliberate mistake in all runs.
-    pub flaw: Option<String>,
+    /// In how many seeds each pair of features has to meet.
+    pub pairs: u64,
+    /// Further arguments of all runs, each after a space.
+    pub options: String,
 }
 
-/// Plays a seed in its own process, with a deliberate mistake if one is named. Returns its output.
-pub(crate) fn play_apart(program: &Path, seed: u64, flaw: Option<&str>) -> std::io::Result<Output> {
-    let mut command = Command::new(program);
-    command.args(["--record", "--seed", &seed.to_string()]);
-    if let Some(name) = flaw {
-        command.args(["--flaw", name]);
-    }
-    command.output()
+/// Plays a seed in its own process, and returns its output. `run` is the seed and further arguments.
+pub(crate) fn play_apart(program: &Path, run: &str) -> std::io::Result<Output> {
+    Command::new(program).args(["--record", "--seed"]).args(run.split(' ')).output()
 }
 
 #[derive(Default)]
 struct Totals {
     runs: u64,
     failed: Vec<u64>,
+    pairs: Pairs,
     figures: BTreeMap<String, u64>,
 }
 
@@ -81,13 +81,13 @@ impl Sweep {
         let (next, stop) = (AtomicU64::new(self.seeds.start), AtomicBool::new(false));
         let began = Instant::now();
         let mut totals = Totals::default();
-        let flaw = self.flaw.as_ref().map(|name| format!(" --flaw {name}")).unwrap_or_default();
+        let options = &self.options;
         let mut progress_at = PROGRESS;
         let (tell, told) = mpsc::sync_channel::<(u64, std::io::Result<Output>)>(self.jobs);
         std::thread::scope(|scope| {
             for _ in 0..self.jobs {
                 let (tell, next, stop, program) = (tell.clone(), &next, &stop, &program);
-                let (end, limit, flaw) = (self.seeds.end, self.limit, self.flaw.as_deref());
+                let (end, limit) = (self.seeds.end, self.limit);
                 scope.spawn(move || {
                     loop {
                         let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -95,7 +95,7 @@ impl Sweep {
                         if seed >= end || late || stop.load(Ordering::Relaxed) {
                             return;
                         }
-                        let output = play_apart(program, seed, flaw);
+                        let output = play_apart(program, &format!("{seed}{options}"));
                         if tell.send((seed, output)).is_err() {
                             return;
                         }
@@ -105,7 +105,7 @@ impl Sweep {
             drop(tell);
             for (seed, output) in told {
                 match output {
-                    Ok(output) => totals.take(seed, &output, &flaw, &self.keep),
+                    Ok(output) => totals.take(seed, &output, options, &self.keep),
                     Err(error) => {
                         stop.store(true, Ordering::Relaxed);
                         output::remark(format_args!("seed {seed} cannot be run: {error}"));
@@ -118,9 +118,10 @@ impl Sweep {
                 }
             }
         });
-        totals.finish(began.elapsed());
+        let all_pairs = totals.all_pairs_met(self.pairs);
+        totals.finish(began.elapsed(), options);
         let all_kinds = totals.all_kinds_struck(self.at_least);
-        let good = totals.failed.is_empty() && all_kinds;
+        let good = totals.failed.is_empty() && all_kinds && all_pairs;
         Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 }
@@ -151,10 +152,11 @@ fn short(kept: &str) -> String {
 }
 
 impl Totals {
-    fn take(&mut self, seed: u64, output: &Output, flaw: &str, folder: &Path) {
+    fn take(&mut self, seed: u64, output: &Output, options: &str, folder: &Path) {
         self.runs += 1;
         let text = String::from_utf8_lossy(&output.stdout);
         let figures = text.lines().find_map(|line| line.strip_prefix(FIGURES));
+        self.pairs.take(figures.unwrap_or_default());
         for figure in figures.unwrap_or_default().split(' ') {
             if let Some((key, number)) = figure.split_once('=')
                 && let Ok(number) = number.parse::<u64>()
@@ -167,7 +169,7 @@ impl Totals {
         if !output.status.success() {
             self.failed.push(seed);
             print::line(format_args!("--- seed {seed} failed"));
-            let again = record::again(&format!("--seed {seed}{flaw}"));
+            let again = record::again(&format!("--seed {seed}{options}"));
             let errors = String::from_utf8_lossy(&output.stderr);
             let kept = kept(&text, &errors, &again);
             print::line(short(&kept));
@@ -180,10 +182,23 @@ impl Totals {
         }
     }
 
-    /// Whether every kind of fault struck often enough. Prints the names of the others.
+    /// Prints which features met. Returns whether each pair did so often enough.
+    fn all_pairs_met(&self, seeds: u64) -> bool {
+        print::line(self.pairs.table(|key| self.figure(key)));
+        let pairs = self.pairs.by_rarity();
+        let too_rare = pairs.partition_point(|(count, _)| *count < seeds);
+        let rarest = pairs.iter().take(too_rare.max(RAREST_SHOWN));
+        let rarest = rarest
+            .map(|(count, (one, other))| format!("{} and {} {count}", one.name(), other.name()));
+        let rarest = Vec::from_iter(rarest).join(", ");
+        print::line(format_args!("{} pairs can meet; the rarest: {rarest}", pairs.len()));
+        too_rare == 0
+    }
+
+    /// Whether everything occurred often enough. Prints the names of the rest.
     fn all_kinds_struck(&self, at_least: u64) -> bool {
-        let rare = Kind::ALL.iter().filter(|kind| self.figure(kind.name()) < at_least);
-        let names: Vec<&str> = rare.map(|kind| kind.name()).collect();
+        let all = Kind::ALL.iter().map(|kind| kind.name().to_owned()).chain(coverage::expected());
+        let names = Vec::from_iter(all.filter(|name| self.figure(name) < at_least));
         if !names.is_empty() {
             print::line(format_args!("fewer than {at_least} times each: {}", names.join(", ")));
         }
@@ -195,8 +210,7 @@ impl Totals {
     }
 
     fn faults(&self) -> impl Iterator<Item = (&String, u64)> {
-        let fault =
-            |(key, _): &(&String, &u64)| !OWN.contains(&key.as_str()) && !key.starts_with(CHOICE);
+        let fault = |(key, _): &(&String, &u64)| !OWN.contains(&key.as_str()) && !key.contains(':');
         self.figures.iter().filter(fault).map(|(key, count)| (key, *count))
     }
 
@@ -215,7 +229,7 @@ impl Totals {
         )
     }
 
-    fn finish(&self, wall: Duration) {
+    fn finish(&self, wall: Duration, options: &str) {
         for (kind, count) in self.faults() {
             print::line(format_args!("{count:>8}  {kind}"));
         }
@@ -232,7 +246,7 @@ impl Totals {
         ));
         print::line(self.line(wall));
         for seed in &self.failed {
-            print::line(format_args!("cargo sim -- --seed {seed}"));
+            print::line(format_args!("cargo sim -- --seed {seed}{options}"));
         }
     }
 }

@@ -1,5 +1,4 @@
-//! Seeds that once found a bug of the product or of the simulation. They must pass now. `./check` also plays
-//! those below 150 with its other seeds.
+//! Seeds that once found a bug of the product or of the simulation. They must pass now.
 //!
 //! A seed plays something else when its run draws more choices. So each bug of the product also has a test
 //! beside the code, unless only a whole cluster shows it.
@@ -9,7 +8,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// (seed, what it found)
+/// (seed, what it found), without features.
 const FOUND: [(u64, &str); 62] = [
     (204, "a check of a transaction that was proposed twice counted twice"),
     (212, "the only voter of a group led before its term was durable"),
@@ -96,14 +95,29 @@ const FOUND: [(u64, &str); 62] = [
     (1_001_056, "a send had no answer, because a follower filled up while it was catching up"),
 ];
 
+/// (seed, features, what it found)
+const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
+    (0, "accounts", "the client did not sign its answer to the check of a transaction"),
+    (42, "disks", "a member took directories into use on another member's disk"),
+    (
+        19,
+        "turnover,encryption,key-change,disks,drain,tuning,group-settings,short-time,long-time,dedup-keys,outputs,mqtt,\
+         bystander",
+        "a member with a replaced disk did not start once the others began at a segment of that disk",
+    ),
+];
+
 #[test]
 fn seeds_that_found_a_bug_find_none_any_more() {
+    let all = [&FOUND.map(|(seed, what)| (seed, "none", what)), FOUND_WITH_FEATURES].concat();
     let next = AtomicUsize::new(0);
     let play = || {
-        while let Some((seed, what)) = FOUND.get(next.fetch_add(1, Ordering::Relaxed)) {
+        while let Some((seed, features, what)) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
             let mut command = Command::new(env!("CARGO_BIN_EXE_simulation"));
-            let output =
-                command.args(["--seed", &seed.to_string()]).output().expect("it can be run");
+            let output = command
+                .args(["--seed", &seed.to_string(), "--features", features])
+                .output()
+                .expect("it can be run");
             let printed = String::from_utf8_lossy(&output.stdout);
             assert!(output.status.success(), "seed {seed} ({what}): {printed}");
         }

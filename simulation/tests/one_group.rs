@@ -14,6 +14,7 @@ use raftmq_protocol::route::TopicRouteData;
 use raftmq_protocol::topic::permission;
 use simulation::cluster::{Cluster, NAME_SERVER, client_address};
 use simulation::dice::Dice;
+use simulation::features::Feature;
 use simulation::invariants::Findings;
 use simulation::parameters::Parameters;
 use simulation::record::Record;
@@ -121,7 +122,9 @@ fn with_group<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     play: impl FnOnce(Arc<Cluster>, Producer) -> F + Send + 'static,
 ) -> T {
     let run = async move || {
-        let parameters = Arc::new(Parameters { more_settings, ..Parameters::calm(seed) });
+        let features =
+            more_settings.contains(DRAIN).then_some(Feature::Drain).into_iter().collect();
+        let parameters = Arc::new(Parameters { more_settings, features, ..Parameters::calm(seed) });
         raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
         let (trace, findings) =
             (Trace::begin(Telling::Silent, Record::default()), Findings::default());

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use super::settings::{Listing, configs, name_server_settings};
 use super::{Ending, Live, Member, Running, Slot, member_ip};
+use crate::features::Feature;
 use crate::machine::{Flaw, Machine};
 use crate::parameters::Parameters;
 
@@ -48,16 +49,17 @@ pub(super) fn start_member(parameters: &Arc<Parameters>, number: usize) -> Membe
     let log_dirs = log_dirs.collect();
     let root_dirs = configs.iter().map(|config| config.store_path_root_dir.clone()).collect();
     let memory = configs[0].memory_shares();
+    machine.write_keys(1..=1);
     machine.fill(parameters.used_percent());
     let files = watch::Sender::new(configs);
     let init = {
         let files = files.subscribe();
         let (machine, slot, stop) = (machine.clone(), Arc::clone(&slot), stop.clone());
-        let more = parameters.more_settings;
+        let drains = parameters.has(Feature::Drain);
         move || {
             serve(
                 machine.clone(),
-                (files.borrow().clone(), more),
+                (files.borrow().clone(), drains),
                 Arc::clone(&slot),
                 stop.subscribe(),
             )
@@ -86,7 +88,7 @@ pub(super) fn start_member(parameters: &Arc<Parameters>, number: usize) -> Membe
 /// `raftmq_server::broker::run` does.
 async fn serve(
     machine: Machine,
-    (configs, more_settings): (Vec<BrokerConfig>, &str),
+    (configs, drains): (Vec<BrokerConfig>, bool),
     slot: Arc<Mutex<Slot>>,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -123,8 +125,7 @@ async fn serve(
         machine.made_again(number, before.view.applied().0, snapshot);
     };
     keep(&machine.boot(), &configs, &mut brokers, stopped, again).await;
-    // The clients of a drawn run find a new leader by themselves, so only a run that asks for it drains.
-    match more_settings.contains("drainTimeoutMs") {
+    match drains {
         true => join_all(brokers.into_iter().map(Broker::drain_and_shutdown)).await,
         false => join_all(brokers.into_iter().map(Broker::shutdown)).await,
     };

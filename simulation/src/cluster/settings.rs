@@ -58,7 +58,7 @@ pub(super) fn configs(
     configs.map(|config| with_memory(config, parameters)).collect()
 }
 
-fn broker_settings(
+pub(super) fn broker_settings(
     parameters: &Parameters,
     group: usize,
     number: usize,
@@ -94,7 +94,7 @@ fn broker_settings(
          recallMessageEnable=true\nraftJoinsGroup={joins}\n\
          raftElectionTimeoutMs={}\nraftHeartbeatIntervalMs={}\nraftEntryBytesMax={}\n\
          defaultTopicQueueNums={}\nlogScrubIntervalMs=3000\nmessageDelayLevel={}\n\
-         queueLockReturnMs={LOCK_RETURN_MS}\n{}",
+         queueLockReturnMs={LOCK_RETURN_MS}\n{}{}",
         peers.join(";"),
         member_ip(number),
         parameters.register_period_ms,
@@ -105,6 +105,7 @@ fn broker_settings(
         parameters.entry_bytes_max,
         parameters.queues,
         levels.join(" "),
+        super::feature_settings::lines(parameters, group, number),
         parameters.more_settings,
     )
 }

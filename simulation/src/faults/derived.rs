@@ -14,6 +14,7 @@ use super::nemesis::Nemesis;
 use crate::cluster::Cluster;
 use crate::dice::Dice;
 use crate::machine::Machine;
+use crate::machine::segments;
 
 /// One fault in this many hits the checkpoint, the others an index.
 const CHECKPOINT_ONE_IN: u64 = 3;
@@ -79,7 +80,7 @@ impl Cluster {
         let member = &self.members[number];
         let (disk, dir) = (&member.machine.disk, &member.log_dirs[group]);
         let names = disk.list(dir).unwrap_or_default();
-        let first = names.iter().filter_map(|name| name.parse::<u64>().ok()).min()?;
+        let first = names.iter().filter_map(|name| segments::start_of(name)).min()?;
         let snapshot = format!("{first:020}.snapshot");
         names.contains(&snapshot).then(|| dir.join(snapshot))
     }

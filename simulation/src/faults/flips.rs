@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use madsim::runtime::Handle;
 use raft_log::entry::{ENTRY_HEADER_BYTES, decode_entry};
-use raft_log::{Disk, Log, Opened};
+use raft_log::{Disk, Opened};
 use raftmq_engine::state::payload;
 use raftmq_protocol::record::records;
 
@@ -21,6 +21,7 @@ use super::nemesis::Nemesis;
 use super::rot::{entries, sealed_segments};
 use crate::cluster::{Cluster, Running};
 use crate::dice::Dice;
+use crate::machine::segments;
 use crate::workload::reread;
 
 /// The longest pause between two flips.
@@ -78,7 +79,8 @@ impl Flips {
 
 impl Cluster {
     fn file_of(&self, flip: &Flip, number: usize) -> PathBuf {
-        self.members[number].log_dirs[flip.group].join(format!("{:020}", flip.start))
+        let member = &self.members[number];
+        segments::path(&member.machine.disk, &member.log_dirs[flip.group], flip.start)
     }
 
     /// Whether a machine's disk durably has these bytes in the place of the entry.
@@ -123,11 +125,11 @@ impl Cluster {
         let (disk, dir) = (&self.members[model].machine.disk, &self.members[model].log_dirs[group]);
         let tail = self.members[model].live(group)?.view.max_position().0;
         let names = disk.list(dir).ok()?;
-        let starts = names.iter().filter_map(|name| name.parse::<u64>().ok());
+        let starts = names.iter().filter_map(|name| segments::start_of(name));
         let starts: Vec<u64> = starts.filter(|start| *start < tail).collect();
         let newest = *starts.iter().max()?;
         let start = if dice.one_in(2) { newest } else { dice.pick(&starts) };
-        let content = disk.content(&dir.join(format!("{start:020}")))?;
+        let content = disk.content(&segments::path(disk, dir, start))?;
         let mut held = entries(&content, start);
         held.retain(|(index, ..)| *index <= committed);
         let (index, offset, bytes) = *held.get(dice.below(held.len().max(1)))?;
@@ -194,8 +196,7 @@ impl Cluster {
         if sealed_segments(disk, dir).iter().any(|start| *start > flip.start) {
             return true;
         }
-        // A copy, because opening a log writes to the disk.
-        match Log::examine(disk.medium(), dir, self.log_options(flip.member, flip.group)) {
+        match segments::examine(disk, dir, self.log_options(flip.member, flip.group)) {
             Ok(Opened::Whole(log)) => log.last_index().0 >= flip.index,
             Ok(Opened::Damaged(log)) => log.damage().before.index.0 + 1 == flip.index,
             Ok(Opened::Headless(_)) | Err(_) => false,

@@ -10,6 +10,7 @@ use super::Kind;
 use super::nemesis::Nemesis;
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
+use crate::features::Feature;
 
 impl Cluster {
     /// Kills the process and empties the disk. Returns false, and does nothing, if a member lacks something
@@ -77,7 +78,11 @@ impl Nemesis {
         let group = self.any_group(dice);
         let leader = self.cluster.leader(group).unwrap_or(any);
         let victim = if dice.one_in(2) { leader } else { any };
-        if !self.cluster.lose_disk(victim) {
+        let is_lost = match self.parameters.has(Feature::Disks) && dice.one_in(2) {
+            true => self.cluster.lose_directory(victim, group, dice),
+            false => self.cluster.lose_disk(victim),
+        };
+        if !is_lost {
             return;
         }
         self.counts.struck(Kind::LostDisk);

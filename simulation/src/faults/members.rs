@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use madsim::runtime::Handle;
 use raft_log::Membership;
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Instant, sleep};
 
 use super::Kind;
 use super::nemesis::Nemesis;
+use crate::clients;
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
 
@@ -37,7 +38,7 @@ impl Cluster {
         let command = members_request(&self.memberships.newest(), wanted);
         let operator = Handle::current().get_node(self.operator).expect("it was made");
         drop(operator.spawn(async move {
-            let client = RemotingClient::new(ClientOptions::default(), None);
+            let client = clients::remoting();
             let _ = client.invoke(&cluster::client_address(GROUP, asked), command, ASK_AGAIN).await;
         }));
     }

@@ -14,6 +14,7 @@ mod nemesis;
 mod older_copy;
 mod rebalance;
 mod rot;
+mod storage;
 mod tail;
 
 use std::collections::BTreeMap;
@@ -22,7 +23,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 pub use flips::Flips;
 pub use members::members_request;
-pub use nemesis::{heal, torment};
+pub use nemesis::{heal, torment, trouble_storage};
 pub use rot::{Rot, lose_pages, rot};
 
 /// A kind of fault.
@@ -122,6 +123,10 @@ pub enum Kind {
     Recovery,
     /// In the epilogue, a new group is restarted before all of its members have come.
     LateFounder,
+    /// In the epilogue, all machines are lost and the group is restored.
+    Restore,
+    /// In the epilogue, everything is deleted.
+    Cleanup,
 }
 
 impl Kind {
@@ -174,6 +179,8 @@ impl Kind {
         Kind::WrongFiles,
         Kind::Recovery,
         Kind::LateFounder,
+        Kind::Restore,
+        Kind::Cleanup,
     ];
 
     /// Whether a machine loses what it had not synced.
@@ -243,6 +250,8 @@ impl Kind {
             Kind::WrongFiles => "wrong-files",
             Kind::Recovery => "recovery",
             Kind::LateFounder => "late-founder",
+            Kind::Restore => "restore",
+            Kind::Cleanup => "cleanup",
         }
     }
 }

@@ -14,6 +14,8 @@ use tokio::time::sleep;
 use super::{Counts, Kind};
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
+use crate::features::Feature;
+use crate::object_store::Health;
 use crate::parameters::Parameters;
 use crate::workload::Consumers;
 
@@ -53,6 +55,18 @@ pub async fn torment(
     }
 }
 
+/// Has the object store fail and the master key replaced, until it is told to stop.
+pub async fn trouble_storage(
+    cluster: Arc<Cluster>,
+    consumers: Consumers,
+    counts: Counts,
+    stop: watch::Receiver<bool>,
+) {
+    let parameters = Arc::clone(&cluster.parameters);
+    let nemesis = Nemesis { cluster, consumers, parameters, counts, stop };
+    tokio::join!(biased; nemesis.clone().trouble_archive(), nemesis.change_keys());
+}
+
 /// Ends all faults. Members that are down stay down.
 pub fn heal(cluster: &Cluster, consumers: &Consumers, parameters: &Parameters) {
     cluster.trace.tell(format_args!("network, disks and name server are well again"));
@@ -66,6 +80,7 @@ pub fn heal(cluster: &Cluster, consumers: &Consumers, parameters: &Parameters) {
         raftmq_base::open_files::set_short(member.node, false);
         cluster.resume(number);
     }
+    *cluster.object_store.health.lock() = Health::Well;
     mischief::stop();
     cluster.start_name_server_again();
     consumers.start_all();
@@ -96,7 +111,9 @@ impl Nemesis {
 
     /// Whether no other fault strikes at the same time.
     pub(super) fn is_alone(&self) -> bool {
-        self.parameters.tormentors() == 1 && !self.parameters.changes_members()
+        self.parameters.tormentors() == 1
+            && !self.parameters.changes_members()
+            && !self.parameters.has(Feature::Retirement)
     }
 
     pub(super) fn node(&self, number: usize) -> NodeId {
@@ -201,7 +218,11 @@ impl Nemesis {
             Kind::OlderCopy => self.older_copy(dice, long_ms).await,
             Kind::BitRot => self.rot(dice, long_ms).await,
             Kind::BitFlip => self.flip(dice),
-            Kind::WrongFiles | Kind::Recovery | Kind::LateFounder => {
+            Kind::WrongFiles
+            | Kind::Recovery
+            | Kind::LateFounder
+            | Kind::Restore
+            | Kind::Cleanup => {
                 unreachable!("only an epilogue has {kind:?}")
             }
             Kind::Unreadable => self.lose_pages(dice, long_ms).await,

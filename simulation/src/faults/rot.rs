@@ -13,6 +13,7 @@ use raft_log::{Disk, Fatal, PAGE_BYTES};
 
 use crate::cluster::Cluster;
 use crate::dice::Dice;
+use crate::machine::segments;
 
 /// A damaged file.
 pub struct Rot {
@@ -45,7 +46,7 @@ pub fn rot(
         return None;
     }
     let start = dice.pick(&sealed);
-    let file = dir.join(format!("{start:020}"));
+    let file = segments::path(disk, dir, start);
     let before = disk.content(&file)?;
     let members = cluster.members.len() as u64;
     let mut own = entries(&before, start);
@@ -85,7 +86,7 @@ pub fn lose_pages(
     // The last one stays whole, because its index proves that those before it were durable.
     sealed.pop();
     let members = cluster.members.len() as u64;
-    let segment = |start: u64| dir.join(format!("{start:020}"));
+    let segment = |start: u64| segments::path(disk, dir, start);
     let pages =
         |start: u64| disk.content(&segment(start)).map_or(1, |held| held.len() as u64 / PAGE_BYTES);
     // The last page is the trailer.

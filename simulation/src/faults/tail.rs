@@ -17,6 +17,7 @@ use super::nemesis::Nemesis;
 use super::rot::{Entries, entries};
 use crate::cluster::Cluster;
 use crate::dice::Dice;
+use crate::machine::segments;
 
 /// The fault hits one of this many last entries.
 const LAST_ENTRIES: u64 = 6;
@@ -57,7 +58,7 @@ impl Cluster {
             "{name}'s disk cannot read page {page} of the segment at {start} any more: entry {index}, \
              {back} from the end"
         ));
-        let file = dir.join(format!("{start:020}"));
+        let file = segments::path(disk, dir, start);
         assert!(disk.lose_page(&file, page * PAGE_BYTES), "the file is that long");
         member.excuse(&[Fatal::PageUnreadable.exit_code()]);
         // The page that shows how far the log was durable often becomes unreadable too.
@@ -72,9 +73,9 @@ impl Cluster {
 /// The start position and the entries of the last segment that has entries.
 fn last_segment(disk: &SimDisk, dir: &Path) -> Option<(u64, Entries)> {
     let names = disk.list(dir).unwrap_or_default();
-    let starts = names.iter().filter_map(|name| name.parse::<u64>().ok());
+    let starts = names.iter().filter_map(|name| segments::start_of(name));
     let held = starts.map(|start| {
-        let content = disk.content(&dir.join(format!("{start:020}"))).unwrap_or_default();
+        let content = disk.content(&segments::path(disk, dir, start)).unwrap_or_default();
         (start, entries(&content, start))
     });
     held.filter(|(_, entries)| !entries.is_empty()).max()

@@ -4,13 +4,16 @@
 //! The first member that applies an entry defines it. Every other member's entry is compared with it when it is
 //! applied, and so are the logs on all disks at the end. Entries that retention removed stay known here.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_log::fault::SimDisk;
-use raft_log::{Log, LogIndex, LogOptions};
+use raft_log::{Log, LogIndex, LogOptions, SpreadDisk};
+use raftmq_encryption::{Envelope, Seal};
 use raftmq_engine::state::{LIGHT_QUEUE_ID, QueueRun, State, payload};
+use raftmq_engine::store::decrypting::decrypt_payload;
 use raftmq_engine::store::log::{CommittedLog, LogEntry};
 use raftmq_protocol::light_queue;
 use raftmq_protocol::message_id::OffsetMessageId;
@@ -20,6 +23,7 @@ use raftmq_protocol::record::{RecordView, records};
 
 use super::ordered_time::OrderedTime;
 use super::{Findings, checked_when_due};
+use crate::machine::keys;
 
 const INVARIANT: &str = "committed logs are byte-identical";
 const REBUILT: &str = "the state follows from the log";
@@ -78,8 +82,10 @@ impl From<&RecordView<'_>> for Stored {
 /// The committed entries of a run.
 #[derive(Default)]
 pub struct EqualLogs {
-    /// The entry with index n is at n - 1.
+    /// The entry with index n is at n - 1. Payloads are decrypted.
     entries: Vec<LogEntry>,
+    /// How each of them was encrypted.
+    seals: Vec<Option<Seal>>,
 }
 
 impl EqualLogs {
@@ -113,12 +119,18 @@ impl EqualLogs {
     }
 
     /// Takes an entry that a member applies, or has on its disk.
-    pub fn seen(&mut self, member: &str, entry: LogEntry, findings: &Findings) {
-        let index = entry.index.0;
+    pub fn seen(&mut self, member: &str, mut entry: LogEntry, findings: &Findings) {
+        let (index, seal) = (entry.index.0, Envelope::of(&entry.payload).ok().map(|it| it.seal));
+        let LogEntry { payload_position, payload, .. } = &mut entry;
+        if let Err(error) = decrypt_payload(&keys::ALL, LogIndex(index), payload_position, payload)
+        {
+            return findings.report(INVARIANT, format!("entry {index} of {member}: {error}"));
+        }
         let known = self.entries.len() as u64;
         if index == known + 1 {
             let payload = Bytes::copy_from_slice(&entry.payload);
             self.entries.push(LogEntry { payload, ..entry });
+            self.seals.push(seal);
         } else if index > known {
             findings.report(INVARIANT, format!("{member} has {index}, nobody has {}", known + 1));
         } else {
@@ -135,6 +147,11 @@ impl EqualLogs {
         &self.entries
     }
 
+    /// The number of master keys with which entries were encrypted.
+    pub fn keys_used(&self) -> usize {
+        BTreeSet::from_iter(self.seals.iter().flatten().map(|seal| seal.key)).len()
+    }
+
     /// The index of the last entry that was seen as committed.
     pub fn committed(&self) -> u64 {
         self.entries.len() as u64
@@ -144,6 +161,7 @@ impl EqualLogs {
     /// position at which the log ends now.
     pub fn give_up_behind(&mut self, index: u64) -> i64 {
         self.entries.truncate(usize::try_from(index).unwrap_or(usize::MAX));
+        self.seals.truncate(self.entries.len());
         let end = self.entries.last().map_or(0, |last| last.end().0);
         i64::try_from(end).unwrap_or(i64::MAX)
     }
@@ -157,7 +175,10 @@ impl EqualLogs {
         options: LogOptions,
         findings: &Findings,
     ) -> Result<u64, String> {
-        let log = Log::open(disk.clone(), dir, options).map_err(|error| error.to_string())?;
+        let open = |disk| Log::open(disk, dir, options);
+        let log = SpreadDisk::to_read(disk.clone(), dir)
+            .and_then(open)
+            .map_err(|error| error.to_string())?;
         let (reader, last) = (log.reader(), log.last_index().0);
         let committed = last.min(self.committed());
         self.compare(member, &reader, reader.first_index().0.max(1), committed, findings)?;
@@ -174,7 +195,8 @@ impl EqualLogs {
     ) -> (Vec<Stored>, i64, State) {
         let (mut state, mut stored) = (State::default(), Vec::new());
         let mut time = OrderedTime::default();
-        for entry in &self.entries {
+        for (entry, seal) in self.entries.iter().zip(&self.seals) {
+            seal.iter().for_each(|seal| state.note_seal(*seal));
             match apply(&mut state, entry, &mut stored, findings) {
                 Ok(Some(stamp_ms)) => time.seen(entry.index.0, stamp_ms, findings),
                 Ok(None) => {}

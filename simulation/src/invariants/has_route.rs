@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
@@ -14,6 +14,7 @@ use raftmq_protocol::route::TopicRouteData;
 use tokio::time::{Instant, sleep};
 
 use super::Findings;
+use crate::clients;
 use crate::cluster::{self, Cluster, NAME_SERVER, Running};
 use crate::workload::TOPIC;
 
@@ -38,7 +39,7 @@ fn able_leader(cluster: &Cluster, group: usize) -> Option<(usize, u64)> {
 
 /// Watches the route of a group for ever.
 pub async fn watch(cluster: Arc<Cluster>, group: usize) {
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     let is_reachable = || {
         cluster.has_name_server()
             && cluster.network.reachable_for(cluster.name_server) >= NETWORK_SETTLES
@@ -65,7 +66,7 @@ pub async fn watch(cluster: Arc<Cluster>, group: usize) {
 
 /// Waits until the name server names a machine that has just begun to lead.
 pub async fn comes(findings: Findings, group: usize, number: usize) {
-    let (client, began) = (RemotingClient::new(ClientOptions::default(), None), Instant::now());
+    let (client, began) = (clients::remoting(), Instant::now());
     loop {
         match ask(&client, SCHEDULE_TOPIC, group, number).await {
             Some(Ok(())) => return,

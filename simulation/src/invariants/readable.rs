@@ -10,9 +10,9 @@ use bytes::Bytes;
 use raftmq_engine::state::{Kind, payload};
 use raftmq_engine::store::StoreError;
 use raftmq_engine::store::log::LogEntry;
-use raftmq_protocol::names::SCHEDULE_TOPIC;
+use raftmq_protocol::names::{SCHEDULE_TOPIC, is_for_waiting};
 use raftmq_protocol::record::records;
-use raftmq_protocol::{light_queue, lite_topic};
+use raftmq_protocol::{gateway, light_queue, lite_topic};
 use raftmq_server::broker::group::{FetchLimits, FetchStatus, GroupView};
 
 /// The name of the check.
@@ -58,6 +58,10 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
         for kind in parsed.batch.commands.iter().filter_map(|command| command.kind.as_ref()) {
             let ended = queues.iter_mut().filter(|(name, _)| ends(kind, name));
             ended.flat_map(|(_, topic)| topic.values_mut()).for_each(Vec::clear);
+        }
+        // A gateway's carried records stay out of their topics.
+        if parsed.batch.commands.iter().any(|it| matches!(it.kind, Some(Kind::CarryQueued(_)))) {
+            continue;
         }
         let is_carried = payload::carried_at_ms(&entry.payload).is_ok_and(|at| at.is_some());
         let entering = payload::entering_light_queues(&entry.payload).unwrap_or_default();
@@ -105,14 +109,25 @@ fn carried_from(entries: &[LogEntry]) -> BTreeMap<i32, i64> {
 /// When the member does not give what it has to.
 pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), Unread> {
     let applied = committed.len().min(view.applied().0 as usize);
-    let kept_from = view.min_position().0;
     let carried = carried_from(&committed[..applied]);
-    for (topic, queues) in &queues_of(&committed[..applied]) {
+    // The ledger judges the queues that keep messages by rules of their own.
+    let mut all = queues_of(&committed[..applied]);
+    all.retain(|topic, _| view.rules(topic).is_none() && !gateway::is_queue(topic));
+    for (topic, queues) in &all {
+        // No message waits in the archive.
+        let kept_from =
+            if is_for_waiting(topic) { view.local_position() } else { view.min_position() }.0;
         for (queue_id, queue) in queues {
             let first =
                 carried.get(queue_id).copied().filter(|_| topic == SCHEDULE_TOPIC).unwrap_or(0);
             let gone = queue.iter().rposition(|it| it.position < kept_from || it.offset < first);
-            read_queue(view, topic, *queue_id, first, &queue[gone.map_or(0, |last| last + 1)..])?;
+            let left = &queue[gone.map_or(0, |last| last + 1)..];
+            // The archive may still show delivered messages that were carried.
+            let first = match gone.filter(|_| kept_from > view.min_position().0) {
+                Some(last) => queue[last].offset + 1,
+                None => first,
+            };
+            read_queue(view, topic, *queue_id, first, left)?;
         }
     }
     Ok(())

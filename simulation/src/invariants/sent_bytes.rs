@@ -16,6 +16,8 @@ use crate::workload::{ARCHIVE, message};
 
 /// The name of the check of what clients are given.
 pub const DELIVERED: &str = "every delivered byte was sent";
+/// A dead letter of AMQP is published anew, with the same body.
+const AMQP_DEAD_LETTERS: &str = "%DLQ%AMQP_DEFAULT";
 const STORED: &str = "every stored byte was sent";
 
 /// What stays the same when a message is stored again: number, flag, time and place of birth, and unique key.
@@ -45,7 +47,7 @@ fn take(
     let fields = (number, record.flag, record.born_timestamp_ms, record.born_host, key);
     let is_copy = record.property(REAL_TOPIC) == Some(record.topic)
         || [RETRY_TOPIC, ORIGIN_MESSAGE_ID].iter().any(|name| record.property(name).is_some());
-    if is_copy && !sent.contains(&fields) {
+    if is_copy && record.topic != AMQP_DEAD_LETTERS && !sent.contains(&fields) {
         return Err(format!("is a copy of no earlier one: {fields:?}"));
     }
     sent.insert(fields);

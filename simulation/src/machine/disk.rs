@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::flaw::{Flaw, FlawedFile};
+use super::keys::KEY_FILE;
 use crate::dice::Dice;
 
 /// How often the disk checks whether it is still stalled.
@@ -86,6 +87,7 @@ struct Queue {
 #[derive(Clone)]
 pub struct TimedDisk {
     disk: SimDisk,
+    system_disk: SimDisk,
     pace: Pacemaker,
     flaw: Option<Flaw>,
     sync: Arc<Mutex<Queue>>,
@@ -94,8 +96,13 @@ pub struct TimedDisk {
 
 impl TimedDisk {
     /// The disk for a process that starts now.
-    pub fn new(disk: SimDisk, pace: Pacemaker, flaw: Option<Flaw>) -> TimedDisk {
-        TimedDisk { disk, pace, flaw, sync: Arc::default(), prepare: Arc::default() }
+    pub fn new(
+        disk: SimDisk,
+        system_disk: SimDisk,
+        pace: Pacemaker,
+        flaw: Option<Flaw>,
+    ) -> TimedDisk {
+        TimedDisk { disk, system_disk, pace, flaw, sync: Arc::default(), prepare: Arc::default() }
     }
 }
 
@@ -126,7 +133,8 @@ impl Disk for TimedDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<FlawedFile> {
-        Ok(FlawedFile::new(self.disk.open(path)?, path, self.flaw))
+        let disk = if path == KEY_FILE { &self.system_disk } else { &self.disk };
+        Ok(FlawedFile::new(disk.open(path)?, path, self.flaw))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

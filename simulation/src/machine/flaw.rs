@@ -69,15 +69,9 @@ impl Flaw {
         Flaw::MendsEntriesNotPages,
     ];
 
-    /// All mistakes that a drawn run can find.
+    /// All mistakes.
     pub fn all() -> impl Iterator<Item = Flaw> {
-        let has_own_test = |it| {
-            Mistake::OF_STORAGE.contains(it)
-                || Mistake::OF_PIPELINES.contains(it)
-                || Mistake::OF_GATEWAYS.contains(it)
-        };
-        let of_brokers = Mistake::ALL.iter().filter(move |it| !has_own_test(*it));
-        let of_brokers = of_brokers.copied().map(Flaw::Broker);
+        let of_brokers = Mistake::ALL.iter().copied().map(Flaw::Broker);
         Flaw::OF_DISKS.into_iter().chain(of_brokers)
     }
 

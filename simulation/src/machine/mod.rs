@@ -6,6 +6,8 @@
 mod checkpoint;
 mod disk;
 mod flaw;
+pub mod keys;
+pub mod segments;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -37,6 +39,8 @@ pub struct Machine {
     pub name: String,
     /// The disk without delays, for the checks.
     pub disk: SimDisk,
+    /// The disk with the key file.
+    system_disk: SimDisk,
     /// The speed of the disk.
     pub pace: Pacemaker,
     /// By the checkpoint's directory.
@@ -99,6 +103,7 @@ impl Machine {
         Machine {
             name: name.to_owned(),
             disk,
+            system_disk: SimDisk::new(),
             pace: Pacemaker::new(pace, Dice::of(seed, &format!("disk of {name}"))),
             checkpoints: Arc::default(),
             checkpoint_interval_bytes,
@@ -118,7 +123,10 @@ impl Machine {
     /// The host for a broker of a process that starts now.
     pub fn boot(&self) -> Boot {
         let disk = self.foreign().clone().unwrap_or_else(|| self.disk.clone());
-        Boot { disk: TimedDisk::new(disk, self.pace.clone(), self.flaw), machine: self.clone() }
+        Boot {
+            disk: TimedDisk::new(disk, self.system_disk.clone(), self.pace.clone(), self.flaw),
+            machine: self.clone(),
+        }
     }
 
     fn checkpoints(&self) -> MutexGuard<'_, BTreeMap<PathBuf, Home>> {

@@ -73,7 +73,7 @@ struct Run {
 }
 
 fn parameters(number: u64) -> Parameters {
-    let drawn = Parameters::of(number);
+    let drawn = Parameters::without_features(number);
     Parameters {
         faults: FAULTS.to_vec(),
         fault_pause_ms: 500,

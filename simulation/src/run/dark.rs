@@ -11,8 +11,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_log::fault::SimDisk;
-use raft_log::{Log, LogError, Opened};
+use raft_log::{LogError, Opened};
 use tokio::time::{Instant, sleep};
 
 use super::World;
@@ -22,6 +21,7 @@ use crate::cluster::{self, Running};
 use crate::dice::Dice;
 use crate::faults::{self, Kind};
 use crate::invariants::equal_logs::Stored;
+use crate::machine::segments;
 
 const KEPT: &str = "what the furthest log left holds stays when all power goes";
 const REMEMBERS: &str = "members come to remember everything";
@@ -159,10 +159,8 @@ impl Inspector {
 /// entries before the damage count, because the others may or may not be repaired.
 fn end_of_log(world: &World, number: usize, group: usize) -> Result<(u64, u64), LogError> {
     let member = &world.cluster.members[number];
-    // A copy, because opening a log writes to the disk.
-    let copy: SimDisk = member.machine.disk.medium();
     let options = world.cluster.log_options(number, group);
-    Ok(match Log::examine(copy, &member.log_dirs[group], options)? {
+    Ok(match segments::examine(&member.machine.disk, &member.log_dirs[group], options)? {
         Opened::Whole(log) => (log.last_term().0, log.last_index().0),
         Opened::Damaged(log) => (log.damage().before.term.0, log.damage().before.index.0),
         Opened::Headless(_) => (0, 0),

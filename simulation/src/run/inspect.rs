@@ -16,6 +16,7 @@ use super::World;
 use super::dark::Left;
 use crate::cluster::{self, Cluster, Member};
 use crate::faults::Kind;
+use crate::features::Feature;
 use crate::history::Queue;
 use crate::invariants::Findings;
 use crate::invariants::bounded_memory;
@@ -34,6 +35,8 @@ use crate::invariants::right_time;
 use crate::invariants::sent_bytes;
 use crate::invariants::taken_back::TakenBack;
 use crate::invariants::timely::Came;
+use crate::invariants::{kept_long_enough, nothing_plain};
+use crate::machine::segments;
 use crate::oracle::{self, Placed};
 use crate::workload::{CONSUMER_GROUP, CREW, PAYMENTS, RECEIPTS, REMINDERS, TASKS, TOPIC, message};
 
@@ -100,13 +103,17 @@ impl Inspector {
 
     /// Reads all queues on every member. A member that has to repair its log first gets a limited time for that.
     pub(super) async fn read_everywhere(&self, world: &World) {
-        let end = world.trace.elapsed() + MENDED_WITHIN;
         for (group, member) in (0..world.parameters.groups)
             .flat_map(|group| world.cluster.members.iter().map(move |member| (group, member)))
         {
+            world.fetch_archived(member, group).await;
+            let end = world.trace.elapsed() + MENDED_WITHIN;
             while let Err(unread) = self.read_on(member, group, world) {
                 match unread {
-                    Unread::NotYet(_) if world.trace.elapsed() < end => sleep(MENDING_LOOK).await,
+                    Unread::NotYet(_) if world.trace.elapsed() < end => {
+                        sleep(MENDING_LOOK).await;
+                        world.fetch_archived(member, group).await;
+                    }
                     Unread::NotYet(what) | Unread::Wrong(what) => {
                         let what = format!("{}: {what}", member.machine.name);
                         return world.findings.report(readable::READABLE, what);
@@ -171,6 +178,7 @@ impl Inspector {
 
     /// Examines the disks of the stopped members, and judges what clients were told.
     pub(super) fn examine(&self, world: &World, left: Option<&Left>) {
+        self.examine_storage(world);
         if world.parameters.ends_dark {
             return self.examine_left(world, left);
         }
@@ -194,13 +202,16 @@ impl Inspector {
             let number_of = |body: &[u8]| message::number_of(body, bytes_max);
             paid.extend(in_topic(&stored, PAYMENTS).map(number_of));
             let receipts = stored.iter().filter(|record| record.topic == RECEIPTS);
-            world.told.judge(number, receipts, number_of, below, &world.findings);
+            // Deduplication reaches as far back as the disks do.
+            let local = state.local_position().0.cast_signed();
+            world.told.judge(number, receipts, number_of, local, &world.findings);
             world.light_queues.judge(number, &stored, number_of, below, &world.findings);
             let reminders = stored.iter().filter(|record| record.topic == REMINDERS);
             reminded.extend(reminders.map(|record| Came {
                 number: number_of(&record.body),
                 store_timestamp_ms: record.store_timestamp_ms,
             }));
+            kept_long_enough::judge(group.equal_logs.entries(), &world.parameters, &world.findings);
             sent_bytes::judge(group.equal_logs.entries(), bytes_max, &world.findings);
             let delayed = delayed_once::Delayed {
                 stored: &stored,
@@ -241,6 +252,31 @@ impl Inspector {
 }
 
 impl Inspector {
+    /// Counts the features that have left their marks on disks and in the archive, and searches for plain bytes.
+    fn examine_storage(&self, world: &World) {
+        let (cluster, keys) = (&world.cluster, self.seen().groups[0].equal_logs.keys_used());
+        let objects = Vec::from_iter(cluster.object_store.objects.0.lock().keys().cloned());
+        let is_spread = |it: &Member| segments::is_spread(&it.machine.disk, &it.log_dirs[0]);
+        let marks = [
+            (Feature::Encryption, keys > 0),
+            (Feature::KeyChange, keys > 1),
+            (Feature::Archive, !objects.is_empty()),
+            (Feature::Pruning, objects.iter().any(|name| name.ends_with("/floor"))),
+            (Feature::Disks, cluster.members.iter().any(is_spread)),
+            (
+                Feature::Members,
+                world.parameters.changes_members() && cluster.memberships.newest().version > 1,
+            ),
+        ];
+        marks
+            .iter()
+            .filter(|(_, is_there)| *is_there)
+            .for_each(|(feature, _)| cluster.work.did(*feature));
+        if world.parameters.has(Feature::Encryption) {
+            nothing_plain::check(cluster);
+        }
+    }
+
     /// Compares the logs of the stopped members with the committed entries.
     pub(super) fn compare_disks(&self, world: &World) {
         for (number, group) in self.seen().groups.iter_mut().enumerate() {
@@ -384,8 +420,13 @@ impl Seen {
         let applied = raftmq_engine::observe::take_applied().into_iter();
         for ((node, group), entry) in applied.filter(|((node, _), _)| !strangers.contains(node)) {
             let logs = &mut self.group(&group).equal_logs;
+            let known = logs.entries().len();
             logs.seen(name_of(cluster, node), entry, findings);
+            logs.entries()[known..]
+                .iter()
+                .for_each(|new| cluster.work.count_entry(new, &cluster.parameters));
         }
+        cluster.work.count_origins();
         for ((node, group), index, digest) in raftmq_engine::observe::take_digests() {
             if !strangers.contains(&node) && !has_false_state(cluster, node, &group, index.0) {
                 let states = &mut self.group(&group).equal_state;

@@ -6,6 +6,7 @@
 //! Invariant: if a limit passes, a finding says what was still missing.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use madsim::runtime::Handle;
@@ -17,9 +18,11 @@ use raftmq_protocol::names::{SCHEDULE_TOPIC, pop_retry_topic, retry_topic};
 use raftmq_server::broker::group::GroupView;
 
 use super::World;
+use super::inspect::Inspector;
 use crate::cluster::{self, Live, Member, Running};
 use crate::history::{Outcome, Queue, Send};
 use crate::invariants::new_life::SERVED;
+use crate::ledger;
 use crate::parameters::Parameters;
 use crate::workload::{
     CHATS, CONSUMER_GROUP, COURIERS, IN_ORDER_GROUP, LISTENERS, PARCELS, POLLED_GROUP, TASKS,
@@ -109,6 +112,11 @@ pub(super) async fn recovers(world: &World, took: &mut Took) -> Option<()> {
     });
     took.leader = elected.await?;
     world.trace.tell(format_args!("there is a leader"));
+    let is_retiring = || world.shared.is_retiring.load(Ordering::Relaxed);
+    within(world, DRAIN_LIMIT, ACKNOWLEDGES, || {
+        is_retiring().then(|| "it stays retired".to_owned())
+    })
+    .await?;
     let before: Vec<u64> =
         groups.clone().map(|group| world.history.acknowledged_by(group)).collect();
     took.acknowledgement = acknowledges(world, &before).await?;
@@ -128,12 +136,13 @@ async fn acknowledges(world: &World, before: &[u64]) -> Option<Duration> {
 }
 
 /// Waits until consumers have everything that was acknowledged, and all members are at the same index.
-pub(super) async fn settles(world: &World, took: &mut Took) -> Option<()> {
+pub(super) async fn settles(world: &World, inspector: &Inspector, took: &mut Took) -> Option<()> {
     drains(world, DRAINS, false).await?;
     let Parameters {
         delayed_one_in, attempts_max, transactions, timers, couriers, listeners, ..
     } = *world.parameters;
-    let pops = couriers + listeners > 0 || world.parameters.tenants;
+    let shares_topics = !world.parameters.features.is_empty();
+    let pops = couriers + listeners > 0 || world.parameters.tenants || shares_topics;
     // The other messages must come whatever the clocks say. Only messages that wait for a time need clocks that
     // agree.
     if delayed_one_in > 0 || attempts_max.is_some() || transactions || timers || pops {
@@ -141,6 +150,11 @@ pub(super) async fn settles(world: &World, took: &mut Took) -> Option<()> {
     }
     drains(world, COMES, true).await?;
     tenants_get_all(world).await?;
+    let owed = || {
+        inspector.update_ledger(world);
+        world.shared.missing().filter(|_| shares_topics)
+    };
+    within(world, DRAIN_LIMIT, ledger::DELIVERED, owed).await?;
     comes_to_an_end(world).await?;
     world.trace.tell(format_args!("everything acknowledged was delivered"));
     // Without consumers no more offsets are committed, so the logs stop growing.

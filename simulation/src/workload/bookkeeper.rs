@@ -8,11 +8,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use tokio::time::sleep;
 
 use super::{TOPIC, part};
+use crate::clients;
 use crate::dice::Dice;
 use crate::invariants::Findings;
 use crate::invariants::kept_progress::KeptProgress;
@@ -41,7 +42,7 @@ pub struct KeepBooks {
 
 /// Commits and reads offsets for ever.
 pub async fn keep_books(with: KeepBooks) {
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("bookkeeper", with.group));
     let mut resets = Dice::of(with.parameters.seed, &part("resets", with.group));
     let mut progress = KeptProgress::default();

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::body::{LiteSubscription, LiteSubscriptionAction, LiteSubscriptionBody};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -18,6 +18,7 @@ use raftmq_protocol::{light_queue, lite_topic};
 use tokio::time::{Instant, sleep};
 
 use super::message;
+use crate::clients;
 use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
@@ -75,7 +76,7 @@ struct Heard {
 /// Creates the parent topic in each group, and sends one message after the other until the run comes to rest.
 pub async fn chat(with: Chat) {
     let mut dice = Dice::of(with.parameters.seed, "chat");
-    let remoting = RemotingClient::new(ClientOptions::default(), None);
+    let remoting = clients::remoting();
     let (groups, members) = (with.parameters.groups, with.parameters.members);
     let mut created = vec![false; groups];
     while !with.history.is_calm() {
@@ -118,7 +119,7 @@ fn create() -> RemotingCommand {
 pub async fn listen(with: Chat, listener: usize) {
     let name = format!("listener-{listener}");
     let mut dice = Dice::of(with.parameters.seed, &name);
-    let remoting = RemotingClient::new(ClientOptions::default(), None);
+    let remoting = clients::remoting();
     loop {
         let group = dice.below(with.parameters.groups);
         subscribe(&with, &remoting, group, &name).await;

@@ -6,11 +6,12 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use raftmq_client::{Client, ConsumeFrom, ConsumeResult, ConsumerOptions, PushConsumer};
+use raftmq_client::{ConsumeFrom, ConsumeResult, ConsumerOptions, PushConsumer};
 
 use tokio::sync::Notify;
 
 use super::{CONSUMER_GROUP, IN_ORDER_GROUP, TOPIC, client_options, message, polled};
+use crate::clients;
 use crate::cluster::group_of;
 use crate::dice::Dice;
 use crate::history::{Delivery, History, Queue};
@@ -68,7 +69,7 @@ pub async fn consume(with: Consume, stop: &Notify) {
 
 async fn consume_concurrently(with: Consume, stop: &Notify) {
     let options = client_options(&with.name_server, &format!("consumer-{}", with.number));
-    let Ok(client) = Client::start(options).await else { return };
+    let Ok(client) = clients::start(options).await else { return };
     let mut options = ConsumerOptions::new(CONSUMER_GROUP).subscribe(TOPIC, "*");
     options.consume_from = ConsumeFrom::First;
     options.commit_interval = Duration::from_secs(1);
@@ -96,7 +97,7 @@ async fn consume_concurrently(with: Consume, stop: &Notify) {
 /// A message that shall come later blocks its queue: the messages after it wait.
 async fn consume_in_order(with: Consume, stop: &Notify) {
     let name = format!("in-order-{}", with.number);
-    let Ok(client) = Client::start(client_options(&with.name_server, &name)).await else { return };
+    let Ok(client) = clients::start(client_options(&with.name_server, &name)).await else { return };
     let mut options = ConsumerOptions::new(IN_ORDER_GROUP).subscribe(TOPIC, "*");
     options.in_order = true;
     options.consume_from = ConsumeFrom::First;

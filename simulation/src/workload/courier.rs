@@ -5,13 +5,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_client::{Client, ConsumeFrom, PopConsumer, PopOptions, PoppedMessage};
-use raftmq_net::remoting::{ClientOptions, RemotingClient};
+use raftmq_client::{ConsumeFrom, PopConsumer, PopOptions, PoppedMessage};
 use raftmq_protocol::code::response;
 use raftmq_protocol::properties::{PropertiesBuilder, UNIQ_KEY};
 use tokio::time::{Instant, sleep};
 
 use super::{client_options, message};
+use crate::clients;
 use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
@@ -50,7 +50,7 @@ pub struct Carry {
 /// Sends one message after the other until the run comes to rest.
 pub async fn post(with: Carry) {
     let mut dice = Dice::of(with.parameters.seed, "post");
-    let remoting = RemotingClient::new(ClientOptions::default(), None);
+    let remoting = clients::remoting();
     while !with.history.is_calm() {
         let (groups, members) = (with.parameters.groups, with.parameters.members);
         let address = client_address(dice.below(groups), dice.below(members));
@@ -73,7 +73,7 @@ pub async fn post(with: Carry) {
 pub async fn carry(with: Carry, courier: usize) {
     let name = format!("courier-{courier}");
     let mut dice = Dice::of(with.parameters.seed, &name);
-    let Ok(client) = Client::start(client_options(&with.name_server, &name)).await else { return };
+    let Ok(client) = clients::start(client_options(&with.name_server, &name)).await else { return };
     let mut options = PopOptions::new(COURIERS).subscribe(PARCELS, "*");
     options.consumer.consume_from = ConsumeFrom::First;
     options.invisible_time = INVISIBLE;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 
+use crate::clients;
 use crate::cluster::client_address;
 
 /// Its topic. Nobody consumes it.
@@ -13,7 +14,7 @@ const BODY_BYTES: usize = 4_000;
 
 /// Sends a message to a group's member. `None` if there is no answer within the limit.
 pub async fn store_one(group: usize, member: usize, limit: Duration) -> Option<i32> {
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     let mut command = RemotingCommand::request(request::SEND_MESSAGE);
     for (name, value) in
         [("producerGroup", "archivists"), ("topic", ARCHIVE), ("defaultTopic", "TBW102")]

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::body::{LockBatchRequest, LockBatchResponse};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -17,6 +17,7 @@ use raftmq_protocol::queue::MessageQueue;
 use tokio::time::sleep;
 
 use super::{TOPIC, part};
+use crate::clients;
 use crate::cluster::{client_address, group_name};
 use crate::dice::Dice;
 use crate::history::Queue;
@@ -57,7 +58,7 @@ pub async fn lock_queues(with: Lock) {
     let name = format!("locker {}", with.number);
     let mut dice = Dice::of(with.parameters.seed, &part(&name, with.group));
     for life in 0.. {
-        let remoting = RemotingClient::new(ClientOptions::default(), None);
+        let remoting = clients::remoting();
         let client = Client { with: &with, id: format!("{name}.{life}"), remoting };
         client.live(&mut dice).await;
         client.lets_go(client.queues());

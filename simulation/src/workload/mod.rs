@@ -17,6 +17,7 @@ mod repeater;
 mod rereader;
 mod resetter;
 mod sensor;
+pub mod shared;
 mod tenant;
 mod witness;
 

@@ -5,11 +5,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use tokio::time::sleep;
 
 use super::{TOPIC, part};
+use crate::clients;
 use crate::cluster::{self, client_address};
 use crate::dice::Dice;
 use crate::invariants::kept_topics::KeptTopics;
@@ -27,7 +28,7 @@ const READ_AND_WRITE: i64 = 6;
 
 /// Asks a group's member to transfer the leadership, to `target` or to any member.
 pub async fn transfer_leader(group: usize, asked: usize, target: Option<usize>) {
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     let mut command = RemotingCommand::request(request::TRANSFER_LEADER);
     if let Some(target) = target {
         command.ext_fields.insert("target", target as i64 + 1);
@@ -51,7 +52,7 @@ pub struct Operate {
 
 /// Creates, changes and deletes topics for ever.
 pub async fn operate(with: Operate) {
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("operator", with.group));
     loop {
         sleep(Duration::from_millis(dice.between(200, 4_000))).await;
@@ -73,7 +74,7 @@ pub async fn operate(with: Operate) {
 /// Creates the messages' topic in a group. With several groups, a topic that is created by its first send would
 /// exist in one of them only.
 pub async fn make_topic(group: usize, members: usize, queues: i32) {
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     for number in (0..members).cycle() {
         let address = client_address(group, number);
         let asked = client.invoke(&address, ask(TOPIC, Some(queues)), PATIENCE);
@@ -86,7 +87,7 @@ pub async fn make_topic(group: usize, members: usize, queues: i32) {
 
 /// Changes a topic for ever, more often than brokers register.
 pub async fn keep_changing(with: Operate) {
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("restless", with.group));
     for queues in (1..=QUEUES_MAX as i32).cycle() {
         sleep(Duration::from_millis(dice.between(0, with.parameters.register_period_ms / 2))).await;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raftmq_client::{
-    Client, Message, ProducerOptions, ReceivedMessage, SendResult, TransactionProducer,
-    TransactionState,
+    Message, ProducerOptions, ReceivedMessage, SendResult, TransactionProducer, TransactionState,
 };
 use tokio::time::sleep;
 
 use super::{client_options, message};
+use crate::clients;
 use crate::dice::Dice;
 use crate::history::History;
 use crate::invariants::one_outcome::Ledger;
@@ -40,7 +40,7 @@ pub struct Pay {
 /// Runs one transaction after the other until the run comes to rest.
 pub async fn pay(with: Pay) {
     let mut dice = Dice::of(with.parameters.seed, "payer");
-    let Ok(client) = Client::start(client_options(&with.name_server, "payer")).await else {
+    let Ok(client) = clients::start(client_options(&with.name_server, "payer")).await else {
         return;
     };
     let mut options = ProducerOptions::new(GROUP);

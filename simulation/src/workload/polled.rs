@@ -4,11 +4,12 @@
 
 use std::time::Duration;
 
-use raftmq_client::{Client, ConsumeFrom, LitePullConsumer, LitePullOptions};
+use raftmq_client::{ConsumeFrom, LitePullConsumer, LitePullOptions};
 use tokio::sync::Notify;
 
 use super::consumer::{Consume, place_of};
 use super::{POLLED_GROUP, TOPIC, client_options};
+use crate::clients;
 use crate::dice::Dice;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -16,7 +17,7 @@ const POLL: Duration = Duration::from_millis(500);
 /// Polls until it is asked to stop, then unregisters.
 pub async fn poll(with: Consume, stop: &Notify) {
     let name = format!("poller-{}", with.number);
-    let Ok(client) = Client::start(client_options(&with.name_server, &name)).await else { return };
+    let Ok(client) = clients::start(client_options(&with.name_server, &name)).await else { return };
     let mut dice = Dice::of(with.parameters.seed, &name);
     let mut options = LitePullOptions::new(POLLED_GROUP).subscribe(TOPIC, "*");
     options.consumer.consume_from = ConsumeFrom::First;

@@ -6,14 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_client::{
-    Client, ClientError, Message, Producer, ProducerOptions, SendResult, SendStatus,
-};
+use raftmq_client::{ClientError, Message, Producer, ProducerOptions, SendResult, SendStatus};
 use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::{PRODUCER_GROUP, TOPIC, client_options, message};
+use crate::clients;
 use crate::cluster::group_of;
 use crate::dice::Dice;
 use crate::history::{History, Outcome, Queue, Send};
@@ -58,7 +57,7 @@ pub async fn produce(with: Produce) {
 
 async fn start(with: &Produce) -> Option<Producer> {
     let options = client_options(&with.name_server, &format!("producer-{}", with.number));
-    let client = Client::start(options).await.ok()?;
+    let client = clients::start(options).await.ok()?;
     let mut options = ProducerOptions::new(PRODUCER_GROUP);
     options.send_timeout = Duration::from_secs(8);
     options.attempt_timeout = Duration::from_secs(2);

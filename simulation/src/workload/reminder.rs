@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::properties::{PropertiesBuilder, TIMER_DELIVER_MS, UNIQ_KEY};
 use tokio::time::sleep;
 
 use super::message;
+use crate::clients;
 use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
@@ -38,7 +39,7 @@ pub struct Remind {
 /// Sends one message after the other until all is to come to rest.
 pub async fn remind(with: Remind) {
     let mut dice = Dice::of(with.parameters.seed, "reminder");
-    let remoting = RemotingClient::new(ClientOptions::default(), None);
+    let remoting = clients::remoting();
     while !with.history.is_calm() {
         let address =
             client_address(dice.below(with.parameters.groups), dice.below(with.parameters.members));

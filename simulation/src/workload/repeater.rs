@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::join_all;
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::batch;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::message_id::OffsetMessageId;
 use tokio::time::sleep;
 
 use super::{message, part};
+use crate::clients;
 use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
@@ -50,7 +51,7 @@ pub struct Repeat {
 
 /// Sends until all is to come to rest.
 pub async fn repeat(with: Repeat) {
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("repeater", with.group));
     let members = with.parameters.members;
     while !make_topic(&client, &client_address(with.group, dice.below(members))).await {

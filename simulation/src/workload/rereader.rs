@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
-use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::record::RecordView;
 
-use super::{TOPIC, message};
+use super::{TOPIC, message, shared};
+use crate::clients;
 use crate::cluster::{Cluster, client_address};
 use crate::dice::Dice;
 use crate::invariants::sent_bytes::DELIVERED;
@@ -34,9 +34,11 @@ pub async fn reread(
             .with_ext("offset", position),
         // The copy is judged in the log.
         1 if record.topic == TOPIC => message::send_back(GROUP, position, -1),
+        // Compaction and a gateway's carried copies give another record for that offset.
+        _ if shared::TOPICS.contains(&record.topic) => return,
         _ => message::pull(GROUP, record.topic, record.queue_id, record.queue_offset),
     };
-    let (code, client) = (command.code, RemotingClient::new(ClientOptions::default(), None));
+    let (code, client) = (command.code, clients::remoting());
     let Ok(answer) = client.invoke(&client_address(group, member), command, PATIENCE).await else {
         return;
     };
@@ -55,11 +57,10 @@ pub async fn reread(
     }
 }
 
-/// Whether a record is a delayed message at a later position, and differs in nothing else but the note of its first.
+/// Whether a record is the same message at a later position, and differs in nothing else but the note of its first.
 fn is_carried_copy(given: RecordView<'_>, original: RecordView<'_>) -> bool {
     let RecordView { bytes, physical_offset, prepared_transaction_offset, .. } = original;
-    original.topic == SCHEDULE_TOPIC
-        && given.physical_offset > physical_offset
+    given.physical_offset > physical_offset
         && [prepared_transaction_offset, -physical_offset]
             .contains(&given.prepared_transaction_offset)
         && original == RecordView { bytes, physical_offset, prepared_transaction_offset, ..given }

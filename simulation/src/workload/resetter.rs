@@ -6,11 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use tokio::time::sleep;
 
 use super::{IN_ORDER_GROUP, POLLED_GROUP, TOPIC, part};
+use crate::clients;
 use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::{History, Queue};
@@ -41,7 +42,7 @@ pub async fn set_back(with: SetBack) {
     let groups = [(IN_ORDER_GROUP, in_order), (POLLED_GROUP, polled)];
     let groups = groups.into_iter().filter(|(_, consumers)| *consumers > 0);
     let groups: Vec<&'static str> = groups.map(|(name, _)| name).collect();
-    let client = RemotingClient::new(ClientOptions::default(), None);
+    let client = clients::remoting();
     let mut dice = Dice::of(seed, &part("set back", with.group));
     loop {
         sleep(Duration::from_millis(dice.between(1_000, 8_000))).await;

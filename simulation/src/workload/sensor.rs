@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient};
 use raftmq_protocol::code::response;
 use raftmq_protocol::light_queue;
 use raftmq_protocol::properties::{INNER_MULTI_DISPATCH, PropertiesBuilder, UNIQ_KEY};
@@ -11,6 +10,7 @@ use raftmq_protocol::record::records;
 use tokio::time::sleep;
 
 use super::message;
+use crate::clients;
 use crate::cluster::client_address;
 use crate::dice::Dice;
 use crate::history::History;
@@ -44,7 +44,7 @@ pub struct Sense {
 /// Sends one message after the other until all is to come to rest.
 pub async fn sense(with: Sense) {
     let mut dice = Dice::of(with.parameters.seed, "sensor");
-    let remoting = RemotingClient::new(ClientOptions::default(), None);
+    let remoting = clients::remoting();
     while !with.history.is_calm() {
         let group = dice.below(with.parameters.groups);
         let address = client_address(group, dice.below(with.parameters.members));
@@ -73,7 +73,7 @@ pub async fn sense(with: Sense) {
 /// Reads one light queue after the other, each from where it stopped, until the run ends.
 pub async fn read(with: Sense) {
     let mut dice = Dice::of(with.parameters.seed, "reader");
-    let remoting = RemotingClient::new(ClientOptions::default(), None);
+    let remoting = clients::remoting();
     let mut next = vec![[0; LIGHT_QUEUES.len()]; with.parameters.groups];
     loop {
         let (group, queue) = (dice.below(with.parameters.groups), dice.below(LIGHT_QUEUES.len()));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::group::SubscriptionGroupConfig;
@@ -20,6 +20,7 @@ use tokio::time::sleep;
 
 use super::operator::ask;
 use super::{message, part};
+use crate::clients;
 use crate::cluster::{Cluster, client_address};
 use crate::dice::Dice;
 use crate::history::History;
@@ -55,7 +56,7 @@ impl Tenant {
     /// Works until the run comes to rest. Then it consumes what is left.
     pub async fn run(group: usize, cluster: Arc<Cluster>, history: History, lives: Lives) {
         let dice = Dice::of(cluster.parameters.seed, &part("tenant", group));
-        let client = RemotingClient::new(ClientOptions::default(), None);
+        let client = clients::remoting();
         let mut tenant = Tenant { group, cluster, lives, client, dice, last: None };
         while !history.is_calm() {
             match tenant.dice.below(20) {

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient};
 use raftmq_protocol::code::response;
 use raftmq_protocol::properties::PropertiesBuilder;
 use tokio::time::sleep;
 
 use super::message;
+use crate::clients;
 use crate::cluster::{Cluster, client_address};
 use crate::invariants::one_history::{Told, Witnessed};
 
@@ -20,8 +20,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Sends one message after the other, for ever.
 pub async fn witness(cluster: Arc<Cluster>, group: usize, machine: usize, witnessed: Witnessed) {
-    let (client, address) =
-        (RemotingClient::new(ClientOptions::default(), None), client_address(group, machine));
+    let (client, address) = (clients::remoting(), client_address(group, machine));
     loop {
         let (number, counts) = witnessed.sends(machine);
         let body = message::body(number, cluster.parameters.body_bytes_max);

@@ -166,39 +166,6 @@ mistakes! {
     RemovesQueued = "removes-queued",
 }
 
-impl Mistake {
-    /// Those that need an archive or a key. The simulation of the storage finds them, and no drawn run can.
-    pub const OF_STORAGE: [Mistake; 7] = [
-        Mistake::TrustsFailedUploads,
-        Mistake::OffloadsUnarchived,
-        Mistake::HidesArchived,
-        Mistake::PrunesKeptSegments,
-        Mistake::RestoresWithoutResets,
-        Mistake::SavesPlainSnapshots,
-        Mistake::EncryptsUnasked,
-    ];
-
-    /// Those that need outputs, or topics with rules. The simulation of pipelines finds them, and no drawn run can.
-    pub const OF_PIPELINES: [Mistake; 7] = [
-        Mistake::MissesOutputsInFlight,
-        Mistake::ForgetsInputsEarly,
-        Mistake::IgnoresDedupKeys,
-        Mistake::ShowsExpired,
-        Mistake::RetainsBeforeCarry,
-        Mistake::CarriesOldestValues,
-        Mistake::LeavesMovedQueueEarly,
-    ];
-
-    /// Those that need clients of MQTT or AMQP. The simulation of the gateways finds them, and no drawn run can.
-    pub const OF_GATEWAYS: [Mistake; 5] = [
-        Mistake::ForgetsRoutes,
-        Mistake::AnswersBeforeStep,
-        Mistake::ForgetsPacketIds,
-        Mistake::ForgetsUnacknowledged,
-        Mistake::RemovesQueued,
-    ];
-}
-
 thread_local! {
     /// A simulation lives on one thread.
     static MADE: Cell<Option<Mistake>> = const { Cell::new(None) };

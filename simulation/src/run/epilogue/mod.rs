@@ -1,5 +1,5 @@
 //! What follows a run that has passed all checks: its group starts again from its disks, and an operator makes a
-//! mistake or forces a recovery. No other fault strikes meanwhile.
+//! mistake, recovers or restores the group, or deletes everything. No other fault strikes meanwhile.
 //!
 //! A witness sends to every machine all the time. The group's log is what its members apply; machines with another log
 //! are strangers until they have an empty disk again.
@@ -7,8 +7,10 @@
 //! Invariant: an epilogue ends with all machines as members of one group, whose log has everything that the witness was
 //! told.
 
+mod cleanup;
 mod founding;
 mod recovery;
+mod restore;
 mod wrong_files;
 
 use std::collections::BTreeSet;
@@ -16,16 +18,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle};
-use raftmq_net::remoting::{ClientOptions, RemotingClient};
-use tokio::time::{Instant, sleep};
+use raftmq_server::config::TieredStorageLevel;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::World;
 use super::inspect::Inspector;
 use super::liveness::{self, Took};
+use crate::clients;
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
 use crate::faults::{self, Kind};
 use crate::invariants::one_history::Witnessed;
+use crate::workload::shared::Clients;
 use crate::workload::witness;
 
 /// A run with an epilogue has one group.
@@ -84,6 +88,9 @@ impl Epilogue<'_> {
             let (cluster, witnessed) = (Arc::clone(self.cluster), self.witnessed.clone());
             drop(self.client.spawn(witness(cluster, GROUP, *number, witnessed)));
         }
+        if kind == Kind::Cleanup {
+            self.cluster.edit_files(|file| file.tiered_storage_level = TieredStorageLevel::Disable);
+        }
         if kind == Kind::LateFounder {
             self.found_without_some().await?;
         } else {
@@ -92,6 +99,8 @@ impl Epilogue<'_> {
             sleep(QUIET).await;
             match kind {
                 Kind::Recovery => self.recover().await?,
+                Kind::Restore => self.restore().await?,
+                Kind::Cleanup => self.clean_up().await?,
                 _ => self.use_wrong_files().await?,
             }
         }
@@ -104,6 +113,17 @@ impl Epilogue<'_> {
         self.judge()?;
         self.inspector.read_everywhere(self.world).await;
         Some(())
+    }
+
+    /// Does an operator's work, for a limited time.
+    async fn operate<T: Send + 'static>(
+        &self,
+        work: impl AsyncFnOnce(&Clients) -> T + Send + 'static,
+    ) -> Option<T> {
+        match timeout(STEP_LIMIT, self.world.shared.spawn(&self.client, work)).await {
+            Ok(done) => done.ok(),
+            Err(_) => self.fail("a request of the operator never succeeds"),
+        }
     }
 
     fn all(&self) -> Machines {
@@ -203,7 +223,7 @@ impl Epilogue<'_> {
                 }
                 let command = faults::members_request(&present, wanted);
                 drop(self.client.spawn(async move {
-                    let client = RemotingClient::new(ClientOptions::default(), None);
+                    let client = clients::remoting();
                     // The request may be refused.
                     let _ = client
                         .invoke(&cluster::client_address(GROUP, leader), command, ASK_AGAIN)

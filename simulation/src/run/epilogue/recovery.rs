@@ -10,6 +10,7 @@ use raftmq_server::survivor::Survivor;
 use tokio::time::sleep;
 
 use super::{Epilogue, GROUP, Machines, QUIET};
+use crate::features::Feature;
 use crate::invariants::has_route;
 
 /// For so long the old members run beside the recovered group.
@@ -36,6 +37,7 @@ impl Epilogue<'_> {
         self.set_strangers(&old);
         self.start(&new);
         self.acknowledges(&new).await?;
+        self.cluster.work.did(Feature::Recovery);
         let routed = has_route::comes(self.world.findings.clone(), GROUP, survivor);
         self.client.spawn(routed).await.ok()?;
         match self.dice.below(3) {

@@ -1,0 +1,160 @@
+//! The lines that features add to a broker's file.
+
+use super::GROUPS;
+use crate::clients::{INNER_USER, SECRET, USER};
+use crate::dice::Dice;
+use crate::features::Feature;
+use crate::machine::keys::KEY_FILE;
+use crate::machine::segments::DISKS;
+use crate::parameters::Parameters;
+
+/// `mqttPort` of the first group.
+pub const MQTT_PORT: u16 = 1883;
+/// `amqpPort` of the first group.
+pub const AMQP_PORT: u16 = 5672;
+/// `drainTimeoutMs`.
+pub const DRAIN_MS: u64 = 1_000;
+/// `tieredStoreFileReservedTime`.
+pub const TIERED_HOURS: i64 = 3;
+
+/// Keys on which no guarantee depends, each with unusual values.
+const TUNING: &[(&str, &[&str])] = &[
+    ("registerBrokerTimeoutMills", &["3000", "60000"]),
+    ("serverChannelMaxIdleTimeSeconds", &["40", "3600"]),
+    ("raftSlowSyncMs", &["0", "20"]),
+    ("logScrubBytesPerSecond", &["4194304", "1073741824"]),
+    ("logSpareSegmentsMax", &["0", "1"]),
+    ("diskMaxUsedSpaceRatio", &["50", "82"]),
+    ("tieredStoreCacheBytes", &["33554432"]),
+    ("traceTopicEnable", &["false"]),
+    ("sendThreadPoolQueueCapacity", &["16", "100"]),
+    ("maxTransferBytesOnMessageInMemory", &["16384", "1048576"]),
+    ("maxTransferCountOnMessageInMemory", &["8", "1000"]),
+    ("catchUpBytesPerSecond", &["1048576"]),
+    ("longPollingEnable", &["false"]),
+    ("shortPollingTimeMills", &["300"]),
+    ("popInflightMessageThreshold", &["64"]),
+    ("consumerOffsetProposeIntervalMs", &["20", "500"]),
+    ("stuckQueueAfterMs", &["1000"]),
+    ("compactionLiveBytesMax", &["8192"]),
+    ("exactlyOnceBytesMax", &["1500"]),
+    ("mqttKeepAliveMax", &["5"]),
+];
+
+/// The lines for a machine's member of a group.
+pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> String {
+    let differs = parameters.has(Feature::DifferingFiles);
+    let features = Feature::ALL.iter().filter(|feature| parameters.has(**feature));
+    let lines = features.map(|feature| {
+        let stream = format!("{} of n{}", feature.name(), if differs { number } else { 0 });
+        let dice = &mut Dice::of(parameters.seed, &stream);
+        let is_forgotten = differs && dice.one_in(3);
+        match feature {
+            Feature::Turnover if is_forgotten => "fileReservedTime=2".to_owned(),
+            Feature::Encryption => {
+                // SM4 takes much longer.
+                let cipher = if dice.one_in(8) { "SM4" } else { "AES-256" };
+                format!("encryptionKeyFile={KEY_FILE}\nencryptionCipher={cipher}-GCM")
+            }
+            Feature::Archive => format!(
+                "tieredStoreFilePath=/archive\narchiveIntervalMs={}\nrestoreQuietMs={}",
+                dice.pick(&[200, 1_000]),
+                dice.pick(&[0, 2_000])
+            ),
+            Feature::Tiers if !is_forgotten => format!(
+                "tieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime={TIERED_HOURS}\n\
+                 tieredStoreLocalBytesMax={}",
+                parameters.segment_bytes * dice.between(1, 4)
+            ),
+            Feature::Pruning => "archiveReservedTime=2".to_owned(),
+            Feature::Disks if !is_forgotten => {
+                let paths = DISKS.map(|disk| format!("/n{number}/{}/{disk}", GROUPS[group]));
+                format!("storePathCommitLog={}", paths.join(","))
+            }
+            Feature::Accounts => format!(
+                "authenticationEnabled=true\nauthorizationEnabled=true\n\
+                 initAuthenticationUser={{\"username\":\"{USER}\",\"password\":\"{SECRET}\"}}\n\
+                 innerClientAuthenticationCredentials={{\"accessKey\":\"{INNER_USER}\",\"secretKey\":\"{SECRET}\"}}"
+            ),
+            Feature::Aliases if !is_forgotten => "routeAliasEnable=true".to_owned(),
+            Feature::Drain | Feature::Retirement => format!("drainTimeoutMs={DRAIN_MS}"),
+            Feature::Tuning => {
+                let keys = dice.some(TUNING).into_iter();
+                keys.map(|(key, values)| format!("{key}={}\n", dice.pick(values))).collect()
+            }
+            Feature::RaisedLevel => "featureLevelRaiseAfterMs=3000".to_owned(),
+            Feature::Compaction => "compactionDeletionReservedMs=5000".to_owned(),
+            Feature::Mqtt if group == 0 => format!("mqttPort={MQTT_PORT}"),
+            Feature::Amqp if group == 0 => format!("amqpPort={AMQP_PORT}"),
+            _ => String::new(),
+        }
+    });
+    lines.map(|lines| lines + "\n").collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use raftmq_server::config::{BrokerConfig, Properties};
+
+    use super::super::settings::{Listing, broker_settings};
+    use super::*;
+
+    /// Why no run sets these keys. A name that ends with `*` stands for all that begin so.
+    const NOT_DRAWN: &[(&str, &str)] = &[
+        (
+            "the simulation has no TLS and no HTTP",
+            "tls* grpcServerPort metrics* console* objectStore*",
+        ),
+        (
+            "a simulated machine has one address, and no process of the operating system",
+            "bindAddress vipChannelEnable watchdogTimeoutMs logDir logFilesMax",
+        ),
+        ("no balancer is simulated", "groupAddressOnly proxyProtocolAddresses"),
+        (
+            "a run sets the field itself, below the key's minimum",
+            "memoryBudgetBytes sendQueueBytesMax",
+        ),
+        (
+            "it has one value, or only changes a name",
+            "enableDLegerCommitLog storePathDLedgerCommitLog msgTraceTopicName amqpVirtualHosts",
+        ),
+        (
+            "the faults that fill disks count on the default",
+            "diskSpaceCleanForciblyRatio diskSpaceWarningLevelRatio cleanFileForciblyEnable",
+        ),
+        (
+            "it refuses requests that the workloads need",
+            "brokerPermission autoCreateTopicEnable autoCreateSubscriptionGroup timerWheelEnable timerMaxDelaySec \
+             rejectTransactionMessage allowRecallWhenBrokerNotWriteable maxMessageSize enablePropertyFilter",
+        ),
+        (
+            "no workload has so many clients, keys or queues",
+            "serverConnectionsMax clientConnectionsMax gatewayStateBytesMax dedupKeysMax maxLmqConsumeQueueNum \
+             pullThreadPoolQueueCapacity popPollingSize maxPopPollingSize",
+        ),
+        (
+            "all workloads sign as one super user",
+            "authenticationWhitelist authorizationWhitelist mqttAnonymousUser clientRequestsPerSecond \
+             clientBytesPerSecond",
+        ),
+        ("no operator of a run drains a disk", "readOnlyCommitLogStorePaths"),
+    ];
+
+    #[test]
+    fn each_key_is_either_drawn_or_listed_with_a_reason() {
+        let mut drawn = BTreeSet::new();
+        for parameters in (0..150).map(Parameters::of) {
+            let text = broker_settings(&parameters, 0, 0, &Listing::first(&parameters, 0));
+            drawn.extend(Properties::parse(&text).unwrap().iter().map(|(key, _)| key.to_owned()));
+        }
+        let is_listed = |key: &str| {
+            let mut names = NOT_DRAWN.iter().flat_map(|(_, names)| names.split(' '));
+            names.any(|name| name.strip_suffix('*').map_or(name == key, |it| key.starts_with(it)))
+        };
+        let keys = BrokerConfig::KEYS.iter().map(|spec| spec.key);
+        let wrong = Vec::from_iter(keys.filter(|key| drawn.contains(*key) == is_listed(key)));
+        assert!(wrong.is_empty(), "{wrong:?}");
+    }
+}

@@ -1,0 +1,192 @@
+//! The features that a seed switches on and off. With everything on, features would crowd each other out.
+//!
+//! Invariant: each feature has its own stream of choices, so a new feature changes only the runs that draw it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use crate::dice::Dice;
+use crate::faults::Kind;
+use crate::parameters::Parameters;
+
+macro_rules! features {
+    ($($(#[$what:meta])* $feature:ident = $name:literal, $switch:expr;)*) => {
+        /// A setting, a workload or an act of an operator.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Feature {
+            $($(#[$what])* $feature,)*
+        }
+
+        impl Feature {
+            /// All features. Each comes after those that it needs.
+            pub const ALL: &'static [Feature] = &[$(Feature::$feature,)*];
+
+            /// The name on the command line.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Feature::$feature => $name,)*
+                }
+            }
+
+            fn switch(self) -> Switch {
+                use Feature::*;
+                use Switch::{Drawn, Follows, Needs};
+                match self {
+                    $($feature => $switch,)*
+                }
+            }
+        }
+    };
+}
+
+/// What decides whether a run has a feature.
+enum Switch {
+    /// One seed in so many draws it.
+    Drawn(u64),
+    /// The same, among the runs that meet a condition.
+    Needs(u64, fn(&Parameters) -> bool),
+    /// Other parameters decide.
+    Follows(fn(&Parameters) -> bool),
+}
+
+features! {
+    Transactions = "transactions", Follows(|it| it.transactions);
+    Timers = "timers", Follows(|it| it.timers);
+    Delays = "delays", Follows(|it| it.delayed_one_in > 0);
+    Pop = "pop", Follows(|it| it.couriers + it.listeners > 0);
+    LightQueues = "light-queues", Follows(|it| it.light_queues);
+    QueueLocks = "queue-locks", Follows(|it| it.lockers + it.in_order > 0);
+    Deletions = "deletions", Follows(|it| it.tenants);
+    AsyncFlush = "async-flush", Follows(|it| it.flush_async);
+    GroupAddress = "group-address", Follows(|it| it.more_settings.contains("groupAddress"));
+    Members = "members", Follows(Parameters::changes_members);
+    Recovery = "recovery", Follows(|it| it.epilogue == Some(Kind::Recovery));
+    /// An hour of retention takes [`HOUR_MS`], so that the log turns over by age.
+    Turnover = "turnover", Needs(2, Parameters::may_lose_the_beginning);
+    Encryption = "encryption", Drawn(2);
+    KeyChange = "key-change", Needs(2, |it| it.has(Encryption));
+    /// Its object store is slow, fails, and loses answers.
+    Archive = "archive", Drawn(2);
+    Tiers = "tiers", Needs(2, |it| it.has(Archive) && it.may_lose_the_beginning());
+    /// An operator prunes the archive, and with [`Feature::Turnover`] the leader too.
+    Pruning = "pruning", Needs(1, |it| it.has(Archive) && (it.has(Turnover) || it.has(Tiers) || it.lean));
+    /// Segments lie in several directories, and one of them may be lost.
+    Disks = "disks", Drawn(3);
+    /// All clients sign, and users are created and deleted.
+    Accounts = "accounts", Drawn(3);
+    Aliases = "aliases", Needs(2, |it| !it.has(GroupAddress));
+    /// A member that is stopped serves its clients for a while.
+    Drain = "drain", Needs(2, |it| it.faults.contains(&Kind::Stop));
+    /// Limits and intervals on which no guarantee depends have unusual values.
+    Tuning = "tuning", Drawn(2);
+    DifferingFiles = "differing-files", Drawn(3);
+    /// An operator changes settings of the running group.
+    GroupSettings = "group-settings", Drawn(3);
+    /// The groups begin at [`FOUNDING_LEVEL`], and rise while faults strike.
+    RaisedLevel = "raised-level", Drawn(4);
+    /// An operator retires the first group, and takes that back.
+    Retirement = "retirement", Drawn(3);
+    Compaction = "compaction", Drawn(2);
+    /// A topic's `reserve.time` is shorter than the log's time.
+    ShortTime = "short-time", Drawn(3);
+    /// A topic's `reserve.time` is longer than the log's time.
+    LongTime = "long-time", Drawn(2);
+    /// Its logical queue moves, if there are several groups.
+    StaticTopic = "static-topic", Drawn(3);
+    DedupKeys = "dedup-keys", Drawn(3);
+    Outputs = "outputs", Drawn(3);
+    Mqtt = "mqtt", Drawn(3);
+    Amqp = "amqp", Drawn(3);
+    Grpc = "grpc", Drawn(3);
+    /// A quiet client with its own topic.
+    Bystander = "bystander", Drawn(1);
+    /// The epilogue loses all machines, and restores the group.
+    Restore = "restore", Needs(3, |it| it.has(Archive) && it.epilogue.is_some());
+    /// The epilogue deletes everything.
+    Cleanup = "cleanup", Needs(4, |it| !it.has(Restore) && it.epilogue.is_some());
+}
+
+/// See [`Feature::Turnover`].
+pub const HOUR_MS: usize = 8_000;
+/// The last level without encryption, archive, topic rules and gateways.
+pub const FOUNDING_LEVEL: usize = 9;
+
+/// Some of the features that a seed draws.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Features(BTreeSet<Feature>);
+
+impl Features {
+    /// What a seed wants. A run gets those whose conditions it meets.
+    pub fn of(seed: u64) -> Features {
+        let is_drawn = |feature: &Feature| match feature.switch() {
+            Switch::Drawn(odds) | Switch::Needs(odds, _) => {
+                Dice::of(seed, &format!("feature {}", feature.name())).one_in(odds)
+            }
+            Switch::Follows(_) => false,
+        };
+        Feature::ALL.iter().copied().filter(is_drawn).collect()
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl FromIterator<Feature> for Features {
+    fn from_iter<T: IntoIterator<Item = Feature>>(features: T) -> Features {
+        Features(features.into_iter().collect())
+    }
+}
+
+impl FromStr for Features {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Features, String> {
+        let all = Feature::ALL.iter().copied();
+        let known: Features = all.filter(|it| !matches!(it.switch(), Switch::Follows(_))).collect();
+        let named = |name| {
+            let feature = known.0.iter().copied().find(|it| it.name() == name);
+            feature.ok_or_else(|| format!("write none, or some of {known}"))
+        };
+        text.split(',').filter(|name| *name != "none").map(named).collect()
+    }
+}
+
+impl fmt::Display for Features {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = Vec::from_iter(self.0.iter().map(|it| it.name())).join(",");
+        f.write_str(if self.is_empty() { "none" } else { &names })
+    }
+}
+
+impl Parameters {
+    /// Whether the run has a feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        match feature.switch() {
+            Switch::Follows(has) => has(self),
+            Switch::Drawn(_) | Switch::Needs(..) => self.features.0.contains(&feature),
+        }
+    }
+
+    /// The same run, with those of the wanted features whose conditions it meets.
+    pub fn with(mut self, wanted: &Features) -> Parameters {
+        use raftmq_base::hooks::threshold::Threshold::{FoundingLevel, HourMs};
+        for feature in &wanted.0 {
+            if matches!(feature.switch(), Switch::Needs(_, is_met) if !is_met(&self)) {
+                continue;
+            }
+            self.features.0.insert(*feature);
+            self.retention |= matches!(feature, Feature::Turnover | Feature::Tiers);
+            match feature {
+                Feature::Turnover => self.thresholds.push((HourMs, HOUR_MS)),
+                Feature::RaisedLevel => self.thresholds.push((FoundingLevel, FOUNDING_LEVEL)),
+                Feature::Restore => self.epilogue = Some(Kind::Restore),
+                Feature::Cleanup => self.epilogue = Some(Kind::Cleanup),
+                _ => {}
+            }
+        }
+        self
+    }
+}

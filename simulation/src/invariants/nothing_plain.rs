@@ -1,0 +1,29 @@
+//! No file and no archived object of an encrypted group shows a message or the state.
+
+use std::path::Path;
+
+use memchr::memmem;
+
+use crate::cluster::Cluster;
+
+const INVARIANT: &str = "an encrypted group stores nothing plain";
+/// Most records have the first, and every state has the second.
+const TELLTALES: [&str; 2] = ["UNIQ_KEY", "readQueueNums"];
+
+/// Searches all disks and the object store.
+pub fn check(cluster: &Cluster) {
+    let search = |name: &Path, bytes: &[u8]| {
+        if let Some(text) = TELLTALES.iter().find(|it| memmem::find(bytes, it.as_bytes()).is_some())
+        {
+            cluster.findings.report(INVARIANT, format!("{} has {text}", name.display()));
+        }
+    };
+    for disk in cluster.members.iter().map(|member| &member.machine.disk) {
+        for name in disk.contents().keys().map(Path::new) {
+            search(name, &disk.content(name).unwrap_or_default());
+        }
+    }
+    for (name, bytes) in &*cluster.object_store.objects.0.lock() {
+        search(Path::new(name), bytes);
+    }
+}

@@ -1,0 +1,378 @@
+//! One ledger for the messages of all protocols in the topics that they share.
+//!
+//! Clients enter what they were told, and the committed log says where each message is. An acknowledged message must
+//! reach each of its readers and stay readable on every member, unless a [`Rule`] has removed it.
+//!
+//! Invariant: the rules follow from the log's commands and from what the operator asked for, never from a member's
+//! state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raftmq_engine::state::{Kind, payload};
+use raftmq_engine::store::log::LogEntry;
+use raftmq_protocol::record::{RecordView, records};
+
+use crate::invariants::Findings;
+use crate::invariants::kept_long_enough::TOLERANCE_MS;
+use crate::workload::message;
+
+/// The name of the check that readers get their messages.
+pub const DELIVERED: &str = "an acknowledged message is delivered, or removed by a rule";
+/// The name of the check that expired messages are gone.
+pub const HIDDEN: &str = "an expired or deleted message is not readable";
+const READABLE: &str = "a message stays readable until a rule removes it";
+const STORED_ONCE: &str = "a message with a dedup key, an input or QoS 2 is stored once";
+const GIVEN_ONCE: &str = "a gateway marks what it delivers again";
+const IN_TIME: &str = "a topic's messages do not expire before their time";
+/// The `reserve.time` of [`Keeps::Briefly`].
+pub const BRIEF_MS: i64 = 4_000;
+/// The property of a tombstone.
+pub const DELETED: &str = "RAFTMQ_DELETED";
+
+/// How long a topic keeps its messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Keeps {
+    AsTheLog,
+    Briefly,
+    ForEver,
+    NewestOfEachKey,
+}
+
+/// A consumer to which messages are owed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reader {
+    Puller,
+    Grpc,
+    Subscriber,
+    /// The consumers of this queue of AMQP, and of its dead letters.
+    Queue(&'static str),
+}
+
+/// How often a message may be stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Copies {
+    PerAttempt,
+    /// Once, while the members' disks have the original.
+    Deduplicated,
+    One,
+}
+
+/// Why a record may be gone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rule {
+    Retention,
+    TopicTime,
+    Compaction,
+}
+
+/// A queue, by broker group, topic and id.
+pub type QueueId = (usize, &'static str, i32);
+
+#[derive(Debug)]
+struct Message {
+    topic: &'static str,
+    copies: Copies,
+    is_acknowledged: bool,
+    owed_to: BTreeSet<Reader>,
+    /// The deliveries that claimed to be the first.
+    first_deliveries: BTreeMap<Reader, usize>,
+    places: Vec<(QueueId, i64)>,
+}
+
+#[derive(Debug)]
+struct Record {
+    number: u64,
+    position: u64,
+    stored_ms: i64,
+    key: Option<String>,
+    is_tombstone: bool,
+}
+
+#[derive(Default)]
+struct Queue {
+    records: BTreeMap<i64, Record>,
+    newest: BTreeMap<String, i64>,
+    expired_below: i64,
+    carried_below: i64,
+}
+
+#[derive(Default, Clone, Copy)]
+struct Log {
+    followed: usize,
+    retained: u64,
+    offloaded: u64,
+}
+
+/// See the module.
+#[derive(Default)]
+pub struct Ledger {
+    topics: BTreeMap<&'static str, Keeps>,
+    body_bytes_max: u64,
+    has_wrong_clocks: bool,
+    findings: Findings,
+    messages: Vec<Message>,
+    queues: BTreeMap<QueueId, Queue>,
+    logs: BTreeMap<usize, Log>,
+}
+
+impl Ledger {
+    /// A ledger for these topics.
+    pub fn new(
+        topics: BTreeMap<&'static str, Keeps>,
+        body_bytes_max: u64,
+        has_wrong_clocks: bool,
+        findings: Findings,
+    ) -> Ledger {
+        Ledger { topics, body_bytes_max, has_wrong_clocks, findings, ..Ledger::default() }
+    }
+
+    /// How long a topic keeps its messages.
+    pub fn keeps(&self, topic: &str) -> Keeps {
+        self.topics[topic]
+    }
+
+    /// Enters a message that is about to be sent, and returns its number.
+    pub fn enter(&mut self, topic: &'static str, copies: Copies, owed_to: BTreeSet<Reader>) -> u64 {
+        let (is_acknowledged, first_deliveries, places) = Default::default();
+        self.messages.push(Message {
+            topic,
+            copies,
+            is_acknowledged,
+            owed_to,
+            first_deliveries,
+            places,
+        });
+        self.messages.len() as u64 - 1
+    }
+
+    /// The message's producer was told of success.
+    pub fn acknowledged(&mut self, number: u64) {
+        self.messages[number as usize].is_acknowledged = true;
+    }
+
+    /// A reader has consumed the message.
+    pub fn consumed(&mut self, number: u64, reader: Reader) {
+        self.messages[number as usize].owed_to.remove(&reader);
+    }
+
+    /// A reader got the message without a sign that it may have had it before.
+    pub fn given_as_new(&mut self, number: u64, reader: Reader) {
+        *self.messages[number as usize].first_deliveries.entry(reader).or_default() += 1;
+    }
+
+    /// Takes the committed entries of a group, from the first one on.
+    pub fn follow(&mut self, group: usize, entries: &[LogEntry]) {
+        let followed =
+            std::mem::replace(&mut self.logs.entry(group).or_default().followed, entries.len());
+        for entry in &entries[followed..] {
+            let Ok(parsed) = payload::parse(&entry.payload) else { continue };
+            for kind in parsed.batch.commands.iter().filter_map(|command| command.kind.as_ref()) {
+                self.take_command(group, kind, parsed.batch.store_timestamp_ms);
+            }
+            if payload::carried_at_ms(&entry.payload).is_ok_and(|at| at.is_none()) {
+                for record in records(&parsed.records).map_while(Result::ok) {
+                    self.take_record(group, &record);
+                }
+            }
+        }
+    }
+
+    fn queue_id(&self, group: usize, topic: &str, id: i32) -> Option<QueueId> {
+        Some((group, self.topics.get_key_value(topic)?.0, id))
+    }
+
+    fn take_command(&mut self, group: usize, kind: &Kind, now_ms: i64) {
+        let log = self.logs.entry(group).or_default();
+        match kind {
+            Kind::Retain(retain) => log.retained = log.retained.max(retain.position),
+            Kind::Offload(tier) => log.offloaded = log.offloaded.max(tier.until),
+            Kind::Carry(carry) => {
+                let Some(id) = self.queue_id(group, &carry.topic, carry.queue_id) else { return };
+                let queue = self.queues.entry(id).or_default();
+                queue.carried_below = queue.carried_below.max(carry.until);
+            }
+            Kind::Expire(expire) => {
+                for (id, below) in &expire.offsets {
+                    let Some(id) = self.queue_id(group, &expire.topic, *id) else { return };
+                    let queue = self.queues.entry(id).or_default();
+                    queue.expired_below = queue.expired_below.max(*below);
+                    let age_ms = now_ms - queue.records[&(below - 1)].stored_ms;
+                    let is_early = age_ms < BRIEF_MS - TOLERANCE_MS && !self.has_wrong_clocks;
+                    if is_early || self.topics[id.1] != Keeps::Briefly {
+                        self.findings.report(IN_TIME, format!("{id:?} after {age_ms} ms"));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn take_record(&mut self, group: usize, stored: &RecordView<'_>) {
+        let Some(id) = self.queue_id(group, stored.topic, stored.queue_id) else { return };
+        // Another check reports a body that nobody sent.
+        let Some(number) = message::number_of(stored.body, self.body_bytes_max) else { return };
+        let record = Record {
+            number,
+            position: stored.physical_offset.cast_unsigned(),
+            stored_ms: stored.store_timestamp_ms,
+            key: stored.property("KEYS").map(str::to_owned),
+            is_tombstone: stored.property(DELETED).is_some(),
+        };
+        self.place(id, stored.queue_offset, record);
+    }
+
+    fn place(&mut self, id: QueueId, offset: i64, record: Record) {
+        let (log, number) = (*self.logs.entry(id.0).or_default(), record.number);
+        let message = &mut self.messages[number as usize];
+        let is_surplus = message.places.last().is_some_and(|(id, offset)| match message.copies {
+            Copies::PerAttempt => false,
+            Copies::Deduplicated => {
+                let queue = &self.queues[id];
+                queue.records[offset].position >= log.retained.max(log.offloaded)
+                    && *offset >= queue.expired_below
+            }
+            Copies::One => true,
+        });
+        message.places.push((id, offset));
+        if is_surplus || message.topic != id.1 {
+            self.findings.report(STORED_ONCE, format!("{number} is {message:?}"));
+        }
+        let queue = self.queues.entry(id).or_default();
+        queue.newest.extend(record.key.clone().map(|key| (key, offset)));
+        queue.records.insert(offset, record);
+    }
+
+    /// The rule by which a reader may miss a record.
+    fn removed_by(&self, (id, offset): (QueueId, i64), reader: Reader) -> Option<Rule> {
+        let (queue, keeps) = (&self.queues[&id], self.topics[id.1]);
+        let record = &queue.records[&offset];
+        let has_left_log = record.position < self.logs[&id.0].retained;
+        match (reader, keeps, &record.key) {
+            (Reader::Queue(_), ..) => None,
+            _ if offset < queue.expired_below => Some(Rule::TopicTime),
+            // Light queues and retry topics have the log's time.
+            (Reader::Subscriber | Reader::Grpc, ..) if has_left_log => Some(Rule::Retention),
+            (_, Keeps::ForEver, _) => None,
+            (_, Keeps::NewestOfEachKey, key) => {
+                let is_live = key.as_ref().is_some_and(|key| queue.newest[key] == offset);
+                let was_sifted = has_left_log || offset < queue.carried_below;
+                (was_sifted && (!is_live || record.is_tombstone)).then_some(Rule::Compaction)
+            }
+            (_, Keeps::AsTheLog | Keeps::Briefly, _) => has_left_log.then_some(Rule::Retention),
+        }
+    }
+
+    /// The first acknowledged message that is not in the log, or that a reader still has to get.
+    pub fn owed(&self) -> Option<String> {
+        let is_owed = |message: &Message| {
+            let is_kept = |reader: &Reader| {
+                message.places.iter().any(|place| self.removed_by(*place, *reader).is_none())
+            };
+            message.places.is_empty() || message.owed_to.iter().any(is_kept)
+        };
+        let mut all = self.messages.iter().enumerate();
+        let (number, message) = all.find(|(_, it)| it.is_acknowledged && is_owed(it))?;
+        Some(format!("{number} is {message:?}"))
+    }
+
+    /// Checks that no reader got a message as new more often than it is stored.
+    pub fn judge_deliveries(&self) {
+        for (number, message) in self.messages.iter().enumerate() {
+            if message.first_deliveries.values().any(|count| *count > message.places.len()) {
+                self.findings.report(GIVEN_ONCE, format!("{number} is {message:?}"));
+            }
+        }
+    }
+
+    /// The queues that have had messages.
+    pub fn queue_ids(&self) -> Vec<QueueId> {
+        self.queues.keys().copied().collect()
+    }
+
+    /// Whether messages of a queue were carried.
+    pub fn was_carried(&self, id: QueueId) -> bool {
+        self.queues[&id].carried_below > 0
+    }
+
+    /// The position of the last message of a queue that has expired below an offset.
+    pub fn last_expired(&self, id: QueueId, below: i64) -> Option<u64> {
+        let queue = &self.queues[&id];
+        Some(queue.records.range(..queue.expired_below.min(below)).next_back()?.1.position)
+    }
+
+    /// Checks what a member gave of a queue below the offset `end`: the number at each offset.
+    pub fn judge_read(
+        &self,
+        member: &str,
+        id: QueueId,
+        read: &BTreeMap<i64, Option<u64>>,
+        end: i64,
+    ) {
+        let queue = &self.queues[&id];
+        for (offset, record) in queue.records.range(..end) {
+            let (invariant, holds) = match read.get(offset) {
+                None => (READABLE, self.removed_by((id, *offset), Reader::Puller).is_some()),
+                Some(number) if *number != Some(record.number) => (READABLE, false),
+                Some(_) => {
+                    let key =
+                        record.key.as_ref().filter(|_| self.topics[id.1] == Keeps::NewestOfEachKey);
+                    let newest = key.map(|key| queue.newest[key]).filter(|newest| *newest < end);
+                    (HIDDEN, newest.is_none_or(|newest| read.contains_key(&newest)))
+                }
+            };
+            if !holds {
+                let (keeps, given) = (self.topics[id.1], read.get(offset));
+                let what =
+                    format!("{member}, {id:?}, {keeps:?}: {given:?} at {offset}, for {record:?}");
+                return self.findings.report(invariant, what);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: QueueId = (0, "plant", 0);
+
+    /// Two acknowledged messages with one key, which retention has passed.
+    fn retained(keeps: Keeps, reader: Reader) -> Ledger {
+        let mut ledger = Ledger::new([(ID.1, keeps)].into(), 0, false, Findings::default());
+        for offset in 0..2 {
+            let number = ledger.enter(ID.1, Copies::One, [reader].into());
+            ledger.acknowledged(number);
+            assert!(ledger.owed().is_some(), "it is not in the log");
+            let key = Some("key".to_owned());
+            ledger.place(
+                ID,
+                offset,
+                Record { number, position: 0, stored_ms: 0, key, is_tombstone: false },
+            );
+        }
+        ledger.logs.entry(0).or_default().retained = 1;
+        ledger
+    }
+
+    #[test]
+    fn retention_excuses_only_what_neither_the_topic_nor_a_queue_keeps() {
+        for (keeps, reader, first_owed) in [
+            (Keeps::AsTheLog, Reader::Puller, None),
+            (Keeps::AsTheLog, Reader::Queue("work"), Some("0")),
+            (Keeps::ForEver, Reader::Puller, Some("0")),
+            (Keeps::NewestOfEachKey, Reader::Puller, Some("1")),
+        ] {
+            let owed = retained(keeps, reader).owed();
+            assert_eq!(owed.as_ref().map(|text| &text[..1]), first_owed, "{keeps:?}, {reader:?}");
+        }
+    }
+
+    #[test]
+    fn a_replaced_value_must_not_outlive_its_successor() {
+        for (offset, is_right) in [(1, true), (0, false)] {
+            let ledger = retained(Keeps::NewestOfEachKey, Reader::Puller);
+            ledger.judge_read("n0", ID, &[(offset, Some(offset as u64))].into(), 2);
+            assert_eq!(ledger.findings.is_empty(), is_right);
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The master keys of a run. Their file is on a machine's system disk, which no fault hits.
+
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::LazyLock;
+
+use raft_log::{Disk as _, DiskFile as _};
+use raftmq_encryption::{Cipher, Keys};
+
+use super::Machine;
+
+/// The value of `encryptionKeyFile`.
+pub const KEY_FILE: &str = "/master.key";
+/// Keys are numbered from one up to this.
+pub const LAST_KEY: u64 = 4;
+/// All keys, for the checks.
+pub static ALL: LazyLock<Keys> = LazyLock::new(|| ring(1..=LAST_KEY));
+
+fn file_text(numbers: RangeInclusive<u64>) -> String {
+    numbers.rev().map(|number| format!("{number:064x}\n")).collect()
+}
+
+/// The keys with these numbers. The last one is the current key.
+pub fn ring(numbers: RangeInclusive<u64>) -> Keys {
+    let keys = Keys::default();
+    keys.load(&file_text(numbers), &[], Cipher::ALL[0]).expect("these are keys");
+    keys
+}
+
+impl Machine {
+    /// Replaces the key file by one with these keys, the newest first.
+    pub fn write_keys(&self, numbers: RangeInclusive<u64>) {
+        let (disk, new) = (&self.system_disk, Path::new("/new.key"));
+        let write = || {
+            disk.create_dir_all(Path::new("/"))?;
+            disk.create(new)?.write_at(file_text(numbers).as_bytes(), 0)?;
+            disk.rename(new, Path::new(KEY_FILE))
+        };
+        write().expect("no fault hits this disk");
+    }
+}

@@ -1,0 +1,124 @@
+//! Reads whole queues on every member, from the disks and from the archive, and has the ledger judge them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_log::Position;
+use raftmq_engine::store::StoreError;
+use raftmq_protocol::record::records;
+use raftmq_server::broker::group::FetchLimits;
+use tokio::time::{Instant, sleep};
+
+use super::World;
+use super::inspect::Inspector;
+use crate::cluster::Member;
+use crate::features::Feature;
+use crate::invariants::readable::READABLE;
+use crate::ledger::{HIDDEN, Keeps};
+use crate::workload::message;
+
+const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
+/// The longest wait for a repair, a start or the archive.
+const READ_WITHIN: Duration = Duration::from_secs(30);
+const AGAIN: Duration = Duration::from_millis(10);
+
+/// The number of the message at each offset, and the offset at which the queue ended.
+type Read = (BTreeMap<i64, Option<u64>>, i64);
+
+impl World {
+    /// Reads a queue on a member. A failure is reported.
+    async fn read_queue(
+        &self,
+        member: &Member,
+        (group, topic, id): (usize, &str, i32),
+    ) -> Option<Read> {
+        let (mut read, mut next, mut moved_at) = (BTreeMap::new(), 0, Instant::now());
+        loop {
+            let fetched =
+                member.live(group).map(|live| live.view.fetch(topic, id, next, AT_ONCE, None));
+            match fetched.filter(|_| member.is_there()) {
+                Some(Ok(fetched)) if fetched.next_begin_offset <= next => {
+                    return Some((read, next));
+                }
+                Some(Ok(fetched)) => {
+                    let number = |body| message::number_of(body, self.parameters.body_bytes_max);
+                    let given = records(&fetched.records).map_while(Result::ok);
+                    read.extend(given.map(|record| (record.queue_offset, number(record.body))));
+                    (next, moved_at) = (fetched.next_begin_offset, Instant::now());
+                }
+                None | Some(Err(StoreError::Damaged { .. }))
+                    if moved_at.elapsed() < READ_WITHIN =>
+                {
+                    sleep(AGAIN).await;
+                }
+                failure => {
+                    let name = &member.machine.name;
+                    self.findings
+                        .report(READABLE, format!("{name}: {topic} {id} at {next}: {failure:?}"));
+                    return None;
+                }
+            }
+        }
+    }
+
+    /// Brings a member's archived messages into its cache, for checks that cannot wait.
+    pub(super) async fn fetch_archived(&self, member: &Member, group: usize) -> Option<()> {
+        let view = member.live(group).filter(|_| self.parameters.has(Feature::Tiers))?.view;
+        let queues = view.with_state(|state| {
+            Vec::from_iter(
+                state.topics().iter().map(|(name, it)| (name.clone(), it.queues.as_slice().len())),
+            )
+        });
+        for (topic, count) in queues {
+            for id in 0..count as i32 {
+                self.read_queue(member, (group, &topic, id)).await?;
+            }
+        }
+        Some(())
+    }
+}
+
+impl Inspector {
+    /// Tells the ledger of the entries that were committed since the last call.
+    pub(super) fn update_ledger(&self, world: &World) {
+        let mut seen = self.seen();
+        seen.look(&world.cluster, &world.findings);
+        for (number, group) in seen.groups.iter().enumerate() {
+            world.shared.ledger.lock().follow(number, group.equal_logs.entries());
+        }
+    }
+
+    /// Reads the shared topics on every member.
+    pub(super) async fn judge_shared_topics(&self, world: &World) -> Option<()> {
+        self.update_ledger(world);
+        let ids = world.shared.ledger.lock().queue_ids();
+        for id @ (group, topic, queue_id) in ids {
+            let members = world.cluster.members.iter();
+            for member in members.filter(|it| !it.machine.has_false_state(group, u64::MAX)) {
+                let (read, end) = world.read_queue(member, id).await?;
+                self.update_ledger(world);
+                let (ledger, name) = (world.shared.ledger.lock(), &member.machine.name);
+                ledger.judge_read(name, id, &read, end);
+                let view = member.live(group)?.view;
+                let expired =
+                    ledger.last_expired(id, view.min_offset(topic, queue_id).unwrap_or(0));
+                if let Some(position) =
+                    expired.filter(|at| view.message_at(Position(*at)).is_some())
+                {
+                    world.findings.report(HIDDEN, format!("{name} shows the one at {position}"));
+                }
+                match ledger.keeps(topic) {
+                    Keeps::ForEver if ledger.was_carried(id) => {
+                        world.cluster.work.did(Feature::LongTime)
+                    }
+                    Keeps::NewestOfEachKey if ledger.was_carried(id) => {
+                        world.cluster.work.did(Feature::Compaction)
+                    }
+                    _ => {}
+                }
+            }
+        }
+        world.shared.ledger.lock().judge_deliveries();
+        Some(())
+    }
+}

@@ -1,0 +1,286 @@
+//! Clients of all protocols that share three topics of the first group, so that their features collide. The seed says
+//! how long each topic keeps its messages. The queues of AMQP have the topics' names.
+//!
+//! Invariant: every message is in the [`Ledger`] before it is sent, and every reader exists before the first message.
+
+mod amqp;
+mod bystander;
+mod grpc;
+mod link;
+mod mqtt;
+mod operator;
+mod remoting;
+mod static_topic;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use madsim::runtime::NodeHandle;
+use madsim::task::spawn_local;
+use parking_lot::Mutex;
+use raftmq_net::remoting::{RemotingClient, RemotingCommand};
+use raftmq_protocol::code::{request, response};
+use tokio::time::sleep;
+
+use super::message;
+use crate::cluster::{Cluster, client_address};
+use crate::dice::Dice;
+use crate::features::Feature;
+use crate::history::History;
+use crate::invariants::sent_bytes::DELIVERED;
+use crate::ledger::{BRIEF_MS, Copies, Keeps, Ledger, Reader};
+
+/// The shared topics.
+pub const TOPICS: [&str; 3] = ["plant", "work", "state"];
+/// The consumer group that pulls them.
+const PULLERS: &str = "stage";
+const PATIENCE: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// What these clients have in common.
+pub struct Shared {
+    /// Their messages.
+    pub ledger: Mutex<Ledger>,
+    /// The operator has not taken the retirement back yet.
+    pub is_retiring: AtomicBool,
+    has_sent_all: AtomicBool,
+    cluster: Arc<Cluster>,
+    history: History,
+}
+
+/// The clients of one node.
+pub struct Clients {
+    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
+    remoting: RemotingClient,
+    dice: Mutex<Dice>,
+}
+
+impl Shared {
+    /// Draws the rules of the topics.
+    pub fn new(cluster: &Arc<Cluster>, history: &History) -> Arc<Shared> {
+        let parameters = &cluster.parameters;
+        let mut rules = [
+            (Feature::Compaction, Keeps::NewestOfEachKey),
+            (Feature::ShortTime, Keeps::Briefly),
+            (Feature::LongTime, Keeps::ForEver),
+        ]
+        .map(|(feature, keeps)| if parameters.has(feature) { keeps } else { Keeps::AsTheLog });
+        let mut dice = Dice::of(parameters.seed, "topic rules");
+        rules.sort_by_cached_key(|_| dice.roll());
+        let topics = TOPICS.into_iter().zip(rules).chain([(static_topic::TOPIC, Keeps::AsTheLog)]);
+        let (bytes_max, findings) = (parameters.body_bytes_max, cluster.findings.clone());
+        let ledger =
+            Ledger::new(topics.collect(), bytes_max, parameters.has_wrong_clocks(), findings);
+        Arc::new(Shared {
+            ledger: Mutex::new(ledger),
+            is_retiring: AtomicBool::new(parameters.has(Feature::Retirement)),
+            has_sent_all: AtomicBool::new(false),
+            cluster: Arc::clone(cluster),
+            history: history.clone(),
+        })
+    }
+
+    /// Runs clients on a node. They share one task, which need not be `Send`.
+    pub fn spawn<T: Send + 'static>(
+        self: &Arc<Shared>,
+        node: &NodeHandle,
+        work: impl AsyncFnOnce(&Clients) -> T + Send + 'static,
+    ) -> madsim::task::JoinHandle<T> {
+        let (shared, cluster) = (Arc::clone(self), Arc::clone(&self.cluster));
+        let start = move || {
+            let dice = Mutex::new(Dice::of(cluster.parameters.seed, "shared topics"));
+            let clients = Clients { shared, cluster, remoting: crate::clients::remoting(), dice };
+            spawn_local(async move { work(&clients).await })
+        };
+        node.spawn(async move { start().await.expect("a panic has ended the run") })
+    }
+
+    /// What still has to happen before the run may end.
+    pub fn missing(&self) -> Option<String> {
+        match self.has_sent_all.load(Ordering::Relaxed) {
+            true => self.ledger.lock().owed(),
+            false => Some("a request of a producer or an operator never succeeds".to_owned()),
+        }
+    }
+}
+
+impl Clients {
+    /// Runs the clients of all features that the run has, for ever.
+    pub async fn run(&self) {
+        tokio::join!(
+            biased;
+            self.exchange(),
+            self.if_on(Feature::Bystander, self.stand_by()),
+            self.if_on(Feature::Accounts, self.revoke_users()),
+            self.if_on(Feature::GroupSettings, self.change_settings()),
+            self.if_on(Feature::Retirement, self.retire()),
+        );
+    }
+
+    async fn exchange(&self) {
+        self.create_topics().await;
+        self.if_on(Feature::Mqtt, self.subscribe()).await;
+        self.if_on(Feature::Amqp, self.declare_queues()).await;
+        let (front, queue) = (self.start_front().await, self.create_static_topic().await);
+        if self.has(Feature::RaisedLevel) && self.goes_on(0).await {
+            self.cluster.work.did(Feature::RaisedLevel);
+        }
+        let sending = async {
+            tokio::join!(
+                biased;
+                self.produce(),
+                self.if_on(Feature::Outputs, self.transform()),
+                self.if_on(Feature::Mqtt, self.publish_as_device()),
+                self.if_on(Feature::Amqp, self.publish_with_confirms()),
+                self.if_on(Feature::Grpc, self.send_by_grpc(&front)),
+                self.if_on(Feature::StaticTopic, self.send_and_move(&queue)),
+            );
+            self.shared.has_sent_all.store(true, Ordering::Relaxed);
+        };
+        tokio::join!(
+            biased;
+            sending,
+            self.pull_all(),
+            self.if_on(Feature::Mqtt, self.receive_as_device()),
+            self.if_on(Feature::Amqp, self.consume_queues()),
+            self.if_on(Feature::Grpc, self.receive_by_grpc(&front)),
+            self.if_on(Feature::StaticTopic, self.pull_logical(&queue)),
+        );
+    }
+
+    async fn create_topics(&self) {
+        self.create_group(PULLERS).await;
+        for topic in TOPICS {
+            let keeps = self.shared.ledger.lock().keeps(topic);
+            let rule = match keeps {
+                Keeps::AsTheLog => String::new(),
+                Keeps::Briefly => format!(",+reserve.time={}s", BRIEF_MS / 1_000),
+                Keeps::ForEver => ",+reserve.time=365d".to_owned(),
+                Keeps::NewestOfEachKey => ",+cleanup.policy=COMPACTION".to_owned(),
+            };
+            let attributes = format!("+dedup={}{rule}", self.has(Feature::DedupKeys));
+            let create = super::operator::ask(topic, Some(1)).with_ext("attributes", attributes);
+            self.insist(0, create, &[]).await;
+        }
+    }
+
+    async fn create_group(&self, group: &str) {
+        let create = RemotingCommand::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
+        self.insist(0, create.with_body(format!(r#"{{"groupName":"{group}"}}"#)), &[]).await;
+    }
+
+    /// Creates a consumer group in the first broker group, and commits its offset in a topic's first queue.
+    pub async fn commit(&self, group: &str, topic: &str, offset: i64) {
+        self.create_group(group).await;
+        let commit = RemotingCommand::request(request::UPDATE_CONSUMER_OFFSET)
+            .with_ext("consumerGroup", group)
+            .with_ext("topic", topic)
+            .with_ext("queueId", 0)
+            .with_ext("commitOffset", offset);
+        self.insist(0, commit, &[]).await;
+    }
+
+    fn has(&self, feature: Feature) -> bool {
+        self.cluster.parameters.has(feature)
+    }
+
+    async fn if_on(&self, feature: Feature, work: impl Future<Output = ()>) {
+        if self.has(feature) {
+            Box::pin(work).await;
+        }
+    }
+
+    fn below(&self, count: usize) -> usize {
+        self.dice.lock().below(count)
+    }
+
+    fn any_topic(&self) -> &'static str {
+        TOPICS[self.below(TOPICS.len())]
+    }
+
+    /// Low keys are replaced often. High ones are rare, and so have to be carried.
+    fn any_key(&self) -> String {
+        self.below(1 + self.below(40)).to_string()
+    }
+
+    fn any_member(&self, group: usize) -> String {
+        client_address(group, self.below(self.cluster.members.len()))
+    }
+
+    /// Pauses for up to so long. Returns whether producers still make new messages.
+    async fn goes_on(&self, pause_max_ms: usize) -> bool {
+        sleep(Duration::from_millis(self.below(pause_max_ms + 1) as u64)).await;
+        !self.shared.history.is_calm()
+    }
+
+    /// The answer, if it is success or has one of these codes.
+    async fn ask(
+        &self,
+        address: &str,
+        request: RemotingCommand,
+        codes: &[i32],
+    ) -> Option<RemotingCommand> {
+        let code = request.code;
+        let answer = self.remoting.invoke(address, request, PATIENCE).await.ok()?;
+        if answer.code == response::SUCCESS || codes.contains(&answer.code) {
+            return Some(answer);
+        }
+        let (refusal, remark) = (answer.code, answer.remark.unwrap_or_default());
+        self.cluster.trace.note(format_args!("{address} refuses {code} with {refusal}: {remark}"));
+        None
+    }
+
+    /// Asks any member of a group, until the answer is success or has one of these codes.
+    pub async fn insist(
+        &self,
+        group: usize,
+        request: RemotingCommand,
+        codes: &[i32],
+    ) -> RemotingCommand {
+        loop {
+            if let Some(answer) = self.ask(&self.any_member(group), request.clone(), codes).await {
+                return answer;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Enters a message for the readers of its topic, and for those of `also` that the run has.
+    fn enter(&self, topic: &'static str, copies: Copies, also: &[Reader]) -> u64 {
+        let exists = |reader: &Reader| match reader {
+            Reader::Puller => true,
+            Reader::Grpc => self.has(Feature::Grpc) && TOPICS.contains(&topic),
+            Reader::Subscriber => self.has(Feature::Mqtt),
+            Reader::Queue(_) => self.has(Feature::Amqp),
+        };
+        let readers = [Reader::Puller, Reader::Grpc].iter().chain(also).copied().filter(exists);
+        self.shared.ledger.lock().enter(topic, copies, BTreeSet::from_iter(readers))
+    }
+
+    fn body(&self, number: u64) -> Vec<u8> {
+        message::body(number, self.cluster.parameters.body_bytes_max)
+    }
+
+    fn number_of(&self, body: &[u8]) -> Option<u64> {
+        let number = message::number_of(body, self.cluster.parameters.body_bytes_max);
+        if number.is_none() {
+            self.cluster
+                .findings
+                .report(DELIVERED, "a shared topic has an unknown body".to_owned());
+        }
+        number
+    }
+
+    fn acknowledged(&self, number: u64, producer: &str) {
+        self.cluster.trace.note(format_args!("shared {number} is acknowledged to {producer}"));
+        self.shared.ledger.lock().acknowledged(number);
+    }
+
+    fn consumed(&self, number: u64, reader: Reader) {
+        self.cluster.trace.note(format_args!("shared {number} is consumed by {reader:?}"));
+        self.shared.ledger.lock().consumed(number, reader);
+    }
+}

@@ -1,0 +1,157 @@
+//! An operator's work on the first group: users, settings, retirement, and in the end the deletion of everything.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use raftmq_engine::state::State;
+use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, signature};
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::credentials::Credentials;
+use raftmq_protocol::names::{is_system_group, is_system_topic};
+use tokio::time::{Instant, sleep};
+
+use super::{Clients, PATIENCE, PAUSE, PULLERS, TOPICS};
+use crate::clients::SECRET;
+use crate::cluster::DRAIN_MS;
+use crate::features::Feature;
+use crate::workload::operator::ask;
+
+const REVOKED: &str = "no member serves a deleted user for longer than the manual says";
+const CLOSED: &str = "a retired group refuses sends";
+/// See `docs/security.md`.
+const TRUSTED_FOR: Duration = Duration::from_secs(15);
+const USERS: usize = 4;
+
+fn about_user(code: i32, number: usize) -> RemotingCommand {
+    RemotingCommand::request(code).with_ext("username", format!("user-{number}"))
+}
+
+fn setting(line: String) -> RemotingCommand {
+    RemotingCommand::request(request::UPDATE_BROKER_CONFIG).with_body(line)
+}
+
+fn request_mode(mode: &str) -> RemotingCommand {
+    let body =
+        format!(r#"{{"topic":"{}","consumerGroup":"{PULLERS}","mode":"{mode}"}}"#, TOPICS[0]);
+    RemotingCommand::request(request::SET_MESSAGE_REQUEST_MODE).with_body(body)
+}
+
+fn heartbeat_with_filter(least: u32) -> RemotingCommand {
+    let filter = format!(
+        r#"{{"topic":"{}","subString":"size > {least}","expressionType":"SQL92"}}"#,
+        TOPICS[0]
+    );
+    let group = format!(r#"{{"groupName":"selective","subscriptionDataSet":[{filter}]}}"#);
+    let body = format!(r#"{{"clientID":"selective","consumerDataSet":[{group}]}}"#);
+    RemotingCommand::request(request::HEART_BEAT).with_body(body)
+}
+
+impl Clients {
+    fn leaders_state<T>(&self, query: impl FnOnce(&State) -> T) -> Option<T> {
+        Some(self.cluster.members[self.cluster.leader(0)?].live(0)?.view.with_state(query))
+    }
+
+    /// Creates and deletes some users, and tries them at any member afterwards.
+    pub(super) async fn revoke_users(&self) {
+        let mut deleted = Vec::new();
+        for number in 0..USERS {
+            let body = format!(r#"{{"password":"{SECRET}","userType":"Super"}}"#);
+            let create = about_user(request::AUTH_CREATE_USER, number).with_body(body);
+            let delete = about_user(request::AUTH_DELETE_USER, number);
+            // One attempt each, because a repeated creation could arrive after the deletion.
+            if self.ask(&self.any_member(0), create, &[]).await.is_some()
+                && self.goes_on(5_000).await
+                && self.ask(&self.any_member(0), delete, &[]).await.is_some()
+            {
+                deleted.push((format!("user-{number}"), Instant::now()));
+            }
+        }
+        let client = RemotingClient::new(ClientOptions::default(), None);
+        while !deleted.is_empty() && self.goes_on(500).await {
+            let (user, deleted_at) = &deleted[self.below(deleted.len())];
+            // Each member answers this from its own state.
+            let mut look = RemotingCommand::request(request::GET_ALL_TOPIC_CONFIG);
+            signature::sign(&mut look, &Credentials::new(user, SECRET));
+            let (member, after) = (self.any_member(0), deleted_at.elapsed());
+            let answer = client.invoke(&member, look, PATIENCE).await;
+            if answer.is_ok_and(|answer| answer.code == response::SUCCESS) && after > TRUSTED_FOR {
+                self.cluster
+                    .findings
+                    .report(REVOKED, format!("{member} serves {user} after {after:?}"));
+            }
+        }
+    }
+
+    /// Lowers and raises limits, and changes a consumer group's mode and filter.
+    pub(super) async fn change_settings(&self) {
+        while self.goes_on(5_000).await {
+            let keys =
+                ["compactionLiveBytesMax", "compactionDeletionReservedMs", "exactlyOnceBytesMax"];
+            let value = [0, 5_000, 1 << 30][self.below(3)];
+            let change = match self.below(4) {
+                0 => request_mode(["POP", "PULL"][self.below(2)]),
+                1 => heartbeat_with_filter(value),
+                _ => setting(format!("{}={value}", keys[self.below(keys.len())])),
+            };
+            if self.ask(&self.any_member(0), change, &[]).await.is_some() {
+                self.cluster.work.did(Feature::GroupSettings);
+            }
+        }
+    }
+
+    /// Retires the group for some seconds.
+    pub(super) async fn retire(&self) {
+        let set = |is_retired: bool| {
+            self.insist(
+                0,
+                RemotingCommand::request(request::SET_RETIRED).with_ext("retired", is_retired),
+                &[],
+            )
+        };
+        self.goes_on(10_000).await;
+        set(true).await;
+        self.cluster.trace.tell(format_args!("the first group is retired"));
+        sleep(Duration::from_millis(2 * DRAIN_MS)).await;
+        for number in 0..self.below(5) as u64 {
+            let (member, send) = (self.any_member(0), self.sending("closed", number, &[]));
+            if self.ask(&member, send, &[]).await.is_some()
+                && !self.cluster.parameters.has_wrong_clocks()
+            {
+                self.cluster.findings.report(CLOSED, format!("{member} takes one"));
+            }
+            sleep(5 * PAUSE).await;
+        }
+        loop {
+            set(false).await;
+            self.cluster.trace.tell(format_args!("the first group takes sends again"));
+            self.shared.is_retiring.store(false, Ordering::Relaxed);
+            // An attempt to retire it may still arrive.
+            while self.leaders_state(|state| state.retired_at_ms()).flatten().is_none() {
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// Deletes all sessions, queues, users, consumer groups and topics.
+    pub async fn delete_all(&self) {
+        self.if_on(Feature::Mqtt, self.end_sessions()).await;
+        self.if_on(Feature::Amqp, self.delete_queues()).await;
+        let deletions = |state: &State| {
+            let groups = state.groups().iter().map(|(group, _)| group);
+            let groups = groups.chain(state.offsets().iter().map(|(group, ..)| group));
+            let groups = groups.filter(|group| !is_system_group(group)).map(|group| {
+                let delete = RemotingCommand::request(request::DELETE_SUBSCRIPTIONGROUP);
+                delete.with_ext("groupName", &**group).with_ext("cleanOffset", true)
+            });
+            let topics = state.topics().iter().filter(|(topic, _)| !is_system_topic(topic));
+            let light = state.light_queues().with_prefix("%LMQ%");
+            let topics = topics.map(|(topic, _)| topic).chain(light).map(|topic| ask(topic, None));
+            Vec::from_iter(groups.chain(topics))
+        };
+        let users = (0..USERS).map(|number| about_user(request::AUTH_DELETE_USER, number));
+        for delete in self.leaders_state(deletions).into_iter().flatten().chain(users) {
+            // The cluster's own topics are refused. The state shows whether anything else stays.
+            self.ask(&self.any_member(0), delete, &[]).await;
+        }
+    }
+}

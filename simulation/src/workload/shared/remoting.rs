@@ -1,0 +1,143 @@
+//! Clients of the remoting protocol: a producer with keys, a consumer, and a stage that stores outputs exactly once.
+
+use futures_util::future::join_all;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::{request, response};
+use raftmq_protocol::exactly_once::{DEDUP_KEY, InputName, OUTPUT_OF};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::properties::{DELAY, KEYS, PropertiesBuilder, UNIQ_KEY};
+use raftmq_protocol::record::records;
+use raftmq_protocol::route::TopicRouteData;
+use tokio::time::sleep;
+
+use super::{Clients, PAUSE, PULLERS, TOPICS, message, mqtt};
+use crate::cluster::{NAME_SERVER, group_name};
+use crate::features::Feature;
+use crate::ledger::{Copies, DELETED, Keeps, Reader};
+
+/// The answers to a pull that have no messages, but say where to go on.
+pub(super) const EMPTY_PULLS: [i32; 3] =
+    [response::PULL_NOT_FOUND, response::PULL_RETRY_IMMEDIATELY, response::PULL_OFFSET_MOVED];
+
+/// A number in an answer.
+pub(super) fn field(answer: &RemotingCommand, name: &'static str) -> i64 {
+    answer.ext_fields.get_i64(name).ok().flatten().expect("the answer has this number")
+}
+
+impl Clients {
+    /// The request that sends a message. Each call gives it another id, as an application that starts again does.
+    pub(super) fn sending(
+        &self,
+        topic: &str,
+        number: u64,
+        given: &[(&str, &str)],
+    ) -> RemotingCommand {
+        let mut properties = PropertiesBuilder::new();
+        properties.put(UNIQ_KEY, &format!("{:032X}", self.dice.lock().roll()));
+        for (name, value) in given {
+            properties.put(name, value);
+        }
+        message::request("shared", topic, properties, self.body(number)).with_ext("e", 0)
+    }
+
+    /// Sends values, tombstones, delayed messages, and commands for devices.
+    pub(super) async fn produce(&self) {
+        while self.goes_on(100).await {
+            let (topic, key) = (self.any_topic(), self.any_key());
+            let is_compacted = self.shared.ledger.lock().keeps(topic) == Keeps::NewestOfEachKey;
+            let (line, mut properties) = (mqtt::line_of(topic), vec![(KEYS, key.as_str())]);
+            let (mut readers, mut has_dedup_key) = (&[][..], self.has(Feature::DedupKeys));
+            match self.below(8) {
+                0 if is_compacted => properties.push((DELETED, "true")),
+                1 => {
+                    properties.push((DELAY, "1"));
+                    has_dedup_key = false;
+                }
+                2 | 3 => {
+                    properties.push(("originMqttTopic", &line));
+                    readers = &mqtt::READERS;
+                }
+                _ => {}
+            }
+            let copies = if has_dedup_key { Copies::Deduplicated } else { Copies::PerAttempt };
+            let number = self.enter(topic, copies, readers);
+            let dedup_key = number.to_string();
+            properties.extend(has_dedup_key.then_some((DEDUP_KEY, dedup_key.as_str())));
+            let attempts = if has_dedup_key { 1 + self.below(3) } else { 1 };
+            let attempts =
+                (0..attempts).map(|_| self.send(topic, self.sending(topic, number, &properties)));
+            let successes = join_all(attempts).await.into_iter().flatten().count();
+            if successes > 0 {
+                self.acknowledged(number, "a producer");
+            }
+            if successes > 1 {
+                self.cluster.work.did(Feature::DedupKeys);
+            }
+        }
+    }
+
+    /// Sends to any member. With aliases it sends to any broker of the route, as a stock producer does.
+    async fn send(&self, topic: &str, send: RemotingCommand) -> Option<RemotingCommand> {
+        if !self.has(Feature::Aliases) || self.below(2) == 0 {
+            return self.ask(&self.any_member(0), send, &[]).await;
+        }
+        let ask =
+            RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+        let route = TopicRouteData::decode(&self.ask(NAME_SERVER, ask, &[]).await?.body).ok()?;
+        let broker = route.broker_datas.get(self.below(route.broker_datas.len().max(1)))?;
+        let send = send.with_ext("n", broker.broker_name.as_str());
+        let answer = self.ask(broker.master()?, send, &[]).await?;
+        if broker.broker_name != group_name(0) {
+            self.cluster.work.did(Feature::Aliases);
+        }
+        Some(answer)
+    }
+
+    /// Pulls from an offset on, and moves it. A follower that lags does not move it back.
+    async fn pull(&self, topic: &str, next: &mut i64) -> RemotingCommand {
+        let answer = self.insist(0, message::pull(PULLERS, topic, 0, *next), &EMPTY_PULLS).await;
+        *next = field(&answer, "nextBeginOffset").max(*next);
+        answer
+    }
+
+    /// Pulls all topics for ever. While faults strike it lags at times, and so reads carried and archived messages.
+    pub(super) async fn pull_all(&self) {
+        let pull_one = async |topic| {
+            let mut next = 0;
+            loop {
+                for record in records(&self.pull(topic, &mut next).await.body).map_while(Result::ok)
+                {
+                    self.number_of(record.body).inspect(|it| self.consumed(*it, Reader::Puller));
+                }
+                if self.goes_on(500).await && self.below(20) == 0 {
+                    sleep(100 * PAUSE).await;
+                }
+            }
+        };
+        join_all(TOPICS.map(pull_one)).await;
+    }
+
+    /// Two rivals store an output for each input. A third, which was replaced long ago, repeats old ones.
+    pub(super) async fn transform(&self) {
+        let ([from, to, _], mut next, mut done) = (TOPICS, 0, Vec::new());
+        let store = async |(name, number): &(String, u64)| {
+            let output = self.sending(to, *number, &[(OUTPUT_OF, name), (KEYS, &self.any_key())]);
+            if self.ask(&self.any_member(0), output, &[]).await.is_some() {
+                self.acknowledged(*number, "a stage");
+            }
+        };
+        while self.goes_on(200).await {
+            for input in records(&self.pull(from, &mut next).await.body).map_while(Result::ok) {
+                let name = InputName {
+                    group: PULLERS,
+                    broker_name: group_name(0),
+                    position: input.physical_offset.cast_unsigned(),
+                    message_id: input.property(UNIQ_KEY).unwrap_or_default(),
+                };
+                done.push((name.to_string(), self.enter(to, Copies::One, &[])));
+                let (new, old) = (&done[done.len() - 1], &done[self.below(done.len())]);
+                join_all([new, new, old].map(&store)).await;
+            }
+        }
+    }
+}
