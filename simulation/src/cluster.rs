@@ -23,6 +23,7 @@ use madsim::task::NodeId;
 use raft_log::fault::BusError;
 use raft_log::{Fatal, LogOptions, Membership};
 use raftmq_replication::ReplicaStatus;
+use raftmq_scenario::Chronicle;
 use raftmq_server::broker::BrokerError;
 use raftmq_server::broker::group::GroupView;
 use raftmq_server::config::{BrokerConfig, MemoryShares};
@@ -31,7 +32,7 @@ use tokio::time::{sleep, timeout};
 
 pub use self::feature_settings::{AMQP_PORT, DRAIN_MS, MQTT_PORT, TIERED_HOURS};
 use self::processes::{start_member, start_name_server};
-pub use self::settings::Listing;
+pub use self::settings::{Listing, first_configs};
 use crate::coverage::Work;
 use crate::faults::Flips;
 use crate::features::Feature;
@@ -213,6 +214,8 @@ pub struct Cluster {
     pub flips: Flips,
     /// The store of the groups' archives.
     pub object_store: Arc<SimStore>,
+    /// The leaders of the first group and the faults, for the run's page.
+    pub chronicle: parking_lot::Mutex<Chronicle>,
     /// What the features did.
     pub work: Work,
     /// The run's parameters.
@@ -257,6 +260,7 @@ impl Cluster {
             findings,
             flips: Flips::default(),
             object_store: SimStore::attach(parameters.seed),
+            chronicle: Chronicle::new(parameters.members).into(),
             work: Work::default(),
             parameters,
             name_server_up,
@@ -555,6 +559,7 @@ impl Cluster {
 async fn watch_processes(cluster: Arc<Cluster>) {
     loop {
         sleep(WATCH).await;
+        keep_chronicle(&cluster);
         for (number, member) in cluster.members.iter().enumerate() {
             cluster.hear_what_is_given_up(member);
             let name = &member.machine.name;
@@ -584,6 +589,24 @@ async fn watch_processes(cluster: Arc<Cluster>) {
             revive(&cluster, number);
         }
     }
+}
+
+/// Enters who leads. The faults of a file are entered by their names, and others as the states of processes.
+fn keep_chronicle(cluster: &Cluster) {
+    let (mut chronicle, at) = (cluster.chronicle.lock(), cluster.trace.elapsed());
+    chronicle.set_leader(
+        at,
+        cluster.leader(0).filter(|it| cluster.members[*it].running() == Running::Up),
+    );
+    if cluster.parameters.is_from_file() {
+        return;
+    }
+    for (number, member) in cluster.members.iter().enumerate() {
+        chronicle.set(number, "down", at, member.running() == Running::Down);
+        chronicle.set(number, "freeze", at, member.running() == Running::Paused);
+        chronicle.set(number, "network", at, cluster.network.reachable_for(member.node).is_zero());
+    }
+    chronicle.set(cluster.members.len(), "down", at, !cluster.has_name_server());
 }
 
 fn revive(cluster: &Arc<Cluster>, number: usize) {

@@ -3,11 +3,13 @@
 //! Invariant: see `main`.
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use raftmq_scenario::page::Page;
+use raftmq_scenario::{Scenario, quoted};
 use simulation::features::Features;
 use simulation::flaws::find_flaws;
 use simulation::machine::Flaw;
@@ -50,6 +52,12 @@ struct Arguments {
     /// Play this scenario and print its story; without a name, list the scenarios.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "")]
     scenario: Option<String>,
+    /// Play this scenario file and print its story.
+    #[arg(long, conflicts_with_all = ["scenario", "seeds", "sequences", "flaws", "features"])]
+    file: Option<PathBuf>,
+    /// Write the run's page to this file: a lane for each machine, with leaders, faults and sends.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "sequences", "flaws"])]
+    report: Option<PathBuf>,
     /// Make this deliberate mistake; without a name, list the mistakes.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "")]
     flaw: Option<String>,
@@ -97,9 +105,6 @@ pub fn main() -> ExitCode {
     if let Some(sequences) = arguments.sequences.clone() {
         return simulation::model::play(sequences, telling(&arguments, Telling::Silent));
     }
-    if let Some(name) = &arguments.scenario {
-        return tell(name, &arguments);
-    }
     if let Some(seeds) = arguments.flaws {
         let found = find_flaws(seeds, arguments.jobs.max(1), arguments.flaw.as_deref());
         let why = |error: std::io::Error| {
@@ -111,13 +116,97 @@ pub fn main() -> ExitCode {
         Ok(flaw) => flaw,
         Err(code) => return code,
     };
-    let features = arguments.features.clone().unwrap_or_else(|| Features::of(arguments.seed));
-    let parameters =
-        Parameters { flaw, ..Parameters::without_features(arguments.seed).with(&features) };
-    let again = format!("--seed {}{}", arguments.seed, options(&arguments));
-    print::line(&parameters);
-    let report = play(parameters, Plan::Swarm, telling(&arguments, Telling::Silent));
-    finish(&report, &again, arguments.record)
+    let Chosen { title, named, parameters, plan } = match choose(&arguments) {
+        Ok(chosen) => chosen,
+        Err(code) => return code,
+    };
+    let again = format!("{named}--seed {}{}", arguments.seed, options(&arguments));
+    let is_scenario = !matches!(plan, Plan::Swarm);
+    if is_scenario {
+        print::line(&title);
+    }
+    if !parameters.is_from_file() {
+        print::line(&parameters);
+    }
+    let telling = telling(&arguments, if is_scenario { Telling::Story } else { Telling::Silent });
+    let report = play(Parameters { flaw, ..parameters }, plan, telling);
+    let code = finish(&report, &again, arguments.record);
+    match arguments.report.as_ref().map(|path| (path, write_page(path, &title, report, &again))) {
+        Some((path, Err(error))) => {
+            print::failure(format_args!("--report {}: {error}", path.display()))
+        }
+        _ => code,
+    }
+}
+
+/// A single run.
+struct Chosen {
+    title: String,
+    /// The arguments that name its scenario, and a space.
+    named: String,
+    parameters: Parameters,
+    plan: Plan,
+}
+
+/// The run that the arguments name. The error is the exit code, which is 0 if the list of scenarios was asked for.
+fn choose(arguments: &Arguments) -> Result<Chosen, ExitCode> {
+    let seed = arguments.seed;
+    if let Some(path) = &arguments.file {
+        let named = format!("--file {} ", quoted(&path.to_string_lossy()));
+        return Scenario::read(path)
+            .and_then(|it| from_file(it, named, seed))
+            .map_err(print::failure);
+    }
+    let Some(name) = &arguments.scenario else {
+        let features = arguments.features.clone().unwrap_or_else(|| Features::of(seed));
+        let parameters = Parameters::without_features(seed).with(&features);
+        return Ok(Chosen {
+            title: format!("Seed {seed}"),
+            named: String::new(),
+            parameters,
+            plan: Plan::Swarm,
+        });
+    };
+    let named = format!("--scenario {name} ");
+    let parsed =
+        |name: &str, text| Scenario::parse(text, Path::new(name)).expect("a test plays it");
+    if let Some((_, text)) = scenarios::FILES.iter().find(|(own, _)| own == name) {
+        return from_file(parsed(name, text), named, seed).map_err(print::failure);
+    }
+    if let Some(scenario) = scenarios::named(name) {
+        let (title, parameters) = (scenario.question.to_owned(), (scenario.parameters)(seed));
+        return Ok(Chosen { title, named, parameters, plan: Plan::Scenario(scenario) });
+    }
+    let files = scenarios::FILES.iter().map(|(name, text)| (*name, parsed(name, text).title));
+    for (name, title) in
+        files.chain(scenarios::ALL.iter().map(|it| (it.name, it.question.to_owned())))
+    {
+        print::line(format_args!("{name:<20} {title}"));
+    }
+    Err(if name.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn from_file(scenario: Scenario, named: String, seed: u64) -> Result<Chosen, String> {
+    let parameters = scenarios::file::parameters(&scenario, seed)?;
+    let ignored = Vec::from_iter(scenarios::file::ignored_keys(&scenario)).join(", ");
+    if !ignored.is_empty() {
+        print::line(format_args!("the simulation has its own values for {ignored}"));
+    }
+    Ok(Chosen { title: scenario.title.clone(), named, parameters, plan: Plan::File(scenario) })
+}
+
+fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io::Result<()> {
+    let Report { mut chronicle, record, findings, .. } = report;
+    chronicle.story = record.story();
+    let (findings, mut figures) =
+        (&Vec::from_iter(findings.iter().map(ToString::to_string)), chronicle.figures());
+    // A finding may have ended the run before the messages were counted.
+    figures.extend(findings.is_empty().then(|| ("lost", "0".to_owned())));
+    let again = &record::again(again);
+    let page =
+        Page { title, chronicle: &chronicle, figures: &figures, findings, groups: "", again };
+    #[allow(clippy::disallowed_methods, reason = "it belongs to no run")]
+    std::fs::write(path, page.html())
 }
 
 /// The mistake that --flaw names. With an unknown name or none, the mistakes are listed. The error is the exit
@@ -146,35 +235,20 @@ fn telling(arguments: &Arguments, otherwise: Telling) -> Telling {
     }
 }
 
-fn tell(name: &str, arguments: &Arguments) -> ExitCode {
-    let Some(scenario) = scenarios::named(name) else {
-        for scenario in scenarios::ALL {
-            print::line(format_args!("{:<20} {}", scenario.name, scenario.question));
-        }
-        return if name.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
-    };
-    let flaw = match flaw(arguments) {
-        Ok(flaw) => flaw,
-        Err(code) => return code,
-    };
-    let parameters = Parameters { flaw, ..(scenario.parameters)(arguments.seed) };
-    let again = format!("--scenario {name} --seed {}{}", arguments.seed, options(arguments));
-    print::line(scenario.question);
-    print::line(&parameters);
-    let report = play(parameters, Plan::Scenario(scenario), telling(arguments, Telling::Story));
-    finish(&report, &again, arguments.record)
-}
-
 fn finish(report: &Report, again: &str, with_record: bool) -> ExitCode {
     if with_record && !report.findings.is_empty() {
         print::text(&report.record);
         print::line(record::END);
     }
     let [acknowledged, failed, unknown] = report.sends;
+    let pause = report.chronicle.longest_pause();
     print::line(format_args!(
         "{acknowledged} sends acknowledged, {failed} refused, {unknown} unknown; {} deliveries; {} \
-         terms with a leader; states compared at {} indexes",
-        report.deliveries, report.terms, report.indexes
+         terms with a leader; states compared at {} indexes; longest pause {} ms",
+        report.deliveries,
+        report.terms,
+        report.indexes,
+        (pause.end - pause.start).as_millis()
     ));
     print::line(format_args!(
         "{FIGURES}simulated_ms={} events={} acknowledged={acknowledged} unknown={unknown} terms={} \

@@ -29,7 +29,7 @@ pub mod cluster;
 #[cfg(madsim)]
 pub mod coverage;
 #[cfg(madsim)]
-pub mod dice;
+pub use raftmq_scenario::dice;
 #[cfg(madsim)]
 pub mod entropy;
 #[cfg(madsim)]

@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use raftmq_base::hooks::threshold::Threshold;
 
@@ -125,6 +126,10 @@ pub struct Parameters {
     pub epilogue: Option<Kind>,
     /// Further lines of each broker's file. They replace those with the same key.
     pub more_settings: &'static str,
+    /// Further lines after those, by machine.
+    pub member_settings: Vec<String>,
+    /// In a scenario from a file, each producer sends single messages at this period.
+    pub send_period: Option<Duration>,
     /// The features that no other parameter decides.
     pub features: Features,
     /// A deliberate mistake.
@@ -278,6 +283,8 @@ impl Parameters {
             safety_seconds: shorter(dice.between(20, 60)),
             epilogue: None,
             more_settings: "",
+            member_settings: Vec::new(),
+            send_period: None,
             features: Features::default(),
             flaw: None,
         };
@@ -314,6 +321,11 @@ impl Parameters {
     /// The kinds of faults that may strike, in turns, beside the others, or in the end.
     pub fn kinds(&self) -> impl Iterator<Item = Kind> {
         self.faults.iter().copied().chain(self.flips.then_some(Kind::BitFlip)).chain(self.epilogue)
+    }
+
+    /// Whether a scenario file gives load and faults.
+    pub fn is_from_file(&self) -> bool {
+        self.send_period.is_some()
     }
 
     /// Whether members are added and removed.

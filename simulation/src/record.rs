@@ -30,6 +30,11 @@ pub struct Record {
 }
 
 impl Record {
+    /// The lines of the story, each with its time.
+    pub fn story(&self) -> Vec<(Duration, String)> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner).story.clone()
+    }
+
     /// Adds an event. `story` says whether it belongs to the story.
     pub fn add(&self, at: Duration, text: String, story: bool) {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use madsim::runtime::{Handle, Runtime};
 use madsim::task::NodeId;
+use raftmq_scenario::Chronicle;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -35,7 +36,7 @@ use crate::invariants::{Finding, Findings, has_route};
 use crate::machine::Flaw;
 use crate::parameters::Parameters;
 use crate::record::Record;
-use crate::scenarios::Scenario;
+use crate::scenarios::{self, Scenario};
 use crate::sweep::CHOICE;
 use crate::trace::{Telling, Trace};
 use crate::workload::shared::{Clients, Shared};
@@ -57,7 +58,7 @@ const REQUESTS_ARRIVE: Duration = Duration::from_secs(13);
 const LOOK: Duration = Duration::from_millis(25);
 
 /// The result of a run.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Report {
     /// The hash of the trace.
     pub hash: u64,
@@ -84,6 +85,8 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// The story and the last events.
     pub record: Record,
+    /// Leaders, faults and sends over time.
+    pub chronicle: Chronicle,
 }
 
 /// What happens in the first phase.
@@ -92,6 +95,8 @@ pub enum Plan {
     Swarm,
     /// The events of a scenario.
     Scenario(&'static Scenario),
+    /// The timeline of a file.
+    File(raftmq_scenario::Scenario),
 }
 
 /// Plays a run on its own thread. A panic in it becomes a finding.
@@ -99,34 +104,54 @@ pub fn play(parameters: Parameters, plan: Plan, telling: Telling) -> Report {
     let seed = parameters.seed;
     let record = Record::default();
     let kept = record.clone();
-    let body = move || {
-        let mut runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
-        runtime.set_time_limit(VIRTUAL_LIMIT);
-        runtime.block_on(whole(Arc::new(parameters), plan, telling, kept))
-    };
-    #[allow(clippy::disallowed_methods, reason = "the runtime wants a thread of its own")]
-    let outcome = std::thread::spawn(body).join();
+    let outcome =
+        on_own_thread(seed, async move || whole(Arc::new(parameters), plan, telling, kept).await);
     outcome.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
         Report {
-            hash: 0,
-            events: 0,
-            simulated: Duration::ZERO,
-            faults: String::new(),
-            choices: String::new(),
-            sends: [0; 3],
-            deliveries: 0,
-            terms: 0,
-            indexes: 0,
-            took: Took::default(),
             findings: vec![Finding {
                 invariant: "no process panics",
                 what: text.unwrap_or_else(|| "a panic without words".to_owned()),
             }],
             record,
+            ..Report::default()
         }
     })
+}
+
+/// Gives a test a cluster without load and faults, for bounds on times that random faults would blur. The test runs on
+/// a client's node.
+pub fn with_cluster<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    parameters: Parameters,
+    test: impl FnOnce(Arc<Cluster>) -> F + Send + 'static,
+) -> T {
+    let seed = parameters.seed;
+    let ended = on_own_thread(seed, async move || {
+        raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
+        let (trace, findings) =
+            (Trace::begin(Telling::Silent, Record::default()), Findings::default());
+        let node = Handle::current().create_node().name("clients").ip([10, 0, 2, 1].into()).build();
+        let cluster = Cluster::start(Arc::new(parameters), &[node.id()], trace, findings.clone());
+        let outcome = node.spawn(test(cluster)).await.expect("a panic has ended the run");
+        assert_eq!(findings.all(), []);
+        outcome
+    });
+    ended.unwrap_or_else(|_| panic!("seed {seed}"))
+}
+
+/// Runs a simulation. The error is that of a panic.
+pub(crate) fn on_own_thread<T: Send + 'static>(
+    seed: u64,
+    run: impl AsyncFnOnce() -> T + Send + 'static,
+) -> std::thread::Result<T> {
+    let body = move || {
+        let mut runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
+        runtime.set_time_limit(VIRTUAL_LIMIT);
+        runtime.block_on(run())
+    };
+    #[allow(clippy::disallowed_methods, reason = "the runtime wants a thread of its own")]
+    std::thread::spawn(body).join()
 }
 
 /// Everything that belongs to a run.
@@ -177,9 +202,10 @@ async fn whole(
     world.start_clients();
     liveness::first_acknowledgement(&world).await;
     world.watch_routes();
-    match plan {
+    match &plan {
         Plan::Swarm => world.safety_phase().await,
         Plan::Scenario(scenario) => (scenario.play)(world.stage()).await,
+        Plan::File(scenario) => scenarios::file::play(world.stage(), scenario).await,
     }
     let mut took = Took::default();
     let mut left = None;
@@ -216,10 +242,18 @@ async fn whole(
         epilogue::play(kind, &world, &inspector).await;
     }
     let simulated = world.trace.elapsed();
-    Report { took, record, ..world.report(simulated, &inspector) }
+    let mut report = Report { took, record, ..world.report(simulated, &inspector) };
+    if let Plan::File(scenario) = &plan {
+        let missed = scenario.missed_by(&report.chronicle);
+        report
+            .findings
+            .extend(missed.map(|what| Finding { invariant: "the file's longest pause", what }));
+    }
+    report
 }
 
 /// What a scenario can use.
+#[derive(Clone)]
 pub struct Stage {
     /// The cluster.
     pub cluster: Arc<Cluster>,
@@ -512,7 +546,7 @@ impl World {
         let missing = dice.below(members.div_ceil(2));
         // A member that lost its disk needs all other members until it has everything again.
         let all_remember = self.cluster.members.iter().all(|member| member.machine.remembers_all());
-        let missing = if all_remember { missing } else { 0 };
+        let missing = if all_remember && !self.parameters.is_from_file() { missing } else { 0 };
         let first = dice.below(members);
         for at in 0..members {
             let number = (first + at) % members;
@@ -550,7 +584,12 @@ impl World {
     }
 
     fn report(&self, simulated: Duration, inspector: &Inspector) -> Report {
-        let sends = self.history.sends(simulated);
+        let (mut sends, mut chronicle) =
+            (self.history.sends(simulated), self.cluster.chronicle.lock().clone());
+        sends.sort_by_key(|send| send.returned);
+        for send in sends.iter().filter(|send| send.outcome != Outcome::Failed) {
+            chronicle.count_send(send.returned, send.acknowledged().is_some());
+        }
         let count = |matches: fn(&Outcome) -> bool| {
             sends.iter().filter(|send| matches(&send.outcome)).count()
         };
@@ -576,6 +615,7 @@ impl World {
             took: Took::default(),
             findings: self.findings.all(),
             record: Record::default(),
+            chronicle,
         }
     }
 }

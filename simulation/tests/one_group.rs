@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use madsim::runtime::{Handle, Runtime};
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -15,10 +14,8 @@ use raftmq_protocol::topic::permission;
 use simulation::cluster::{Cluster, NAME_SERVER, client_address};
 use simulation::dice::Dice;
 use simulation::features::Feature;
-use simulation::invariants::Findings;
 use simulation::parameters::Parameters;
-use simulation::record::Record;
-use simulation::trace::{Telling, Trace};
+use simulation::run::with_cluster;
 use tokio::time::{Instant, sleep};
 
 const DRAIN: &str = "drainTimeoutMs=4000\n";
@@ -30,8 +27,6 @@ const ROUND: Duration = Duration::from_secs(8);
 const ATTEMPTS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(50);
-/// A run that takes longer hangs.
-const VIRTUAL_LIMIT: Duration = Duration::from_secs(900);
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -121,17 +116,10 @@ fn with_group<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     more_settings: &'static str,
     play: impl FnOnce(Arc<Cluster>, Producer) -> F + Send + 'static,
 ) -> T {
-    let run = async move || {
-        let features =
-            more_settings.contains(DRAIN).then_some(Feature::Drain).into_iter().collect();
-        let parameters = Arc::new(Parameters { more_settings, features, ..Parameters::calm(seed) });
-        raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
-        let (trace, findings) =
-            (Trace::begin(Telling::Silent, Record::default()), Findings::default());
-        let clients =
-            Handle::current().create_node().name("clients").ip([10, 0, 2, 1].into()).build();
-        let cluster = Cluster::start(parameters, &[clients.id()], trace, findings.clone());
-        let playing = clients.spawn(async move {
+    let features = more_settings.contains(DRAIN).then_some(Feature::Drain).into_iter().collect();
+    with_cluster(
+        Parameters { more_settings, features, ..Parameters::calm(seed) },
+        move |cluster| async move {
             let client = RemotingClient::new(ClientOptions::default(), None);
             let mut producer =
                 Producer { client, route: Vec::new(), renewed_at: Instant::now(), turn: 0 };
@@ -141,19 +129,8 @@ fn with_group<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
             }
             producer.send_for(ROUND).await;
             play(cluster, producer).await
-        });
-        let played = playing.await.unwrap();
-        assert!(findings.is_empty());
-        played
-    };
-    let in_runtime = move || {
-        let mut runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
-        runtime.set_time_limit(VIRTUAL_LIMIT);
-        runtime.block_on(run())
-    };
-    #[allow(clippy::disallowed_methods, reason = "the runtime wants a thread of its own")]
-    let ended = std::thread::spawn(in_runtime).join();
-    ended.unwrap_or_else(|_| panic!("seed {seed}"))
+        },
+    )
 }
 
 /// The failed sends of four rounds, of which every other one hits the leader.

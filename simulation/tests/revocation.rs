@@ -3,19 +3,15 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use madsim::runtime::{Handle, Runtime};
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, signature};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::credentials::Credentials;
 use simulation::cluster::{Cluster, client_address};
 use simulation::dice::Dice;
-use simulation::invariants::Findings;
 use simulation::parameters::Parameters;
-use simulation::record::Record;
-use simulation::trace::{Telling, Trace};
+use simulation::run::with_cluster;
 use tokio::time::{Instant, sleep};
 
 const ACCOUNTS: &str = "authenticationEnabled=true\nauthorizationEnabled=true\n\
@@ -24,8 +20,6 @@ const MEMBERS: usize = 3;
 const TRUSTED_FOR: Duration = Duration::from_secs(15);
 const WATCHED_FOR: Duration = Duration::from_secs(25);
 const PAUSE: Duration = Duration::from_millis(250);
-/// A run that takes longer hangs.
-const VIRTUAL_LIMIT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
@@ -110,33 +104,16 @@ async fn revoke(cluster: &Cluster, client: &RemotingClient, victim: usize, fault
     cluster.network.heal();
 }
 
-async fn play(seed: u64) {
-    let parameters = Arc::new(Parameters { more_settings: ACCOUNTS, ..Parameters::calm(seed) });
-    raftmq_base::hooks::buggify::begin(parameters.apply_lag_ms, parameters.buggify);
-    let (trace, findings) = (Trace::begin(Telling::Silent, Record::default()), Findings::default());
-    let clients = Handle::current().create_node().name("clients").ip([10, 0, 2, 1].into()).build();
-    let cluster = Cluster::start(parameters, &[clients.id()], trace, findings.clone());
-    let playing = clients.spawn(async move {
-        let (client, mut dice) =
-            (RemotingClient::new(ClientOptions::default(), None), Dice::of(seed, "victims"));
-        for fault in [Fault::CutOff, Fault::CutOffAndRestarted, Fault::Frozen] {
-            revoke(&cluster, &client, dice.roll() as usize % MEMBERS, fault).await;
-        }
-    });
-    playing.await.unwrap();
-    assert!(findings.is_empty());
-}
-
 #[test]
 fn a_member_that_cannot_learn_of_a_deletion_stops_serving_the_user() {
     for seed in 0..6 {
-        let run = move || {
-            let mut runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
-            runtime.set_time_limit(VIRTUAL_LIMIT);
-            runtime.block_on(play(seed));
-        };
-        #[allow(clippy::disallowed_methods, reason = "the runtime wants a thread of its own")]
-        let ended = std::thread::spawn(run).join();
-        assert!(ended.is_ok(), "seed {seed}");
+        let parameters = Parameters { more_settings: ACCOUNTS, ..Parameters::calm(seed) };
+        with_cluster(parameters, move |cluster| async move {
+            let (client, mut dice) =
+                (RemotingClient::new(ClientOptions::default(), None), Dice::of(seed, "victims"));
+            for fault in [Fault::CutOff, Fault::CutOffAndRestarted, Fault::Frozen] {
+                revoke(&cluster, &client, dice.roll() as usize % MEMBERS, fault).await;
+            }
+        });
     }
 }

@@ -65,3 +65,26 @@ fn a_killed_leader_pauses_sends_for_a_tenth_of_a_second_at_most() {
         assert!(pause_ms <= PAUSE_MS_MAX, "seed {seed}: {story}");
     }
 }
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "these files belong to no run")]
+fn the_manuals_file_passes_and_fails_with_a_users_slow_elections() {
+    let manual = include_str!("../../docs/chaos.md");
+    let text = manual.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
+    let path = |name: &str| format!("{}/{name}", env!("CARGO_TARGET_TMPDIR"));
+    std::fs::write(path("my-outage.toml"), text).unwrap();
+    for (settings, verdict) in
+        [("fileReservedTime=48", "passed"), ("raftElectionTimeoutMs=15000", "failed")]
+    {
+        std::fs::write(path("broker.conf"), settings).unwrap();
+        let (story, well) =
+            printed(&["--file", &path("my-outage.toml"), "--report", &path("run.html")]);
+        assert_eq!(
+            (well, story.contains("FOUND the file's longest pause")),
+            (verdict == "passed", !well),
+            "{story}"
+        );
+        let page = std::fs::read_to_string(path("run.html")).unwrap();
+        assert!(page.contains(&format!("<dd>{verdict}</dd>")) && page.contains(": silence, from "));
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raftmq_server::config::{BrokerConfig, Configuration};
+use raftmq_server::config::{BrokerConfig, ConfigError, Configuration};
 
 use super::{CLIENT_PORT, CLUSTER, GROUPS, NAME_SERVER, member_ip, peer, port};
 use crate::parameters::Parameters;
@@ -58,6 +58,15 @@ pub(super) fn configs(
     configs.map(|config| with_memory(config, parameters)).collect()
 }
 
+/// The configurations with which the members of the first group begin.
+///
+/// # Errors
+/// When a user's settings do not fit the others.
+pub fn first_configs(parameters: &Parameters) -> Result<Vec<BrokerConfig>, ConfigError> {
+    let text = |number| broker_settings(parameters, 0, number, &Listing::first(parameters, number));
+    (0..parameters.members).map(|number| BrokerConfig::from_text(&text(number))).collect()
+}
+
 pub(super) fn broker_settings(
     parameters: &Parameters,
     group: usize,
@@ -94,7 +103,7 @@ pub(super) fn broker_settings(
          recallMessageEnable=true\nraftJoinsGroup={joins}\n\
          raftElectionTimeoutMs={}\nraftHeartbeatIntervalMs={}\nraftEntryBytesMax={}\n\
          defaultTopicQueueNums={}\nlogScrubIntervalMs=3000\nmessageDelayLevel={}\n\
-         queueLockReturnMs={LOCK_RETURN_MS}\n{}{}",
+         queueLockReturnMs={LOCK_RETURN_MS}\n{}{}{}",
         peers.join(";"),
         member_ip(number),
         parameters.register_period_ms,
@@ -107,5 +116,6 @@ pub(super) fn broker_settings(
         levels.join(" "),
         super::feature_settings::lines(parameters, group, number),
         parameters.more_settings,
+        parameters.member_settings.get(number).map_or("", String::as_str),
     )
 }

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use madsim::runtime::{Handle, Runtime};
+use madsim::runtime::Handle;
 use madsim::task::spawn_local;
 use raftmq_model::sweep::{Played, Summary, Sweep};
 use raftmq_model::{BROKER_SETTINGS, Setup};
@@ -35,8 +35,6 @@ use crate::workload::Consumers;
 pub const PER_CLUSTER: u64 = 100;
 /// Sequences begin over a minute, so that bursts meet each of them at another call.
 const SPACING_MS: i64 = 600;
-/// A run that takes longer hangs.
-const VIRTUAL_LIMIT: Duration = Duration::from_secs(3_600);
 /// Faults end after this time, and the remaining sequences finish without them.
 const FAULTS_END: Duration = Duration::from_secs(120);
 /// The longest burst, and the longest time for which the network holds a request back after it.
@@ -93,13 +91,8 @@ pub fn play(sequences: Range<u64>, telling: Telling) -> ExitCode {
         let own = sequences.start.max(number * PER_CLUSTER)
             ..sequences.end.min((number + 1) * PER_CLUSTER);
         let name = format!("{}..{}", own.start, own.end);
-        let body = move || {
-            let mut runtime = Runtime::with_seed_and_config(number, madsim::Config::default());
-            runtime.set_time_limit(VIRTUAL_LIMIT);
-            runtime.block_on(run(Arc::new(parameters(number)), own, telling))
-        };
-        #[allow(clippy::disallowed_methods, reason = "the runtime wants a thread of its own")]
-        let Ok(run) = std::thread::spawn(body).join() else {
+        let body = async move || run(Arc::new(parameters(number)), own, telling).await;
+        let Ok(run) = crate::run::on_own_thread(number, body) else {
             print::line(format_args!("{FOUND}no process panics: in {name}"));
             failed.push(name);
             continue;

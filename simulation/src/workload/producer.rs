@@ -45,6 +45,10 @@ pub async fn produce(with: Produce) {
     let mut delays = Dice::of(parameters.seed, &format!("delays of producer {number}"));
     let Some(producer) = start(&with).await else { return };
     while !*with.stop.borrow() {
+        if let Some(period) = parameters.send_period {
+            tokio::join!(biased; one(&with, &producer, None), sleep(period));
+            continue;
+        }
         match dice.below(20) {
             0 => refused(&with, &producer).await,
             1 | 2 => batch(&with, &producer, dice.between(2, 5)).await,

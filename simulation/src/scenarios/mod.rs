@@ -2,6 +2,8 @@
 //!
 //! Invariant: a scenario only causes faults and describes them. The checks are the same in every run.
 
+pub mod file;
+
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
@@ -33,61 +35,26 @@ pub struct Scenario {
     pub play: fn(Stage) -> Playing,
 }
 
-/// All scenarios.
+macro_rules! files {
+    ($($name:literal),*) => {
+        &[$(($name, include_str!(concat!("../../scenarios/", $name, ".toml")))),*]
+    };
+}
+
+/// The scenarios that are files, each with its text.
+pub const FILES: &[(&str, &str)] = files![
+    "calm-minute",
+    "leader-killed",
+    "minority-partition",
+    "all-power-loss",
+    "rolling-restart",
+    "name-server-lost",
+    "slow-disk",
+    "lost-disk"
+];
+
+/// The scenarios that wait for states which a file cannot name.
 pub const ALL: &[Scenario] = &[
-    Scenario {
-        name: "calm-minute",
-        question: "Nothing goes wrong for a minute, at two hundred operations a second: does the leader stay?",
-        parameters: Parameters::unhurried,
-        play: |stage| Box::pin(calm_minute(stage)),
-    },
-    Scenario {
-        name: "leader-killed",
-        question: "The leader's process is killed: how long until sends are acknowledged again, and \
-                   is anything lost?",
-        parameters: Parameters::calm,
-        play: |stage| Box::pin(leader_killed(stage)),
-    },
-    Scenario {
-        name: "minority-partition",
-        question: "The leader is cut off from everybody for ten seconds: who serves, and what becomes \
-                   of the old leader?",
-        parameters: Parameters::calm,
-        play: |stage| Box::pin(minority_partition(stage)),
-    },
-    Scenario {
-        name: "all-power-loss",
-        question: "All machines lose power at once, with whatever their disks had not synced: what is \
-                   left?",
-        parameters: Parameters::calm,
-        play: |stage| Box::pin(all_power_loss(stage)),
-    },
-    Scenario {
-        name: "rolling-restart",
-        question: "Members are stopped and started one after the other: does a client notice?",
-        parameters: Parameters::calm,
-        play: |stage| Box::pin(rolling_restart(stage)),
-    },
-    Scenario {
-        name: "name-server-lost",
-        question: "The name server is gone for twenty seconds and comes back empty: do clients go on, \
-                   and what if the leader dies meanwhile?",
-        parameters: Parameters::calm,
-        play: |stage| Box::pin(name_server_lost(stage)),
-    },
-    Scenario {
-        name: "slow-disk",
-        question: "The leader's disk takes up to half a second for each sync: what do clients get?",
-        parameters: Parameters::calm,
-        play: |stage| Box::pin(slow_disk(stage)),
-    },
-    Scenario {
-        name: "lost-disk",
-        question: "A member's disk is lost, later another's together with the leader's process: who may \
-                   vote, and is anything lost?",
-        parameters: Parameters::calm,
-        play: |stage| Box::pin(lost_disk(stage)),
-    },
     Scenario {
         name: "replaced-machines",
         question: "All three machines are replaced by new ones, and the leader is killed in the middle of \
@@ -178,12 +145,6 @@ impl Stage {
                 return leader;
             }
             sleep(Duration::from_millis(5)).await;
-        }
-    }
-
-    fn lose_disk(&self, number: usize) {
-        if self.cluster.lose_disk(number) {
-            self.counts.struck(Kind::LostDisk);
         }
     }
 
@@ -282,151 +243,6 @@ impl Stage {
         let waited_ms = began.elapsed().as_millis();
         self.tell(&format!("n{number} takes part again after {waited_ms} ms, its log mended"));
     }
-}
-
-async fn calm_minute(stage: Stage) {
-    let leader = stage.leader().await;
-    stage.tell(&format!("n{leader} leads"));
-    stage.pass(60).await;
-    let leader = stage.leader().await;
-    stage.tell(&format!("a minute later n{leader} leads"));
-}
-
-async fn leader_killed(stage: Stage) {
-    stage.pass(3).await;
-    let leader = stage.leader().await;
-    stage.tell("all is well");
-    stage.counts.struck(Kind::KillLeader);
-    stage.cluster.kill(leader);
-    stage.acknowledgement().await;
-    stage.pass(5).await;
-    stage.cluster.start_again(leader);
-    stage.pass(5).await;
-    stage.tell("the old leader is back as a follower");
-}
-
-async fn minority_partition(stage: Stage) {
-    stage.pass(3).await;
-    let leader = stage.leader().await;
-    stage.counts.struck(Kind::IsolateLeader);
-    stage.tell(&format!("n{leader} is cut off from everybody"));
-    stage.cluster.network.isolate(stage.cluster.members[leader].node);
-    stage.acknowledgement().await;
-    stage.pass(10).await;
-    let status = stage.cluster.members[leader].status(GROUP);
-    let serving = status.is_some_and(|status| status.serving);
-    stage.tell(if serving {
-        "the old leader still serves"
-    } else {
-        "the old leader serves no more"
-    });
-    stage.cluster.network.heal();
-    stage.tell("the network is whole again");
-    let began = Instant::now();
-    let follows = || {
-        stage.cluster.members[leader]
-            .status(GROUP)
-            .is_some_and(|status| status.leader.is_some_and(|now| now != leader as u64 + 1))
-    };
-    while !follows() && began.elapsed() < Duration::from_secs(30) {
-        sleep(Duration::from_millis(5)).await;
-    }
-    let waited_ms = began.elapsed().as_millis();
-    stage.tell(&format!("the old leader follows the new one {waited_ms} ms later"));
-    stage.pass(5).await;
-}
-
-async fn all_power_loss(stage: Stage) {
-    stage.pass(3).await;
-    for round in 1..=3 {
-        stage.tell(&format!("power goes, time {round}"));
-        stage.counts.struck(Kind::PowerAll);
-        let members = stage.cluster.members.len();
-        (0..members).for_each(|number| stage.cluster.lose_power(number));
-        stage.pass(2).await;
-        (0..members).for_each(|number| stage.cluster.start_again(number));
-        stage.acknowledgement().await;
-        stage.pass(3).await;
-    }
-}
-
-async fn rolling_restart(stage: Stage) {
-    stage.pass(3).await;
-    stage.tell("all is well");
-    for number in 0..stage.cluster.members.len() {
-        stage.leader().await;
-        stage.counts.struck(Kind::Stop);
-        stage.cluster.stop(number).await;
-        stage.acknowledgement().await;
-        stage.pass(1).await;
-        stage.cluster.start_again(number);
-        stage.pass(4).await;
-        stage.tell(&format!("n{number} is done"));
-    }
-}
-
-async fn name_server_lost(stage: Stage) {
-    stage.pass(3).await;
-    stage.tell("all is well");
-    stage.counts.struck(Kind::NameServer);
-    stage.cluster.kill_name_server();
-    stage.pass(10).await;
-    stage.tell("clients go on without it");
-    let leader = stage.leader().await;
-    stage.counts.struck(Kind::KillLeader);
-    stage.cluster.kill(leader);
-    stage.pass(10).await;
-    stage.tell("without it nobody tells clients of the new leader");
-    stage.cluster.start_name_server_again();
-    stage.acknowledgement().await;
-    stage.tell("brokers have told it who leads, and clients have asked it");
-    stage.cluster.start_again(leader);
-    stage.pass(5).await;
-    stage.tell("the old leader is back as a follower");
-}
-
-async fn slow_disk(stage: Stage) {
-    stage.pass(3).await;
-    let leader = stage.leader().await;
-    stage.counts.struck(Kind::SlowDisk);
-    stage.tell(&format!("n{leader}'s disk becomes slow"));
-    let pace = &stage.cluster.members[leader].machine.pace;
-    let began = Instant::now();
-    pace.set(|pace| pace.most_us = 500_000);
-    while stage.cluster.leader(GROUP) == Some(leader) && began.elapsed() < Duration::from_secs(10) {
-        sleep(Duration::from_millis(5)).await;
-    }
-    let waited_ms = began.elapsed().as_millis();
-    stage.tell(&match stage.cluster.leader(GROUP) {
-        Some(same) if same == leader => format!("n{leader} still leads"),
-        _ => format!("n{leader} gives leadership away after {waited_ms} ms"),
-    });
-    stage.acknowledgement().await;
-    stage.pass(10).await;
-    stage.tell("ten seconds with the slow disk under a follower");
-    pace.set(|pace| *pace = stage.parameters.disk.clone());
-    stage.tell("the disk is as before");
-    stage.pass(3).await;
-}
-
-async fn lost_disk(stage: Stage) {
-    stage.pass(3).await;
-    let leader = stage.leader().await;
-    let members = stage.cluster.members.len();
-    let (first, second) = ((leader + 1) % members, (leader + 2) % members);
-    stage.tell("all is well");
-    stage.lose_disk(first);
-    stage.pass(2).await;
-    stage.cluster.start_again(first);
-    stage.whole_again(first).await;
-    stage.pass(3).await;
-
-    stage.tell(&format!(
-        "now n{leader}, which leads, is killed just after n{second}'s disk is lost"
-    ));
-    stage.lose_disk(second);
-    stage.cluster.kill(leader);
-    stage.back_without_the_newest(second, leader).await;
 }
 
 async fn older_copy(stage: Stage) {

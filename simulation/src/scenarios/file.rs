@@ -1,0 +1,238 @@
+//! Plays a scenario that a file describes.
+//!
+//! Invariant: the file only chooses settings, load and faults. The checks are the same in every run.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raftmq_replication::mischief;
+use raftmq_scenario::{Action, Change, Equipment, Playback, Scenario};
+use raftmq_server::config::FlushDiskType;
+use tokio::time::{Instant, sleep};
+
+use super::GROUP;
+use crate::cluster;
+use crate::dice::Dice;
+use crate::faults::Kind;
+use crate::features::Feature;
+use crate::parameters::Parameters;
+use crate::run::Stage;
+
+const TICK: Duration = Duration::from_millis(5);
+/// Disks and history are in memory.
+const DURATION_MAX: Duration = Duration::from_secs(1_800);
+const LOG_BYTES_MAX: u64 = 512 << 20;
+/// About what the log has for a message beside its body.
+const RECORD_BYTES: u64 = 300;
+/// A producer waits for each answer, so it reaches about this rate.
+const SENDS_PER_PRODUCER: u64 = 50;
+/// The checks count on the simulation's own values for the keys that begin so.
+const FIXED_KEYS: [&str; 18] = [
+    "brokerClusterName",
+    "brokerName",
+    "enableDLeger",
+    "mappedFileSize",
+    "extentBytes",
+    "raftEntryBytesMax",
+    "maxMessageSize",
+    "memoryBudget",
+    "sendQueueBytesMax",
+    "messageDelayLevel",
+    "autoCreate",
+    "defaultTopicQueueNums",
+    "drainTimeoutMs",
+    "logScrub",
+    "groupAddress",
+    "tieredStore",
+    "initAuthentication",
+    "innerClient",
+];
+
+fn is_fixed(key: &str) -> bool {
+    FIXED_KEYS.iter().any(|start| key.starts_with(start))
+}
+
+/// The keys of the user's broker files that keep the simulation's values.
+pub fn ignored_keys(scenario: &Scenario) -> BTreeSet<&'static str> {
+    scenario
+        .machines
+        .iter()
+        .flat_map(|it| it.values.keys().copied())
+        .filter(|key| is_fixed(key))
+        .collect()
+}
+
+/// The parameters of a scenario. The seed chooses the delays of disks and network.
+///
+/// # Errors
+/// When the scenario is too large, or its settings do not fit together.
+pub fn parameters(scenario: &Scenario, seed: u64) -> Result<Parameters, String> {
+    let Scenario { machines, duration, sends_per_second, body_bytes, .. } = scenario;
+    if *duration > DURATION_MAX
+        || duration.as_secs() * sends_per_second * (body_bytes + RECORD_BYTES) > LOG_BYTES_MAX
+    {
+        let mib = LOG_BYTES_MAX >> 20;
+        return Err(format!(
+            "the simulation plays up to {DURATION_MAX:?} and {mib} MiB: lower the duration or the load"
+        ));
+    }
+    let files = machines.iter().cloned().map(|mut settings| {
+        settings.values.retain(|key, _| !is_fixed(key));
+        settings.text()
+    });
+    let has = |equipment| machines.iter().any(|it| it.equipment.contains(&equipment));
+    let sets = |key, off: &str| {
+        machines.iter().any(|it| it.values.get(key).is_some_and(|it| !it.eq_ignore_ascii_case(off)))
+    };
+    let has_tiers = sets("tieredStorageLevel", "DISABLE");
+    let features = [
+        (Feature::Encryption, has(Equipment::Key)),
+        (Feature::Archive, has(Equipment::Archive)),
+        (Feature::Tiers, has_tiers),
+        (Feature::Disks, has(Equipment::Disks)),
+        (Feature::Mqtt, has(Equipment::Mqtt)),
+        (Feature::Amqp, has(Equipment::Amqp)),
+        (Feature::Accounts, sets("authenticationEnabled", "false")),
+        (Feature::Drain, true),
+    ];
+    let producers = sends_per_second.div_ceil(SENDS_PER_PRODUCER);
+    let parameters = Parameters {
+        members: machines.len(),
+        producers: producers as usize,
+        send_period: Some(Duration::from_secs(producers) / *sends_per_second as u32),
+        body_bytes_max: *body_bytes,
+        segment_bytes: 128 << 10,
+        extent_bytes: 64 << 10,
+        election_timeout_ms: 1_000,
+        heartbeat_interval_ms: 100,
+        retention: has_tiers,
+        faults: Vec::from_iter(BTreeSet::from_iter(
+            scenario.faults.iter().map(|it| kind_of(it.action)),
+        )),
+        member_settings: files.collect(),
+        ..Parameters::calm(seed)
+    };
+    let mut parameters = parameters
+        .with(&features.into_iter().filter_map(|(it, is_on)| is_on.then_some(it)).collect());
+    for config in cluster::first_configs(&parameters).map_err(|error| error.problem.to_string())? {
+        parameters.election_timeout_ms =
+            parameters.election_timeout_ms.max(config.raft_election_timeout_ms);
+        parameters.flush_async |= config.flush_disk_type == FlushDiskType::AsyncFlush;
+    }
+    Ok(parameters)
+}
+
+fn kind_of(action: Action) -> Kind {
+    match action {
+        Action::Kill => Kind::KillMember,
+        Action::Restart => Kind::Stop,
+        Action::Freeze => Kind::Pause,
+        Action::Partition => Kind::Split,
+        Action::Silence => Kind::IsolateLeader,
+        Action::Delay => Kind::SlowLink,
+        Action::LoseDisk => Kind::LostDisk,
+        Action::FlipBit => Kind::BitRot,
+        Action::PowerLoss => Kind::PowerOne,
+        Action::SlowDisk => Kind::SlowDisk,
+    }
+}
+
+/// Plays the timeline.
+pub async fn play(stage: Stage, scenario: &Scenario) {
+    let (cluster, began) = (&stage.cluster, Instant::now());
+    let (mut playback, mut leader) = (Playback::new(scenario), 0);
+    let mut dice = Dice::of(stage.parameters.seed, "bits of the story");
+    while (began.elapsed() < scenario.duration || !playback.is_over())
+        && cluster.findings.is_empty()
+    {
+        leader = cluster.leader(GROUP).unwrap_or(leader);
+        let changes = playback.advance(began.elapsed(), leader);
+        for &change in &changes {
+            let line = match !change.begins || stage.strike(change, &mut dice) {
+                true => {
+                    playback.record(change, cluster.trace.elapsed(), &mut cluster.chronicle.lock())
+                }
+                false => Some(change.left_out()),
+            };
+            line.inspect(|line| stage.tell(line));
+            if change.begins && change.machine == leader {
+                let stage = stage.clone();
+                tokio::spawn(async move { stage.acknowledgement().await });
+            }
+        }
+        if !changes.is_empty() {
+            stage.set_network_and_disks(&playback);
+        }
+        stage.supervise(&playback);
+        sleep(TICK).await;
+    }
+    // An orderly stop that ended later would leave its member down.
+    while cluster.members.iter().any(|member| member.is_stopping()) {
+        sleep(TICK).await;
+    }
+}
+
+impl Stage {
+    /// Does what happens at the beginning of a fault. Returns false if the fault has to be left out.
+    fn strike(&self, Change { action, machine, .. }: Change, dice: &mut Dice) -> bool {
+        let cluster = Arc::clone(&self.cluster);
+        match action {
+            Action::Kill if machine == cluster.members.len() => cluster.kill_name_server(),
+            Action::Kill => cluster.kill(machine),
+            Action::PowerLoss => cluster.lose_power(machine),
+            Action::Restart => drop(tokio::spawn(async move { cluster.stop(machine).await })),
+            Action::FlipBit => return self.rot(machine, dice, false).is_some(),
+            Action::LoseDisk if !cluster.lose_disk(machine) => return false,
+            Action::LoseDisk
+            | Action::Freeze
+            | Action::Partition
+            | Action::Silence
+            | Action::Delay
+            | Action::SlowDisk => {}
+        }
+        self.counts.struck(kind_of(action));
+        true
+    }
+
+    fn set_network_and_disks(&self, playback: &Playback) {
+        let (cluster, network) = (&self.cluster, &self.cluster.network);
+        network.heal();
+        let nodes = cluster.members.iter().map(|member| member.node).chain([cluster.name_server]);
+        nodes
+            .enumerate()
+            .filter(|(number, _)| playback.has(*number, Action::Silence))
+            .for_each(|(_, it)| network.isolate(it));
+        for (number, member) in cluster.members.iter().enumerate() {
+            let slower_us = playback.slower_by(number, Action::SlowDisk).as_micros() as u64;
+            member.machine.pace.set(|pace| pace.most_us = self.parameters.disk.most_us + slower_us);
+            for (other, peer) in
+                cluster.members.iter().enumerate().filter(|(other, _)| *other != number)
+            {
+                let delay = playback.slower_by(number, Action::Delay)
+                    + playback.slower_by(other, Action::Delay);
+                mischief::slow(member.node, other as u64 + 1, delay.as_millis() as u64);
+                if playback.is_cut(number, other) {
+                    network.cut(member.node, peer.node);
+                }
+            }
+        }
+    }
+
+    /// Starts, freezes and wakes processes as the present faults say.
+    fn supervise(&self, playback: &Playback) {
+        let (cluster, members) = (&self.cluster, self.cluster.members.len());
+        for number in 0..members {
+            if !playback.is_down(number) {
+                cluster.start_again(number);
+            }
+            match playback.has(number, Action::Freeze) {
+                true => cluster.pause(number),
+                false => cluster.resume(number),
+            }
+        }
+        if !playback.is_down(members) {
+            cluster.start_name_server_again();
+        }
+    }
+}
