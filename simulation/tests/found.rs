@@ -105,6 +105,12 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
          bystander",
         "a member with a replaced disk did not start once the others began at a segment of that disk",
     ),
+    (
+        2_000_095,
+        "turnover,archive,tiers,pruning,tuning,differing-files,group-settings,compaction,short-time,dedup-keys,\
+         bystander,restore",
+        "a consumer of lite topics that left while it waited for its turn to read caused a panic",
+    ),
 ];
 
 #[test]

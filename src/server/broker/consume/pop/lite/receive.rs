@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::pin::pin;
 
+use futures_util::future::maybe_done;
 use raftmq_engine::access::Asker;
 use raftmq_engine::state::level;
 use raftmq_net::remoting::header::{PopHeader, PopLiteHeader};
@@ -66,7 +67,8 @@ pub async fn pop(
     let filter = Filter::parse(EXPRESSION_TAG, SUBSCRIBE_ALL)?;
     let deadline = Instant::now() + hold(asked.poll_ms);
     let subscriber = subscribe::subscriber(group, &asked.client_id);
-    let (mut gone, mut reader) = (pin!(gone), Reader::Waits);
+    // It is awaited again after it has ended the wait for a turn.
+    let (mut gone, mut reader) = (pin!(maybe_done(gone)), Reader::Waits);
     loop {
         let wakeup = core.consuming.popping.lite.asks(&subscriber, group).map_err(|_| {
             Failure::new(response::POLLING_FULL, "too many clients consume lite topics")
