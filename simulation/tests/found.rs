@@ -111,6 +111,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
          bystander,restore",
         "a consumer of lite topics that left while it waited for its turn to read caused a panic",
     ),
+    (
+        2_000_100,
+        "turnover,archive,tiers,pruning,disks,differing-files,group-settings,retirement,grpc,bystander,restore",
+        "a damaged index of archived messages ended every start of a member with a deduplicating topic",
+    ),
 ];
 
 #[test]

@@ -212,10 +212,16 @@ impl Extents {
         offset: i64,
     ) -> Result<Option<&'a Arc<Extent>>, StoreError> {
         let oldest = self.number_of(queue.created);
-        let complete_from = self.complete_from.load(Ordering::Acquire);
-        match self.find_from(closed, oldest.max(complete_from), queue, offset)? {
-            None if oldest < complete_from => self.find_from(closed, oldest, queue, offset),
-            found => Ok(found),
+        loop {
+            let complete_from = self.complete_from.load(Ordering::Acquire);
+            match self.find_from(closed, oldest.max(complete_from), queue, offset) {
+                // The search itself has found the index of an archived extent damaged.
+                Err(_) if self.complete_from.load(Ordering::Acquire) > complete_from => {}
+                Ok(None) if oldest < complete_from => {
+                    return self.find_from(closed, oldest, queue, offset);
+                }
+                found => return found,
+            }
         }
     }
 
