@@ -94,6 +94,14 @@ fn the_log_s_end_is_not_cut_by_a_member_that_goes_on_as_if_nothing_was() {
 }
 
 #[test]
+fn damage_is_not_taken_for_a_torn_write_when_the_witness_cannot_be_read() {
+    let disk = filled(3);
+    assert!(disk.flip_bit(&first_segment(), offset_of(&disk, SYNCED - 3) + 60, 0));
+    assert!(disk.lose_page(&first_segment(), options(3).segment_bytes));
+    assert_eq!(open(&disk).standing(), Standing::Lost);
+}
+
+#[test]
 fn power_may_go_while_the_end_is_cut() {
     for nth in 1.. {
         let disk = filled(3);

@@ -116,6 +116,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "turnover,archive,tiers,pruning,disks,differing-files,group-settings,retirement,grpc,bystander,restore",
         "a damaged index of archived messages ended every start of a member with a deduplicating topic",
     ),
+    (
+        2_000_336,
+        "turnover,aliases,tuning,differing-files,raised-level,retirement,static-topic,mqtt,bystander",
+        "a flipped bit was cut as a torn write, because the trailer that knew better was unreadable",
+    ),
 ];
 
 #[test]

@@ -80,7 +80,7 @@ pub(crate) struct Segment<D: Disk> {
     prepared: Prepared,
     witness_sequence: AtomicU64,
     /// The trailer was found unreadable.
-    trailer_lost: bool,
+    pub(crate) trailer_lost: bool,
     /// Only a file that had an earlier use has one.
     high_water: Option<HighWater>,
 }

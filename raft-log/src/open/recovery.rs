@@ -66,7 +66,7 @@ pub(super) enum Start {
 pub(super) struct ChainEnd {
     pub(super) path: PathBuf,
     reason: String,
-    /// The disk cannot read what stands there.
+    /// The disk cannot read what stands there, or the witness that would tell damage from a torn write.
     unreadable: bool,
 }
 
@@ -199,7 +199,7 @@ impl<'a, D: Disk> Recovery<'a, D> {
             let Scan { records, end, rest } = scan(&segment, table.end)?;
             let before = std::mem::replace(&mut table.end, end);
             self.scanned.push(segment.clone());
-            let path = segment.path.clone();
+            let (path, trailer_lost) = (segment.path.clone(), segment.trailer_lost);
             table.segments.push(TableSegment {
                 segment,
                 base_index: before.index.0 + 1,
@@ -208,7 +208,8 @@ impl<'a, D: Disk> Recovery<'a, D> {
                 index: SegmentIndex::Memory(records),
             });
             if let Some(damage) = rest {
-                let unreadable = damage == EntryDamage::Unreadable;
+                let unreadable = damage == EntryDamage::Unreadable
+                    || trailer_lost && damage != EntryDamage::Absent;
                 chain_end = ChainEnd { unreadable, ..ChainEnd::new(path, damage) };
                 break;
             }
