@@ -77,7 +77,10 @@ pub const ALL: &[Scenario] = &[
         name: "full-followers",
         question: "The disks of one follower and then of both are full while the leader's has room: what do \
                    clients get, and who makes room?",
-        parameters: Parameters::calm,
+        parameters: |seed| Parameters {
+            faults: vec![Kind::FullFollowers],
+            ..Parameters::calm(seed)
+        },
         play: |stage| Box::pin(full_followers(stage)),
     },
     Scenario {
