@@ -55,6 +55,8 @@ mod long_names;
 // The simulated machines have no resolver.
 #[cfg(not(madsim))]
 mod loopback;
+#[cfg(madsim)]
+pub mod observe;
 mod operate;
 // A simulation runs no commands beside a member.
 #[cfg(not(madsim))]
@@ -67,8 +69,6 @@ mod requests;
 mod rights;
 mod secured;
 // This module handles signals, which a simulation does not have.
-#[cfg(madsim)]
-pub mod observe;
 #[cfg(not(madsim))]
 mod run;
 mod seen_callers;
