@@ -142,6 +142,19 @@ fn the_application_finds_the_cluster_and_its_failure_counts() {
 }
 
 #[test]
+fn an_application_that_outlives_its_start_script_has_time_to_stop() {
+    let script = "(trap 'sleep 1; touch stopped; exit' TERM; touch ready; sleep 300 & wait) & wait";
+    let mut chaos = Chaos::start("", "5m", &[], &["--", "sh", "-c", script]);
+    poll::until("it handles SIGTERM", LIMIT, || {
+        chaos.home.path().join("ready").exists().then_some(())
+    });
+    signal("INT", chaos.process.id());
+    assert_eq!(chaos.exit_code(), Some(130));
+    assert!(chaos.home.path().join("stopped").exists());
+    chaos.await_no_process();
+}
+
+#[test]
 fn ctrl_c_leaves_no_directory_and_no_process_even_if_it_is_frozen() {
     let mut chaos =
         Chaos::start("", "5m", &["1s freeze n1"], &["--", "sh", "-c", "sleep 300 & wait"]);

@@ -9,15 +9,16 @@ use std::time::Duration;
 
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::names::{dead_letter_topic, is_retry_topic, is_system_group, retry_topic};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use tokio::process::{Child, Command};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::load;
 use crate::child::pid_of;
 
 /// It has so long to commit its offsets and to leave.
 const STOP_LIMIT: Duration = Duration::from_secs(10);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
 
 /// See the module. Dropping it kills its process group.
 pub(super) struct Application {
@@ -51,7 +52,14 @@ impl Application {
     /// Asks it to stop, and returns how it has ended if it did so in time.
     pub(super) async fn stop(mut self) -> Option<ExitStatus> {
         self.signal(Signal::TERM);
-        timeout(STOP_LIMIT, self.child.wait()).await.ok()?.ok()
+        let deadline = Instant::now() + STOP_LIMIT;
+        let status = timeout_at(deadline, self.child.wait()).await.ok()?.ok();
+        // A start script ends before the program that it has started, and only a parent can wait for a process.
+        let is_running = || self.group.is_some_and(|group| test_kill_process_group(group).is_ok());
+        while is_running() && Instant::now() < deadline {
+            sleep(POLL_PERIOD).await;
+        }
+        status
     }
 
     fn signal(&self, signal: Signal) {
