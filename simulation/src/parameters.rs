@@ -515,7 +515,9 @@ mod tests {
     fn every_fault_is_drawn_by_some_seed() {
         for kind in Kind::ALL {
             let has_it = |seed| Parameters::of(seed).kinds().any(|drawn| drawn == *kind);
-            assert!((0..150).any(has_it), "{kind:?}");
+            // These two are drawn only together with the features that they need.
+            let seeds = if matches!(kind, Kind::Restore | Kind::Cleanup) { 150 } else { 50 };
+            assert!((0..seeds).any(has_it), "{kind:?}");
         }
     }
 }

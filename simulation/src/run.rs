@@ -121,9 +121,10 @@ pub fn play(parameters: Parameters, plan: Plan, telling: Telling) -> Report {
 }
 
 /// Gives a test a cluster without load and faults, for bounds on times that random faults would blur. The test runs on
-/// a client's node.
+/// a client's node, and fails after `limit` of virtual time.
 pub fn with_cluster<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     parameters: Parameters,
+    limit: Duration,
     test: impl FnOnce(Arc<Cluster>) -> F + Send + 'static,
 ) -> T {
     let seed = parameters.seed;
@@ -133,7 +134,8 @@ pub fn with_cluster<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
             (Trace::begin(Telling::Silent, Record::default()), Findings::default());
         let node = Handle::current().create_node().name("clients").ip([10, 0, 2, 1].into()).build();
         let cluster = Cluster::start(Arc::new(parameters), &[node.id()], trace, findings.clone());
-        let outcome = node.spawn(test(cluster)).await.expect("a panic has ended the run");
+        let outcome = tokio::time::timeout(limit, node.spawn(test(cluster))).await;
+        let outcome = outcome.expect("the test ends in time").expect("a panic has ended the run");
         assert_eq!(findings.all(), []);
         outcome
     });

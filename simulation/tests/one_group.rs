@@ -18,6 +18,7 @@ use simulation::parameters::Parameters;
 use simulation::run::with_cluster;
 use tokio::time::{Instant, sleep};
 
+const VIRTUAL_LIMIT: Duration = Duration::from_secs(900);
 const DRAIN: &str = "drainTimeoutMs=4000\n";
 const ALIASES: &str = "drainTimeoutMs=4000\nrouteAliasEnable=true\n";
 const TOPIC: &str = "Orders";
@@ -119,6 +120,7 @@ fn with_group<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     let features = more_settings.contains(DRAIN).then_some(Feature::Drain).into_iter().collect();
     with_cluster(
         Parameters { more_settings, features, ..Parameters::calm(seed) },
+        VIRTUAL_LIMIT,
         move |cluster| async move {
             let client = RemotingClient::new(ClientOptions::default(), None);
             let mut producer =

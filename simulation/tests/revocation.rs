@@ -14,6 +14,7 @@ use simulation::parameters::Parameters;
 use simulation::run::with_cluster;
 use tokio::time::{Instant, sleep};
 
+const VIRTUAL_LIMIT: Duration = Duration::from_secs(600);
 const ACCOUNTS: &str = "authenticationEnabled=true\nauthorizationEnabled=true\n\
     innerClientAuthenticationCredentials={\"accessKey\":\"members\",\"secretKey\":\"secret\"}\n";
 const MEMBERS: usize = 3;
@@ -108,7 +109,7 @@ async fn revoke(cluster: &Cluster, client: &RemotingClient, victim: usize, fault
 fn a_member_that_cannot_learn_of_a_deletion_stops_serving_the_user() {
     for seed in 0..6 {
         let parameters = Parameters { more_settings: ACCOUNTS, ..Parameters::calm(seed) };
-        with_cluster(parameters, move |cluster| async move {
+        with_cluster(parameters, VIRTUAL_LIMIT, move |cluster| async move {
             let (client, mut dice) =
                 (RemotingClient::new(ClientOptions::default(), None), Dice::of(seed, "victims"));
             for fault in [Fault::CutOff, Fault::CutOffAndRestarted, Fault::Frozen] {

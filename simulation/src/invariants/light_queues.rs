@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raftmq_protocol::light_queue;
-use raftmq_server::broker::group::{FetchLimits, FetchStatus, GroupView};
+use raftmq_server::broker::group::{FetchStatus, GroupView};
 
 use super::Findings;
 use super::equal_logs::Stored;
+use super::readable::AT_ONCE;
 use crate::parameters::Parameters;
 use crate::workload::{LIGHT_QUEUES, given};
 
@@ -18,7 +19,6 @@ const WHOLE: &str =
     "a light queue holds the messages that named it, in order and once, on every member";
 const GAP: &str = "who reads a light queue is given one message after the other";
 const ENTERED: &str = "an acknowledged message is in all light queues that it names";
-const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
 
 /// A message of a light queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -17,7 +17,8 @@ use raftmq_server::broker::group::{FetchLimits, FetchStatus, GroupView};
 
 /// The name of the check.
 pub const READABLE: &str = "every acknowledged message can be read at its offset on every member";
-const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
+/// How much the checks read in one fetch.
+pub const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
 
 /// Why a member does not give what it has to.
 #[derive(Debug)]

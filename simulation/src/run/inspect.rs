@@ -103,11 +103,14 @@ impl Inspector {
 
     /// Reads all queues on every member. A member that has to repair its log first gets a limited time for that.
     pub(super) async fn read_everywhere(&self, world: &World) {
+        let mut end = world.trace.elapsed() + MENDED_WITHIN;
         for (group, member) in (0..world.parameters.groups)
             .flat_map(|group| world.cluster.members.iter().map(move |member| (group, member)))
         {
+            // Reading the archive has a time limit of its own.
+            let began = world.trace.elapsed();
             world.fetch_archived(member, group).await;
-            let end = world.trace.elapsed() + MENDED_WITHIN;
+            end += world.trace.elapsed().saturating_sub(began);
             while let Err(unread) = self.read_on(member, group, world) {
                 match unread {
                     Unread::NotYet(_) if world.trace.elapsed() < end => {

@@ -6,18 +6,16 @@ use std::time::Duration;
 use raft_log::Position;
 use raftmq_engine::store::StoreError;
 use raftmq_protocol::record::records;
-use raftmq_server::broker::group::FetchLimits;
 use tokio::time::{Instant, sleep};
 
 use super::World;
 use super::inspect::Inspector;
 use crate::cluster::Member;
 use crate::features::Feature;
-use crate::invariants::readable::READABLE;
+use crate::invariants::readable::{AT_ONCE, READABLE};
 use crate::ledger::{HIDDEN, Keeps};
 use crate::workload::message;
 
-const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
 /// The longest wait for a repair, a start or the archive.
 const READ_WITHIN: Duration = Duration::from_secs(30);
 const AGAIN: Duration = Duration::from_millis(10);

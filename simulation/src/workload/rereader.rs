@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::names::SCHEDULE_TOPIC;
 use raftmq_protocol::record::RecordView;
 
 use super::{TOPIC, message, shared};
@@ -57,10 +58,11 @@ pub async fn reread(
     }
 }
 
-/// Whether a record is the same message at a later position, and differs in nothing else but the note of its first.
+/// Whether a record is a delayed message at a later position, and differs in nothing else but the note of its first.
 fn is_carried_copy(given: RecordView<'_>, original: RecordView<'_>) -> bool {
     let RecordView { bytes, physical_offset, prepared_transaction_offset, .. } = original;
-    given.physical_offset > physical_offset
+    original.topic == SCHEDULE_TOPIC
+        && given.physical_offset > physical_offset
         && [prepared_transaction_offset, -physical_offset]
             .contains(&given.prepared_transaction_offset)
         && original == RecordView { bytes, physical_offset, prepared_transaction_offset, ..given }
