@@ -11,6 +11,7 @@ use raft_log::{
 };
 use raftmq_archive::{Archive, Moment, Present, StateFacts, Writer};
 use raftmq_engine::store_timestamp_ms;
+use raftmq_replication::ReplicaStatus;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::{Written, note};
@@ -47,7 +48,7 @@ pub(super) async fn run<D: Disk>(
         Archiver { core: &core, archive: &archive, log: &log, snapshots: &snapshots, interval };
     let mut role = core.status.clone();
     loop {
-        let (term, serves) = (role.borrow().term, role.borrow().serving);
+        let ReplicaStatus { term, serving: serves, .. } = *role.borrow();
         let outcome = match core.leads_in(term) {
             true => archiver.lead(term).await,
             // A store that hangs must not keep a new leader from saying how far the archive is behind.
