@@ -18,4 +18,5 @@ pub mod metrics;
 pub mod open_files;
 pub mod output;
 pub mod process;
+pub mod read_lock;
 pub mod text_file;

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use parking_lot::RwLock;
 use raft_log::{LogIndex, Position};
 use raftmq_base::hash::FastMap;
+use raftmq_base::read_lock::RwLock;
 use raftmq_encryption::{Envelope, KeyError, Seal, is_encrypted};
 use raftmq_protocol::light_queue;
 use raftmq_protocol::names::TIMER_TOPIC;

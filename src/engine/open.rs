@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use raft_log::{Disk, Log, LogError, LogIndex, Position, SnapshotStore};
+use raftmq_base::read_lock::RwLock;
 use raftmq_encryption::{Keys, Seal};
 use raftmq_replication::machine::FormerKeys;
 

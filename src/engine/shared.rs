@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use raft_log::Position;
 use raftmq_base::hash::FastMap;
+use raftmq_base::read_lock::RwLock;
 use raftmq_encryption::{Keys, Seal};
 use raftmq_protocol::topic::TopicConfig;
 

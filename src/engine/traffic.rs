@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::RwLock;
 use raftmq_base::clock;
 use raftmq_base::hash::FastMap;
 use raftmq_base::metrics::histogram::{self, Snapshot};
 use raftmq_base::metrics::history::Flow;
+use raftmq_base::read_lock::RwLock;
 
 /// Upper bounds of the size buckets, as RocketMQ has them: 1 KiB, 4 KiB, 512 KiB, 1 MiB, 2 MiB, 4 MiB.
 pub const SIZE_BOUNDS: [u64; 6] = [1 << 10, 1 << 12, 1 << 19, 1 << 20, 1 << 21, 1 << 22];

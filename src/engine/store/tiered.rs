@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use parking_lot::RwLock;
 use raft_log::{LogIndex, Position, StoredEntry};
+use raftmq_base::read_lock::RwLock;
 
 use super::StoreError;
 use super::log::{CommittedLog, LogEntry};

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use parking_lot::RwLock;
 use raft_log::{LogIndex, Position};
+use raftmq_base::read_lock::RwLock;
 
 use super::StoreError;
 use super::log::{CommittedLog, LogEntry};

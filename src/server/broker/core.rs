@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_log::Term;
+use raftmq_base::read_lock::Watched;
 use raftmq_config::BrokerConfig;
 use raftmq_engine::access::Guard;
 use raftmq_engine::access::quota::Quotas;
@@ -79,7 +80,7 @@ pub struct Core {
     /// Whether this member's state agrees with that of the other members.
     pub agreement: Agreement,
     /// This member's role. `serving` is true only after its state was confirmed.
-    pub status: watch::Receiver<ReplicaStatus>,
+    pub status: Watched<ReplicaStatus>,
     /// Connected clients.
     pub clients: ClientManager,
     /// The clients of front ends for other protocols.

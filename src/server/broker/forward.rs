@@ -12,6 +12,7 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use raftmq_base::read_lock::Watched;
 use raftmq_engine::access::quota::ASKED_BY;
 use raftmq_net::remoting::{InvokeError, RemotingCommand, Request};
 use raftmq_protocol::code::{request, response};
@@ -176,10 +177,7 @@ pub fn no_leader() -> Failure {
     }
 }
 
-async fn changed_before<T>(
-    status: &mut tokio::sync::watch::Receiver<T>,
-    deadline: Instant,
-) -> bool {
+async fn changed_before<T>(status: &mut Watched<T>, deadline: Instant) -> bool {
     // The status does not show every change: the leader's address arrives with its connection, and a newly elected
     // leader may not know yet that it leads. So the caller checks again after a short time.
     let left = deadline.saturating_duration_since(Instant::now());

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use parking_lot::RwLock;
 use raft_log::Term;
+use raftmq_base::read_lock::RwLock;
 use raftmq_config::group::GroupSettings;
 use raftmq_engine::state::{Kind, SetSettings, StoredSetting, StoredSettings, level};
 use raftmq_net::remoting::RemotingCommand;

@@ -186,7 +186,7 @@ pub async fn start<H: Host>(
 
     options.client_addr.clone_from(&told_address);
     let replica = Replica::start_as(Founding::Waits, options, log, sequencer, machine).await?;
-    let agreement = Agreement::new(replica.status(), distrust.is_some());
+    let agreement = Agreement::new(replica.status().into(), distrust.is_some());
     let status = agreement.confirmed_role();
     let identity = Identity {
         address,
@@ -317,7 +317,7 @@ impl Broker {
 
     /// This member's role in the Raft group, now and after every change.
     pub fn status(&self) -> watch::Receiver<ReplicaStatus> {
-        self.core.status.clone()
+        self.core.status.receiver()
     }
 
     /// The group's members, now and after every change.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
+use raftmq_base::read_lock::RwLock;
 use raftmq_engine::access::{Accounts, Caller, Denied};
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant};

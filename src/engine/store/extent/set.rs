@@ -9,8 +9,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use raft_log::{LogIndex, Position};
+use raftmq_base::read_lock::RwLock;
 
 use super::file::{ExtentFile, encode};
 use super::open::{EntryMark, OpenExtent};

@@ -5,6 +5,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_log::{LogIndex, Term};
+use raftmq_base::read_lock::Watched;
 use raftmq_replication::ReplicaStatus;
 use tokio::sync::watch;
 
@@ -20,7 +21,7 @@ pub struct Distrust {
 /// The results of comparing this member's state with those of the others.
 pub struct Agreement {
     /// This member's role, without regard to its state.
-    pub(super) role: watch::Receiver<ReplicaStatus>,
+    pub(super) role: Watched<ReplicaStatus>,
     /// The term in which this member may act as leader.
     pub(super) confirmed: watch::Sender<Term>,
     /// The last entry behind which a majority had this member's state.
@@ -34,7 +35,7 @@ pub struct Agreement {
 
 impl Agreement {
     /// The agreement of a member with this role.
-    pub fn new(role: watch::Receiver<ReplicaStatus>, rebuilt: bool) -> Agreement {
+    pub fn new(role: Watched<ReplicaStatus>, rebuilt: bool) -> Agreement {
         Agreement {
             role,
             confirmed: watch::Sender::new(Term(0)),
@@ -46,7 +47,7 @@ impl Agreement {
     }
 
     /// The role that the rest of the broker sees. It is `serving` only if the state was confirmed.
-    pub fn confirmed_role(&self) -> watch::Receiver<ReplicaStatus> {
+    pub fn confirmed_role(&self) -> Watched<ReplicaStatus> {
         let (mut role, mut confirmed) = (self.role.clone(), self.confirmed.subscribe());
         let (shown, seen) = watch::channel(role.borrow().clone());
         tokio::spawn(async move {
@@ -68,7 +69,7 @@ impl Agreement {
                 }
             }
         });
-        seen
+        seen.into()
     }
 
     /// Waits until the state is found to be wrong.
@@ -97,8 +98,6 @@ impl Agreement {
     /// Waits until there is an unconfirmed term.
     pub(super) async fn elected(&self) -> Result<(), watch::error::RecvError> {
         let mut role = self.role.clone();
-        // The role is locked while this closure runs, so the closure must not borrow it again. A second borrow would
-        // wait for a writer that waits for the first.
         role.wait_for(|role| self.unconfirmed_term_of(role).is_some()).await.map(drop)
     }
 }
@@ -114,7 +113,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn waiting_for_an_election_never_stops_who_tells_of_it() {
         let (tell, role) = watch::channel(ReplicaStatus::default());
-        let agreement = Arc::new(Agreement::new(role, false));
+        let agreement = Arc::new(Agreement::new(role.into(), false));
         let waiting = agreement.clone();
         let waiting = tokio::spawn(async move { waiting.elected().await });
         for term in 1..200_000 {
