@@ -11,6 +11,7 @@ use super::poll;
 
 const LOG_TAIL_LINES: usize = 40;
 const STOP_LIMIT: Duration = Duration::from_secs(60);
+const EXIT_LIMIT: Duration = Duration::from_secs(600);
 const FULL_MEMBERS_LIMIT: Duration = Duration::from_secs(60);
 
 /// A running child. Standard output can be awaited line by line; both outputs go to a file.
@@ -109,9 +110,9 @@ impl Process {
         signal(name, self.child.id());
     }
 
-    /// Waits for the process to end by itself.
+    /// Waits for the process to end by itself. Panics if it hangs, so that its log is shown.
     pub fn wait(&mut self) -> ExitStatus {
-        self.child.wait().unwrap()
+        poll::until(&format!("{} has ended", self.name), EXIT_LIMIT, || self.ended())
     }
 
     /// The exit status, if the process has ended.
