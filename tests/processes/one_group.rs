@@ -119,7 +119,8 @@ fn kill_beside_stock_clients(settings: &str) -> Option<Figures> {
     cluster.admin(&["waitUntilBack"]);
     let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-a", "+dedup=true"]);
     clients.ask("start");
-    cluster.kill(cluster.await_leader(None).0);
+    let (leader, _) = cluster.await_leader(None);
+    cluster.kill(leader);
     poll::until_time(Instant::now() + ROUTE_LIFE);
     // Without this, a producer that never came back would have no long pause among its figures.
     clients.ask("flow");

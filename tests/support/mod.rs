@@ -7,6 +7,7 @@ pub mod accounts;
 pub mod admin;
 pub mod certificates;
 pub mod cluster;
+pub mod deployment;
 pub mod disk;
 pub mod fleet;
 pub mod gateways;
