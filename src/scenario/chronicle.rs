@@ -29,6 +29,7 @@ pub struct Chronicle {
     pub(crate) sends: Vec<[u32; 2]>,
     /// The lines of the story.
     pub story: Vec<(Duration, String)>,
+    pub(crate) faults_left_out: usize,
     last_acknowledged: Option<Duration>,
     longest_pause: Range<Duration>,
 }
@@ -86,15 +87,19 @@ impl Chronicle {
         self.longest_pause.clone()
     }
 
-    /// The figures that every run has, each with its name.
+    /// The figures of the run, each with its name.
     pub fn figures(&self) -> Vec<(&'static str, String)> {
         let sum =
             |kind: usize| self.sends.iter().map(|it| u64::from(it[kind])).sum::<u64>().to_string();
         let pause = self.longest_pause.end - self.longest_pause.start;
-        vec![
+        let mut figures = vec![
             ("acknowledged", sum(0)),
             ("failed sends", sum(1)),
             ("longest pause", format!("{} ms", pause.as_millis())),
-        ]
+        ];
+        if self.faults_left_out > 0 {
+            figures.push(("left out", format!("{} of the faults", self.faults_left_out)));
+        }
+        figures
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Invariant: every refusal of a file's content names its line.
 
+use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 use std::time::Duration;
@@ -93,8 +94,10 @@ fn number(given: Number, allowed: RangeInclusive<u64>) -> Result<Option<u64>, Sl
     }
 }
 
-fn line_of(text: &str, span: &Range<usize>) -> usize {
-    1 + text.bytes().take(span.start).filter(|byte| *byte == b'\n').count()
+/// Finds the line in which some bytes of the text begin.
+fn line_finder(text: &str) -> impl Fn(&Range<usize>) -> usize {
+    let breaks = Vec::from_iter(text.match_indices('\n').map(|(at, _)| at));
+    move |span| 1 + breaks.partition_point(|at| *at < span.start)
 }
 
 /// The text without the characters that a terminal would act on.
@@ -121,8 +124,14 @@ impl Scenario {
         let file =
             file.map_err(|error| (error.span().unwrap_or_default(), error.message().to_owned()));
         file.and_then(|file| file.checked(text, path)).map_err(|(span, advice)| {
-            printable(&format!("{}, line {}: {advice}", path.display(), line_of(text, &span)))
+            printable(&format!("{}, line {}: {advice}", path.display(), line_finder(text)(&span)))
         })
+    }
+
+    /// The unknown keys of the broker files. A run without a mistyped setting would pass for a run with it.
+    pub fn warnings(&self) -> BTreeSet<String> {
+        let all = self.machines.iter().flat_map(|settings| &settings.warnings);
+        all.map(|warning| format!("warning: {}", printable(warning))).collect()
     }
 
     /// Gives the machines the settings of broker files: one for all machines, or one for each.
@@ -136,8 +145,10 @@ impl Scenario {
                 "name one broker file for all machines, or one for each of the {count}"
             ));
         }
-        let each = paths.iter().cycle().take(count).map(|path| Settings::read(path.as_ref()));
-        self.machines = each.collect::<Result<_, _>>().map_err(|error| printable(&error))?;
+        let each = paths.iter().map(|path| Settings::read(path.as_ref()));
+        let each: Vec<Settings> =
+            each.collect::<Result<_, _>>().map_err(|error| printable(&error))?;
+        self.machines = each.into_iter().cycle().take(count).collect();
         Ok(())
     }
 }
@@ -168,8 +179,9 @@ impl File {
                 Vec::from_iter(brokers.get_ref().iter().map(|name| path.with_file_name(name)));
             scenario.use_brokers(&paths).or_else(|advice| refuse(&brokers, advice))?;
         }
+        let line_of = line_finder(text);
         for row in &self.faults {
-            scenario.faults.push(row.checked(&scenario, line_of(text, &row.action.span()))?);
+            scenario.faults.push(row.checked(&scenario, line_of(&row.action.span()))?);
         }
         Ok(scenario)
     }

@@ -21,13 +21,15 @@ pub struct Change {
 }
 
 impl Change {
-    /// The line for the story, if the fault would have hit what may be the last copy of a message.
-    pub fn left_out(self) -> String {
-        format!(
-            "n{}: {} is left out, because the log is too short or a member lacks a part",
-            self.machine,
-            self.action.name()
-        )
+    /// Counts a fault that cannot strike, or would hit what may be the last copy of a message. Returns its line for the
+    /// story.
+    pub fn left_out(self, chronicle: &mut Chronicle) -> String {
+        chronicle.faults_left_out += 1;
+        let reason = match self.action {
+            Action::Restart => "the member does not run",
+            _ => "the log is too short or a member lacks a part",
+        };
+        format!("n{}: {} is left out, because {reason}", self.machine, self.action.name())
     }
 }
 

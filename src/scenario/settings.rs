@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use raftmq_base::text_file;
-use raftmq_config::{BrokerConfig, Configuration as _, Environment, KeyTrait, Properties};
+use raftmq_config::{
+    BrokerConfig, Configuration as _, Environment, Finding, KeyTrait, Properties, Remark,
+};
 
 /// Beside a member's own keys, those that begin so name other machines, or open ports and processes.
 const OF_THE_SITE: [&str; 9] = [
@@ -39,6 +41,8 @@ pub struct Settings {
     pub values: BTreeMap<&'static str, String>,
     /// What the others have switched on.
     pub equipment: BTreeSet<Equipment>,
+    /// What a broker would say of the keys that it does not know.
+    pub warnings: Vec<String>,
 }
 
 impl Settings {
@@ -50,7 +54,7 @@ impl Settings {
 
     pub(crate) fn parse(text: &str) -> Result<Settings, String> {
         let file = Properties::parse(text).map_err(|error| error.to_string())?;
-        let (config, _) = BrokerConfig::with_remarks(&file, &Environment::fixed())
+        let (config, remarks) = BrokerConfig::with_remarks(&file, &Environment::fixed())
             .map_err(|error| error.to_string())?;
         let is_taken = |key: &str| {
             let is_of_site = OF_THE_SITE.iter().any(|start| key.starts_with(start));
@@ -69,7 +73,16 @@ impl Settings {
             (Equipment::Balancer, file.get("groupAddress").is_some_and(|it| !it.is_empty())),
         ];
         let equipment = equipment.into_iter().filter_map(|(one, is_on)| is_on.then_some(one));
-        Ok(Settings { values: values.collect(), equipment: equipment.collect() })
+        let warnings = Vec::from_iter(remarks.iter().filter_map(|remark| match remark {
+            Remark::Finding(Finding::Unknown { key, similar }) => Some(match similar {
+                Some(similar) => {
+                    format!("the unknown key {key} is ignored; did you mean {similar}?")
+                }
+                None => format!("the unknown key {key} is ignored"),
+            }),
+            _ => None,
+        }));
+        Ok(Settings { values: values.collect(), equipment: equipment.collect(), warnings })
     }
 
     /// The values as lines of a file. A line break in a value begins no other key.

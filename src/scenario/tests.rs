@@ -117,3 +117,20 @@ fn users_texts_stay_text() {
     assert!(!html.contains(text) && html.contains("<dd>failed</dd>"));
     assert_eq!(["a.jar", "it's $HOME", ""].map(quoted), ["a.jar", r"'it'\''s $HOME'", "''"]);
 }
+
+#[test]
+fn a_mistyped_key_of_a_broker_file_is_named_once() {
+    let machines = vec![Settings::parse("raftElectionTimeoutM=5000\n").unwrap(); 3];
+    let warnings = Vec::from_iter(Scenario { machines, ..Scenario::default() }.warnings());
+    assert!(
+        matches!(&warnings[..], [one] if one.contains("raftElectionTimeoutMs")),
+        "{warnings:?}"
+    );
+}
+
+#[test]
+fn the_figures_say_that_faults_were_left_out() {
+    let mut chronicle = Chronicle::new(3);
+    Change { action: Action::FlipBit, machine: 1, begins: true }.left_out(&mut chronicle);
+    assert_eq!(chronicle.figures().pop(), Some(("left out", "1 of the faults".to_owned())));
+}

@@ -115,10 +115,18 @@ pub fn parameters(scenario: &Scenario, seed: u64) -> Result<Parameters, String> 
     };
     let mut parameters = parameters
         .with(&features.into_iter().filter_map(|(it, is_on)| is_on.then_some(it)).collect());
-    for config in cluster::first_configs(&parameters).map_err(|error| error.problem.to_string())? {
+    let configs = cluster::first_configs(&parameters).map_err(|error| error.problem.to_string())?;
+    for (config, file) in configs.iter().zip(&mut parameters.member_settings) {
+        // The checks go by the slowest and the least durable member. The other members keep their own values.
+        let is_async = config.flush_disk_type == FlushDiskType::AsyncFlush;
+        let flush = if is_async { "ASYNC_FLUSH" } else { "SYNC_FLUSH" };
+        *file += &format!(
+            "raftElectionTimeoutMs={}\nflushDiskType={flush}\n",
+            config.raft_election_timeout_ms
+        );
         parameters.election_timeout_ms =
             parameters.election_timeout_ms.max(config.raft_election_timeout_ms);
-        parameters.flush_async |= config.flush_disk_type == FlushDiskType::AsyncFlush;
+        parameters.flush_async |= is_async;
     }
     Ok(parameters)
 }
@@ -153,7 +161,7 @@ pub async fn play(stage: Stage, scenario: &Scenario) {
                 true => {
                     playback.record(change, cluster.trace.elapsed(), &mut cluster.chronicle.lock())
                 }
-                false => Some(change.left_out()),
+                false => Some(change.left_out(&mut cluster.chronicle.lock())),
             };
             line.inspect(|line| stage.tell(line));
             if change.begins && change.machine == leader {
@@ -181,6 +189,11 @@ impl Stage {
             Action::Kill if machine == cluster.members.len() => cluster.kill_name_server(),
             Action::Kill => cluster.kill(machine),
             Action::PowerLoss => cluster.lose_power(machine),
+            Action::Restart
+                if !cluster.members[machine].has_started() || !cluster.up().contains(&machine) =>
+            {
+                return false;
+            }
             Action::Restart => drop(tokio::spawn(async move { cluster.stop(machine).await })),
             Action::FlipBit => return self.rot(machine, dice, false).is_some(),
             Action::LoseDisk if !cluster.lose_disk(machine) => return false,
@@ -234,5 +247,22 @@ impl Stage {
         if !playback.is_down(members) {
             cluster.start_name_server_again();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_of_one_member_stays_its_own() {
+        let mut scenario = Scenario::default();
+        let own = [("raftElectionTimeoutMs", "4000"), ("flushDiskType", "ASYNC_FLUSH")];
+        scenario.machines[1].values.extend(own.map(|(key, value)| (key, value.to_owned())));
+        let configs = cluster::first_configs(&parameters(&scenario, 0).unwrap()).unwrap();
+        let taken = configs.iter().map(|it| {
+            (it.raft_election_timeout_ms, it.flush_disk_type == FlushDiskType::AsyncFlush)
+        });
+        assert_eq!(Vec::from_iter(taken), [(1_000, false), (4_000, true), (1_000, false)]);
     }
 }

@@ -147,12 +147,10 @@ impl Cluster {
                 fs::remove_dir_all(self.site.store_of(number))?;
             }
             Action::Restart => {
-                if let Machine { server: Some(server), is_stopping, .. } =
-                    &mut self.machines[number]
-                {
-                    *is_stopping = true;
-                    server.signal(Signal::TERM)?;
-                }
+                let machine = &mut self.machines[number];
+                let Some(server) = &machine.server else { return Ok(false) };
+                machine.is_stopping = true;
+                server.signal(Signal::TERM)?;
             }
             Action::Freeze | Action::Partition | Action::Silence | Action::Delay => {}
             Action::PowerLoss | Action::SlowDisk => unreachable!("such a file was refused"),

@@ -98,6 +98,7 @@ impl ChaosArgs {
         if !self.config.is_empty() {
             scenario.use_brokers(&self.config)?;
         }
+        scenario.warnings().into_iter().for_each(output::remark);
         Ok(scenario)
     }
 

@@ -129,7 +129,7 @@ impl Run {
                         began.elapsed(),
                         &mut self.books.lock().chronicle,
                     ),
-                    false => Some(change.left_out()),
+                    false => Some(change.left_out(&mut self.books.lock().chronicle)),
                 };
                 line.inspect(|line| self.tell(line));
             }

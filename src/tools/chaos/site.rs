@@ -140,7 +140,7 @@ impl Site {
     fn broker_settings(&self, member: usize, mut settings: Settings) -> Settings {
         let (links, store) = (&self.members[member], self.store_of(member).display().to_string());
         let is_quickstart = settings == Settings::default();
-        let Settings { values, equipment } = &mut settings;
+        let Settings { values, equipment, .. } = &mut settings;
         let disk = (!values.keys().any(|key| key.starts_with("disk"))).then_some(WORKSTATION_DISK);
         let aliases = is_quickstart.then_some(("routeAliasEnable", "true"));
         for (key, value) in DEFAULTS.into_iter().chain(disk).chain(aliases) {
