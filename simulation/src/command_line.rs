@@ -160,6 +160,10 @@ fn choose(arguments: &Arguments) -> Result<Chosen, ExitCode> {
     let Some(name) = &arguments.scenario else {
         let features = arguments.features.clone().unwrap_or_else(|| Features::of(seed));
         let parameters = Parameters::without_features(seed).with(&features);
+        let missing = features.missing_in(&parameters);
+        if arguments.features.is_some() && !missing.is_empty() {
+            print::line(format_args!("left out, because this run lacks what they need: {missing}"));
+        }
         return Ok(Chosen {
             title: format!("Seed {seed}"),
             named: String::new(),
@@ -188,6 +192,7 @@ fn choose(arguments: &Arguments) -> Result<Chosen, ExitCode> {
 
 fn from_file(scenario: Scenario, named: String, seed: u64) -> Result<Chosen, String> {
     let parameters = scenarios::file::parameters(&scenario, seed)?;
+    scenario.warnings().into_iter().for_each(print::line);
     let ignored = Vec::from_iter(scenarios::file::ignored_keys(&scenario)).join(", ");
     if !ignored.is_empty() {
         print::line(format_args!("the simulation has its own values for {ignored}"));

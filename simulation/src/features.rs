@@ -87,6 +87,8 @@ features! {
     RaisedLevel = "raised-level", Drawn(4);
     /// An operator retires the first group, and takes that back.
     Retirement = "retirement", Drawn(3);
+    /// An operator gives the shared topics to the last group, which had none of them.
+    AddedGroup = "added-group", Needs(1, |it| it.groups > 1);
     Compaction = "compaction", Drawn(2);
     /// A topic's `reserve.time` is shorter than the log's time.
     ShortTime = "short-time", Drawn(3);
@@ -96,6 +98,8 @@ features! {
     StaticTopic = "static-topic", Drawn(3);
     DedupKeys = "dedup-keys", Drawn(3);
     Outputs = "outputs", Drawn(3);
+    /// Transactions and timers write to the shared topics.
+    DeferredWrites = "deferred-writes", Drawn(2);
     Mqtt = "mqtt", Drawn(3);
     Amqp = "amqp", Drawn(3);
     Grpc = "grpc", Drawn(3);
@@ -126,6 +130,11 @@ impl Features {
             Switch::Follows(_) => false,
         };
         Feature::ALL.iter().copied().filter(is_drawn).collect()
+    }
+
+    /// Those of them that a run lacks.
+    pub fn missing_in(&self, parameters: &Parameters) -> Features {
+        self.0.iter().copied().filter(|feature| !parameters.has(*feature)).collect()
     }
 
     /// Whether there are none.

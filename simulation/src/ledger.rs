@@ -22,6 +22,7 @@ pub const DELIVERED: &str = "an acknowledged message is delivered, or removed by
 pub const HIDDEN: &str = "an expired or deleted message is not readable";
 const READABLE: &str = "a message stays readable until a rule removes it";
 const STORED_ONCE: &str = "a message with a dedup key, an input or QoS 2 is stored once";
+const ROLLED_BACK: &str = "a rolled-back message is in no topic";
 const GIVEN_ONCE: &str = "a gateway marks what it delivers again";
 const IN_TIME: &str = "a topic's messages do not expire before their time";
 /// The `reserve.time` of [`Keeps::Briefly`].
@@ -55,6 +56,8 @@ pub enum Copies {
     /// Once, while the members' disks have the original.
     Deduplicated,
     One,
+    /// Its transaction is rolled back.
+    None,
 }
 
 /// Why a record may be gone.
@@ -224,18 +227,23 @@ impl Ledger {
     fn place(&mut self, id: QueueId, offset: i64, record: Record) {
         let (log, number) = (*self.logs.entry(id.0).or_default(), record.number);
         let message = &mut self.messages[number as usize];
-        let is_surplus = message.places.last().is_some_and(|(id, offset)| match message.copies {
+        // Keys and marks hold within one broker group.
+        let earlier = message.places.iter().rfind(|(earlier, _)| earlier.0 == id.0);
+        let is_surplus = earlier.is_some_and(|(id, offset)| match message.copies {
             Copies::PerAttempt => false,
             Copies::Deduplicated => {
                 let queue = &self.queues[id];
                 queue.records[offset].position >= log.retained.max(log.offloaded)
                     && *offset >= queue.expired_below
             }
-            Copies::One => true,
+            Copies::One | Copies::None => true,
         });
         message.places.push((id, offset));
         if is_surplus || message.topic != id.1 {
             self.findings.report(STORED_ONCE, format!("{number} is {message:?}"));
+        }
+        if message.copies == Copies::None {
+            self.findings.report(ROLLED_BACK, format!("{number} is {message:?}"));
         }
         let queue = self.queues.entry(id).or_default();
         queue.newest.extend(record.key.clone().map(|key| (key, offset)));
@@ -287,6 +295,11 @@ impl Ledger {
     /// The queues that have had messages.
     pub fn queue_ids(&self) -> Vec<QueueId> {
         self.queues.keys().copied().collect()
+    }
+
+    /// The offset behind a queue's last record.
+    pub fn end_of(&self, id: QueueId) -> i64 {
+        self.queues[&id].records.last_key_value().map_or(0, |(offset, _)| offset + 1)
     }
 
     /// Whether messages of a queue were carried.

@@ -20,6 +20,8 @@ pub const LEAN_USED_PERCENT: u8 = 87;
 /// The seeds of `tests/found.rs`, apart from the first. They found something without what was added since, and play the
 /// same as then.
 const KEPT: RangeInclusive<u64> = 10_000..=999_999;
+/// Where a search for new bugs begins. Lower seeds lack some draws, so that regression seeds play as they did.
+const FIRST_FRESH: u64 = 3_000_000;
 
 /// The period of registrations, and the time after which a silent broker is dropped. The shipped times are longer than
 /// a run, so runs with changing topics have them in the same proportion, but shorter.
@@ -201,7 +203,6 @@ impl Parameters {
         if Dice::of(seed, "full followers").one_in(4) {
             faults.push(Kind::FullFollowers);
         }
-        let flush_async = Dice::of(seed, "flush").one_in(8);
         // Fewer members and a shorter time, so that a run with several groups takes about as long as one with a
         // single group.
         let groups = Dice::of(seed, "groups").pick(&[1, 1, 1, 2, 3]);
@@ -211,6 +212,10 @@ impl Parameters {
         let keeps_all = (faults.contains(&Kind::BitRot) && Dice::of(seed, "rot").one_in(4))
             || (faults.contains(&Kind::Unreadable) && Dice::of(seed, "pages kept").one_in(2));
         let of_all = |kind: &Kind| matches!(kind, Kind::PowerAll | Kind::PowerAtCall);
+        // A run that ends dark has no epilogue. Without the second draw, ASYNC_FLUSH would hardly ever meet one.
+        let may_meet_epilogue = seed >= FIRST_FRESH && groups == 1 && !faults.iter().any(of_all);
+        let flush_async = Dice::of(seed, "flush").one_in(8)
+            || may_meet_epilogue && Dice::of(seed, "flush before an epilogue").one_in(3);
         let may_end_dark = flush_async && faults.iter().any(of_all);
         let ends_dark = may_end_dark && !Dice::of(seed, "dark").one_in(4);
         let survived = |kind: &Kind| {

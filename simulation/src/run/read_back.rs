@@ -24,27 +24,28 @@ const AGAIN: Duration = Duration::from_millis(10);
 type Read = (BTreeMap<i64, Option<u64>>, i64);
 
 impl World {
-    /// Reads a queue on a member. A failure is reported.
+    /// Reads a queue on a member, which has to reach `known_end`. A failure is reported.
     async fn read_queue(
         &self,
         member: &Member,
         (group, topic, id): (usize, &str, i32),
+        known_end: i64,
     ) -> Option<Read> {
         let (mut read, mut next, mut moved_at) = (BTreeMap::new(), 0, Instant::now());
         loop {
             let fetched =
                 member.live(group).map(|live| live.view.fetch(topic, id, next, AT_ONCE, None));
             match fetched.filter(|_| member.is_there()) {
-                Some(Ok(fetched)) if fetched.next_begin_offset <= next => {
+                Some(Ok(fetched)) if fetched.next_begin_offset <= next && next >= known_end => {
                     return Some((read, next));
                 }
-                Some(Ok(fetched)) => {
+                Some(Ok(fetched)) if fetched.next_begin_offset > next => {
                     let number = |body| message::number_of(body, self.parameters.body_bytes_max);
                     let given = records(&fetched.records).map_while(Result::ok);
                     read.extend(given.map(|record| (record.queue_offset, number(record.body))));
                     (next, moved_at) = (fetched.next_begin_offset, Instant::now());
                 }
-                None | Some(Err(StoreError::Damaged { .. }))
+                None | Some(Ok(_) | Err(StoreError::Damaged { .. }))
                     if moved_at.elapsed() < READ_WITHIN =>
                 {
                     sleep(AGAIN).await;
@@ -69,7 +70,7 @@ impl World {
         });
         for (topic, count) in queues {
             for id in 0..count as i32 {
-                self.read_queue(member, (group, &topic, id)).await?;
+                self.read_queue(member, (group, &topic, id), 0).await?;
             }
         }
         Some(())
@@ -91,9 +92,10 @@ impl Inspector {
         self.update_ledger(world);
         let ids = world.shared.ledger.lock().queue_ids();
         for id @ (group, topic, queue_id) in ids {
+            let known_end = world.shared.ledger.lock().end_of(id);
             let members = world.cluster.members.iter();
             for member in members.filter(|it| !it.machine.has_false_state(group, u64::MAX)) {
-                let (read, end) = world.read_queue(member, id).await?;
+                let (read, end) = world.read_queue(member, id, known_end).await?;
                 self.update_ledger(world);
                 let (ledger, name) = (world.shared.ledger.lock(), &member.machine.name);
                 ledger.judge_read(name, id, &read, end);

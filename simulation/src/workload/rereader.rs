@@ -29,14 +29,17 @@ pub async fn reread(
 ) {
     let record = RecordView::parse(&stored).expect("it was parsed before");
     let position = record.physical_offset;
+    let by_position = RemotingCommand::request(request::VIEW_MESSAGE_BY_ID)
+        .with_ext("topic", record.topic)
+        .with_ext("offset", position);
     let command = match dice.below(4) {
-        0 => RemotingCommand::request(request::VIEW_MESSAGE_BY_ID)
-            .with_ext("topic", record.topic)
-            .with_ext("offset", position),
+        0 => by_position,
         // The copy is judged in the log.
         1 if record.topic == TOPIC => message::send_back(GROUP, position, -1),
         // Compaction and a gateway's carried copies give another record for that offset.
         _ if shared::TOPICS.contains(&record.topic) => return,
+        // A pull would take the record's physical offset for a logical one.
+        _ if record.topic == shared::STATIC_TOPIC && cluster.groups() > 1 => by_position,
         _ => message::pull(GROUP, record.topic, record.queue_id, record.queue_offset),
     };
     let (code, client) = (command.code, clients::remoting());

@@ -56,11 +56,16 @@ async fn call<T: prost::Message + Default>(
 }
 
 impl Clients {
-    /// Starts the proxy, and lets the consumer begin at the first message.
-    pub(super) async fn start_front(&self) -> Arc<Front> {
+    /// Lets the consumer begin at a broker group's first message.
+    pub(super) async fn start_receivers(&self, group: usize) {
         for topic in TOPICS {
-            self.if_on(Feature::Grpc, self.commit(GROUP, topic, 0)).await;
+            self.if_on(Feature::Grpc, self.commit(group, GROUP, topic, 0)).await;
         }
+    }
+
+    /// Starts the proxy and its consumer group.
+    pub(super) async fn start_front(&self) -> Arc<Front> {
+        self.start_receivers(0).await;
         let (name_servers, instance) = (vec![NAME_SERVER.to_owned()], "proxy".to_owned());
         let options =
             Options { name_servers, instance, body_bytes_max: 1 << 20, connections_max: 1 };
@@ -99,19 +104,19 @@ impl Clients {
         }
     }
 
-    pub(super) async fn receive_by_grpc(&self, front: &Arc<Front>) {
+    pub(super) async fn receive_by_grpc(&self, front: &Arc<Front>, group: usize) {
         let receive_one = async |topic| {
             loop {
                 let may_forget = self.goes_on(400).await;
-                self.receive(front, topic, may_forget).await;
+                self.receive(front, group_name(group), topic, may_forget).await;
             }
         };
         join_all(TOPICS.map(receive_one)).await;
     }
 
-    async fn receive(&self, front: &Arc<Front>, topic: &str, may_forget: bool) {
+    async fn receive(&self, front: &Arc<Front>, broker: &str, topic: &str, may_forget: bool) {
         let (group, topic) = (Some(Resource::named(GROUP)), Some(Resource::named(topic)));
-        let broker = Some(Broker { name: group_name(0).to_owned(), ..Broker::default() });
+        let broker = Some(Broker { name: broker.to_owned(), ..Broker::default() });
         let request = ReceiveMessageRequest {
             group: group.clone(),
             message_queue: Some(MessageQueue {

@@ -1,10 +1,11 @@
-//! Clients of all protocols that share three topics of the first group, so that their features collide. The seed says
-//! how long each topic keeps its messages. The queues of AMQP have the topics' names.
+//! Clients of all protocols that share three topics, so that their features collide. The topics begin in the first
+//! group, and the seed says how long each keeps its messages. The queues of AMQP have the topics' names.
 //!
 //! Invariant: every message is in the [`Ledger`] before it is sent, and every reader exists before the first message.
 
 mod amqp;
 mod bystander;
+mod deferred;
 mod grpc;
 mod link;
 mod mqtt;
@@ -14,7 +15,7 @@ mod static_topic;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
@@ -22,18 +23,21 @@ use madsim::task::spawn_local;
 use parking_lot::Mutex;
 use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
+use raftmq_server::front::grpc::Front;
 use tokio::time::sleep;
 
 use super::message;
-use crate::cluster::{Cluster, client_address};
+use crate::cluster::{Cluster, client_address, group_name};
 use crate::dice::Dice;
-use crate::features::Feature;
+use crate::features::{FOUNDING_LEVEL, Feature};
 use crate::history::History;
 use crate::invariants::sent_bytes::DELIVERED;
 use crate::ledger::{BRIEF_MS, Copies, Keeps, Ledger, Reader};
 
 /// The shared topics.
 pub const TOPICS: [&str; 3] = ["plant", "work", "state"];
+/// The static topic.
+pub const STATIC_TOPIC: &str = static_topic::TOPIC;
 /// The consumer group that pulls them.
 const PULLERS: &str = "stage";
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -56,6 +60,8 @@ pub struct Clients {
     cluster: Arc<Cluster>,
     remoting: RemotingClient,
     dice: Mutex<Dice>,
+    /// The last broker group that has got the topics.
+    newest_group: AtomicUsize,
 }
 
 impl Shared {
@@ -92,7 +98,13 @@ impl Shared {
         let (shared, cluster) = (Arc::clone(self), Arc::clone(&self.cluster));
         let start = move || {
             let dice = Mutex::new(Dice::of(cluster.parameters.seed, "shared topics"));
-            let clients = Clients { shared, cluster, remoting: crate::clients::remoting(), dice };
+            let clients = Clients {
+                shared,
+                cluster,
+                remoting: crate::clients::remoting(),
+                dice,
+                newest_group: AtomicUsize::new(0),
+            };
             spawn_local(async move { work(&clients).await })
         };
         node.spawn(async move { start().await.expect("a panic has ended the run") })
@@ -121,17 +133,19 @@ impl Clients {
     }
 
     async fn exchange(&self) {
-        self.create_topics().await;
+        self.create_topics(0).await;
         self.if_on(Feature::Mqtt, self.subscribe()).await;
         self.if_on(Feature::Amqp, self.declare_queues()).await;
         let (front, queue) = (self.start_front().await, self.create_static_topic().await);
-        if self.has(Feature::RaisedLevel) && self.goes_on(0).await {
+        let level = self.leaders_state(|state| state.level() as usize);
+        if self.has(Feature::RaisedLevel) && self.goes_on(0).await && level > Some(FOUNDING_LEVEL) {
             self.cluster.work.did(Feature::RaisedLevel);
         }
         let sending = async {
             tokio::join!(
                 biased;
                 self.produce(),
+                self.if_on(Feature::DeferredWrites, self.send_deferred()),
                 self.if_on(Feature::Outputs, self.transform()),
                 self.if_on(Feature::Mqtt, self.publish_as_device()),
                 self.if_on(Feature::Amqp, self.publish_with_confirms()),
@@ -143,16 +157,30 @@ impl Clients {
         tokio::join!(
             biased;
             sending,
-            self.pull_all(),
+            self.pull_all(0),
             self.if_on(Feature::Mqtt, self.receive_as_device()),
             self.if_on(Feature::Amqp, self.consume_queues()),
-            self.if_on(Feature::Grpc, self.receive_by_grpc(&front)),
+            self.if_on(Feature::Grpc, self.receive_by_grpc(&front, 0)),
             self.if_on(Feature::StaticTopic, self.pull_logical(&queue)),
+            self.if_on(Feature::AddedGroup, self.add_group(&front)),
         );
     }
 
-    async fn create_topics(&self) {
-        self.create_group(PULLERS).await;
+    /// Puts the last group into the routes in the order of `addBrokerGroup --allTopics`, and consumes there for ever.
+    /// Producers that go by routes find it by themselves.
+    async fn add_group(&self, front: &Arc<Front>) {
+        let group = self.cluster.groups() - 1;
+        self.goes_on(5_000).await;
+        self.create_topics(group).await;
+        self.cluster.trace.tell(format_args!("{} is added", group_name(group)));
+        self.newest_group.store(group, Ordering::Relaxed);
+        self.start_receivers(group).await;
+        let receiving = self.if_on(Feature::Grpc, self.receive_by_grpc(front, group));
+        tokio::join!(biased; self.pull_all(group), receiving);
+    }
+
+    async fn create_topics(&self, group: usize) {
+        self.create_consumers(group, PULLERS).await;
         for topic in TOPICS {
             let keeps = self.shared.ledger.lock().keeps(topic);
             let rule = match keeps {
@@ -163,24 +191,25 @@ impl Clients {
             };
             let attributes = format!("+dedup={}{rule}", self.has(Feature::DedupKeys));
             let create = super::operator::ask(topic, Some(1)).with_ext("attributes", attributes);
-            self.insist(0, create, &[]).await;
+            self.insist(group, create, &[]).await;
         }
     }
 
-    async fn create_group(&self, group: &str) {
+    async fn create_consumers(&self, group: usize, consumers: &str) {
         let create = RemotingCommand::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
-        self.insist(0, create.with_body(format!(r#"{{"groupName":"{group}"}}"#)), &[]).await;
+        self.insist(group, create.with_body(format!(r#"{{"groupName":"{consumers}"}}"#)), &[])
+            .await;
     }
 
-    /// Creates a consumer group in the first broker group, and commits its offset in a topic's first queue.
-    pub async fn commit(&self, group: &str, topic: &str, offset: i64) {
-        self.create_group(group).await;
+    /// Creates a consumer group in a broker group, and commits its offset in a topic's first queue.
+    pub async fn commit(&self, group: usize, consumers: &str, topic: &str, offset: i64) {
+        self.create_consumers(group, consumers).await;
         let commit = RemotingCommand::request(request::UPDATE_CONSUMER_OFFSET)
-            .with_ext("consumerGroup", group)
+            .with_ext("consumerGroup", consumers)
             .with_ext("topic", topic)
             .with_ext("queueId", 0)
             .with_ext("commitOffset", offset);
-        self.insist(0, commit, &[]).await;
+        self.insist(group, commit, &[]).await;
     }
 
     fn has(&self, feature: Feature) -> bool {

@@ -47,7 +47,7 @@ fn heartbeat_with_filter(least: u32) -> RemotingCommand {
 }
 
 impl Clients {
-    fn leaders_state<T>(&self, query: impl FnOnce(&State) -> T) -> Option<T> {
+    pub(super) fn leaders_state<T>(&self, query: impl FnOnce(&State) -> T) -> Option<T> {
         Some(self.cluster.members[self.cluster.leader(0)?].live(0)?.view.with_state(query))
     }
 

@@ -1,5 +1,7 @@
 //! Clients of the remoting protocol: a producer with keys, a consumer, and a stage that stores outputs exactly once.
 
+use std::sync::atomic::Ordering;
+
 use futures_util::future::join_all;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
@@ -63,9 +65,12 @@ impl Clients {
             let number = self.enter(topic, copies, readers);
             let dedup_key = number.to_string();
             properties.extend(has_dedup_key.then_some((DEDUP_KEY, dedup_key.as_str())));
+            // Only the first group has devices.
+            let may_move = readers.is_empty() && number.is_multiple_of(2);
+            let group = if may_move { self.newest_group.load(Ordering::Relaxed) } else { 0 };
             let attempts = if has_dedup_key { 1 + self.below(3) } else { 1 };
-            let attempts =
-                (0..attempts).map(|_| self.send(topic, self.sending(topic, number, &properties)));
+            let attempts = (0..attempts)
+                .map(|_| self.send(group, topic, self.sending(topic, number, &properties)));
             let successes = join_all(attempts).await.into_iter().flatten().count();
             if successes > 0 {
                 self.acknowledged(number, "a producer");
@@ -76,40 +81,53 @@ impl Clients {
         }
     }
 
-    /// Sends to any member. With aliases it sends to any broker of the route, as a stock producer does.
-    async fn send(&self, topic: &str, send: RemotingCommand) -> Option<RemotingCommand> {
+    /// Sends to any member. With aliases it sends to any name of the group in the route, as a stock producer does.
+    async fn send(
+        &self,
+        group: usize,
+        topic: &str,
+        send: RemotingCommand,
+    ) -> Option<RemotingCommand> {
         if !self.has(Feature::Aliases) || self.below(2) == 0 {
-            return self.ask(&self.any_member(0), send, &[]).await;
+            return self.ask(&self.any_member(group), send, &[]).await;
         }
         let ask =
             RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
-        let route = TopicRouteData::decode(&self.ask(NAME_SERVER, ask, &[]).await?.body).ok()?;
+        let mut route =
+            TopicRouteData::decode(&self.ask(NAME_SERVER, ask, &[]).await?.body).ok()?;
+        route.broker_datas.retain(|broker| broker.broker_name.starts_with(group_name(group)));
         let broker = route.broker_datas.get(self.below(route.broker_datas.len().max(1)))?;
         let send = send.with_ext("n", broker.broker_name.as_str());
         let answer = self.ask(broker.master()?, send, &[]).await?;
-        if broker.broker_name != group_name(0) {
+        if broker.broker_name != group_name(group) {
             self.cluster.work.did(Feature::Aliases);
         }
         Some(answer)
     }
 
     /// Pulls from an offset on, and moves it. A follower that lags does not move it back.
-    async fn pull(&self, topic: &str, next: &mut i64) -> RemotingCommand {
-        let answer = self.insist(0, message::pull(PULLERS, topic, 0, *next), &EMPTY_PULLS).await;
+    async fn pull(&self, group: usize, topic: &str, next: &mut i64) -> RemotingCommand {
+        let answer =
+            self.insist(group, message::pull(PULLERS, topic, 0, *next), &EMPTY_PULLS).await;
         *next = field(&answer, "nextBeginOffset").max(*next);
         answer
     }
 
     /// Pulls all topics for ever. While faults strike it lags at times, and so reads carried and archived messages.
-    pub(super) async fn pull_all(&self) {
+    pub(super) async fn pull_all(&self, group: usize) {
         let pull_one = async |topic| {
             let mut next = 0;
             loop {
-                for record in records(&self.pull(topic, &mut next).await.body).map_while(Result::ok)
-                {
+                let answer = self.pull(group, topic, &mut next).await;
+                for record in records(&answer.body).map_while(Result::ok) {
                     self.number_of(record.body).inspect(|it| self.consumed(*it, Reader::Puller));
+                    if group > 0 {
+                        self.cluster.work.did(Feature::AddedGroup);
+                    }
                 }
-                if self.goes_on(500).await && self.below(20) == 0 {
+                // A pull of carried messages ends with their entry, and a stock consumer asks again at once.
+                let catches_up = self.shared.history.is_calm() && !answer.body.is_empty();
+                if !catches_up && self.goes_on(500).await && self.below(20) == 0 {
                     sleep(100 * PAUSE).await;
                 }
             }
@@ -127,7 +145,7 @@ impl Clients {
             }
         };
         while self.goes_on(200).await {
-            for input in records(&self.pull(from, &mut next).await.body).map_while(Result::ok) {
+            for input in records(&self.pull(0, from, &mut next).await.body).map_while(Result::ok) {
                 let name = InputName {
                     group: PULLERS,
                     broker_name: group_name(0),

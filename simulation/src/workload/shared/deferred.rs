@@ -1,0 +1,78 @@
+//! Transactions and timers. Their messages enter the shared topics only some time after they were acknowledged.
+
+use std::future::{pending, ready};
+
+use raftmq_protocol::code::request;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_client::{
+    Message, ProducerOptions, ReceivedMessage, TransactionProducer, TransactionState,
+};
+use raftmq_protocol::properties::{KEYS, TIMER_DELAY_MS};
+
+use super::Clients;
+use crate::clients;
+use crate::cluster::NAME_SERVER;
+use crate::features::Feature;
+use crate::ledger::Copies;
+use crate::workload::client_options;
+
+const PRODUCERS: &str = "deferred";
+/// The tag of a transaction that commits.
+const COMMITS: &str = "commits";
+/// Longer than the log's time in a run with turnover, so that waiting timers have to be carried.
+const DELAY_MAX_MS: usize = 12_000;
+
+fn outcome_of(tag: Option<&str>) -> TransactionState {
+    if tag == Some(COMMITS) { TransactionState::Commit } else { TransactionState::Rollback }
+}
+
+impl Clients {
+    pub(super) async fn send_deferred(&self) {
+        tokio::join!(biased; self.send_timers(), self.send_transactions());
+    }
+
+    async fn send_timers(&self) {
+        while self.goes_on(600).await {
+            let (topic, delay_ms) = (self.any_topic(), (1 + self.below(DELAY_MAX_MS)).to_string());
+            let number = self.enter(topic, Copies::PerAttempt, &[]);
+            let properties = [(KEYS, &*self.any_key()), (TIMER_DELAY_MS, &delay_ms)];
+            let send = self.sending(topic, number, &properties);
+            if self.ask(&self.any_member(0), send, &[]).await.is_some() {
+                self.acknowledged(number, "a producer of timers");
+            }
+        }
+    }
+
+    async fn send_transactions(&self) {
+        let client = clients::start(client_options(NAME_SERVER, PRODUCERS)).await;
+        let client = client.expect("it has a name server");
+        let check = |message: ReceivedMessage| ready(outcome_of(message.tag()));
+        let producer = TransactionProducer::start(&client, ProducerOptions::new(PRODUCERS), check);
+        let producer = producer.expect("its options are right");
+        while self.goes_on(600).await {
+            let (tag, copies) = match self.below(3) {
+                0 => ("rolls-back", Copies::None),
+                _ => (COMMITS, Copies::PerAttempt),
+            };
+            let topic = self.any_topic();
+            // Without a route the client would create the topic anew, in any group and with queues that nobody reads.
+            let route = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+            if self.ask(NAME_SERVER, route, &[]).await.is_none() {
+                continue;
+            }
+            let number = self.enter(topic, copies, &[]);
+            let message =
+                Message::new(topic, self.body(number)).with_tag(tag).with_key(&self.any_key());
+            let told = [outcome_of(Some(tag)), TransactionState::Unknown][self.below(2)];
+            if producer.send(&message, async |_| told).await.is_ok() && tag == COMMITS {
+                self.acknowledged(number, "a producer of transactions");
+                self.cluster.work.did(Feature::DeferredWrites);
+            }
+        }
+        // The producer has to answer the checks of transactions that are still open.
+        drop(tokio::spawn(async move {
+            let _running = (client, producer);
+            pending::<()>().await;
+        }));
+    }
+}
