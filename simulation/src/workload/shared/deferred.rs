@@ -2,11 +2,11 @@
 
 use std::future::{pending, ready};
 
-use raftmq_protocol::code::request;
-use raftmq_net::remoting::RemotingCommand;
 use raftmq_client::{
     Message, ProducerOptions, ReceivedMessage, TransactionProducer, TransactionState,
 };
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
 use raftmq_protocol::properties::{KEYS, TIMER_DELAY_MS};
 
 use super::Clients;
@@ -56,7 +56,8 @@ impl Clients {
             };
             let topic = self.any_topic();
             // Without a route the client would create the topic anew, in any group and with queues that nobody reads.
-            let route = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+            let route =
+                RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
             if self.ask(NAME_SERVER, route, &[]).await.is_none() {
                 continue;
             }
