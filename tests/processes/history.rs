@@ -259,6 +259,32 @@ fn recovery_takes_the_furthest_survivor_and_the_empty_members_that_waited() {
 }
 
 #[test]
+fn an_empty_member_that_learns_of_a_recovery_from_the_name_server_can_be_added() {
+    let (mut fleet, acknowledged) = served(3);
+    fleet.kill(1);
+    lose_disk(&mut fleet, 0);
+    fleet.start(0);
+    await_said(&fleet, 0, IS_LOST);
+    [0, 2].into_iter().for_each(|machine| fleet.kill(machine));
+    let (is_done, said) = run(&fleet, "recover --yes", &[2], "");
+    assert!(is_done, "{said}");
+    fleet.start(2);
+    fleet.await_members(GROUP, &[2]);
+
+    fleet.process_mut(2).pause();
+    fleet.start(0);
+    // On a busy machine the name server may have dropped the paused survivor by then.
+    let has_learned = || fleet.process(0).said("origin=\"recovered\"").then_some(());
+    poll::until_or_none(Duration::from_secs(10), has_learned);
+    fleet.process_mut(2).resume();
+    assert_ne!(fleet.role(GROUP, 0).as_deref(), Some("Fenced"));
+    fleet.await_role(GROUP, 0, "Joining");
+    fleet.await_leader(GROUP);
+    fleet.order(&format!("addMember -g {GROUP} -m {}", fleet.peers(GROUP, [0])));
+    assert_served(&fleet, &[0, 2], &acknowledged);
+}
+
+#[test]
 fn a_group_that_is_set_back_to_backups_is_routed_to_at_once() {
     let (mut fleet, acknowledged) = served(3);
     let backup = |fleet: &Fleet, machine| store(fleet, machine).with_extension("backup");
