@@ -47,6 +47,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         };
         if self.proposals.set_gate(gate) {
             self.observe_transfer();
+            self.publish_leader();
         }
     }
 

@@ -1,7 +1,7 @@
 //! Publishes the member's status, without building it anew at every turn.
 //!
-//! Invariant: a change of role, term, leader, `serving` or connection is published in the turn that detects it. Indices
-//! and positions are published at most one tick late.
+//! Invariant: a change of role, term, leader, `serving` or connection is published in the turn that detects it, and a
+//! change of leader before that turn waits for the disk. Indices and positions are published at most one tick late.
 
 use raft::{ProgressState, StateRole, Storage as _};
 use raft_log::{Disk, LogIndex, Term};
@@ -34,6 +34,33 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         crate::observe::held(&self.options.group, held);
     }
 
+    /// A status with this member's role, term and leader.
+    fn leadership(&self) -> ReplicaStatus {
+        let raft = &self.raft.raft;
+        ReplicaStatus {
+            member: self.status.member,
+            role: if self.memory.is_lost() { Role::Recovering } else { role(raft.state) },
+            term: Term(raft.term),
+            leader: if raft.state == StateRole::Leader {
+                Some(raft.id)
+            } else {
+                self.known_leader()
+            },
+            serving: self.leading.is_some_and(|leading| leading.serving),
+            ..ReplicaStatus::default()
+        }
+    }
+
+    /// Publishes a change of leader in the middle of a turn. The rest of the turn may wait for a stalled disk, and a
+    /// deposed leader must not go on serving meanwhile. The indices stay, because the log is not written yet.
+    pub(super) fn publish_leader(&self) {
+        let ReplicaStatus { role, term, leader, serving, .. } = self.leadership();
+        self.status.sender.send_modify(|status| {
+            (status.role, status.term) = (role, term);
+            (status.leader, status.serving) = (leader, serving);
+        });
+    }
+
     pub(super) fn publish_status(&mut self) {
         #[cfg(madsim)]
         self.show_held();
@@ -53,11 +80,6 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             }
         };
         let status = ReplicaStatus {
-            member: self.status.member,
-            role: if self.memory.is_lost() { Role::Recovering } else { role(raft.state) },
-            term: Term(raft.term),
-            leader: if leads { Some(raft.id) } else { self.known_leader() },
-            serving: self.leading.is_some_and(|leading| leading.serving),
             commit: LogIndex(raft.raft_log.committed),
             applied: self.applying.applier.applied(),
             first_index: LogIndex(log.first_index().unwrap_or_default()),
@@ -65,6 +87,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             first_position: log.first_position(),
             last_position: log.tail(),
             peers: self.peers.table().values().map(peer_status).collect(),
+            ..self.leadership()
         };
         let stands = raft.state == StateRole::Candidate;
         self.figures.observe(raft.term, stands, leads, raft.leader_id);

@@ -384,8 +384,11 @@ async fn more_than_may_wait_is_refused_as_overload() {
     }
 }
 
-/// Sends a handshake to a member. Returns the reason if it is refused.
-async fn knock(cluster: &Cluster, change: impl FnOnce(&mut Hello)) -> Option<String> {
+/// Connects to the first member in the name of the second. The error is the reason of a refusal.
+async fn knock<D: Disk>(
+    cluster: &Cluster<D>,
+    change: impl FnOnce(&mut Hello),
+) -> Result<TcpStream, String> {
     let mut hello = Hello {
         magic: MAGIC,
         version: PROTOCOL_VERSION,
@@ -401,13 +404,11 @@ async fn knock(cluster: &Cluster, change: impl FnOnce(&mut Hello)) -> Option<Str
     let mut frames = FrameBuffer::default();
     frames.put_plain(&hello);
     let mut stream = TcpStream::connect(cluster.links[&(2, 1)].address).await.unwrap();
-    for chunk in frames.take_chunks() {
-        stream.write_all(&chunk).await.unwrap();
-    }
+    stream.write_all(&frames.take_chunks().concat()).await.unwrap();
     let length = stream.read_u32().await.unwrap();
     let mut answer = vec![0; length as usize];
     stream.read_exact(&mut answer).await.unwrap();
-    Welcome::decode(&answer[..]).unwrap().refusal
+    Welcome::decode(&answer[..]).unwrap().refusal.map_or(Ok(stream), Err)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -420,7 +421,7 @@ async fn strangers_and_impostors_are_refused_with_the_reason() {
     cluster.wait_status(2, "the others", both_speak).await;
     let refusal = |change: fn(&mut Hello)| {
         let cluster = &cluster;
-        async move { within("an answer", knock(cluster, change)).await.unwrap_or_default() }
+        async move { within("an answer", knock(cluster, change)).await.err().unwrap_or_default() }
     };
     let wrong_cluster = refusal(|hello| hello.cluster = "other".to_owned()).await;
     assert_eq!(wrong_cluster, format!("this is cluster {}, not other", cluster.name()));

@@ -1,12 +1,15 @@
 //! A leader on a disk that is slower than its followers'.
 
+use raft::eraftpb::{Entry, Message, MessageType};
+use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Duration, Instant, timeout};
 
-use super::append_many;
 use super::cluster::{Cluster, Settings};
 use super::held_disk::HeldDisk;
+use super::{append_many, knock};
 use crate::Role;
 use crate::machine::Refusal;
+use crate::wire::FrameBuffer;
 
 /// Proposes once, to a member that may not lead, and waits for the outcome.
 async fn load(cluster: &Cluster<HeldDisk>, leader: u64, value: &mut u64) {
@@ -82,4 +85,41 @@ async fn a_leader_that_stops_stays_until_a_slow_successor_leads() {
     });
     let leads = timeout(Duration::from_secs(1), futures_util::future::select_all(leads)).await;
     assert!(leads.is_ok_and(|(leads, ..)| leads), "it went before anybody led");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deposed_leader_stops_serving_while_its_disk_stalls() {
+    // Longer than the test waits, so only the successor's message can end the leadership.
+    const STALL_MS: u64 = 600_000;
+    let settings = Settings { election_timeout_ms: STALL_MS, ..Settings::default() };
+    let mut cluster = Cluster::running_on(settings, |_| HeldDisk::default()).await;
+    let first = cluster.leader().await;
+    cluster.converge(first).await;
+    if first != 1 {
+        assert_eq!(cluster.handle(first).transfer_leader(Some(1)).await, Ok(1));
+    }
+    cluster.wait_status(1, "it to serve", |status| status.serving).await;
+    cluster.append(1, 0, 10).await.unwrap();
+    let (committed, term) = (cluster.converge(1).await, cluster.handle(1).status().borrow().term.0);
+    let history = cluster.handle(2).lineage().report_to(1);
+    cluster.kill(2).await;
+    cluster.kill(3).await;
+    let _unanswered = cluster.propose(1, 1, 10).await;
+    let is_alone = |status: &super::super::ReplicaStatus| {
+        status.last_index > committed && status.peers.iter().all(|peer| !peer.connected)
+    };
+    cluster.wait_status(1, "an entry that only it has", is_alone).await;
+
+    // The successor's first entry replaces that one, so the new term has to be durable first.
+    cluster.disk(1).delay(STALL_MS);
+    let (from, to, index) = (2, 1, committed.0);
+    let mut append =
+        Message { from, to, index, term: term + 1, log_term: term, ..Message::default() };
+    append.set_msg_type(MessageType::MsgAppend);
+    append.set_entries(vec![Entry { index: index + 1, term: term + 1, ..Entry::default() }].into());
+    let mut frames = FrameBuffer::default();
+    frames.put_message(append);
+    let mut successor = knock(&cluster, |hello| hello.history = Some(history)).await.unwrap();
+    successor.write_all(&frames.take_chunks().concat()).await.unwrap();
+    cluster.wait_status(1, "it to step down", |it| !it.serving && it.leader == Some(2)).await;
 }
