@@ -17,8 +17,6 @@ pub fn is_being_mended(view: &GroupView) -> bool {
 
 /// Builds a member's indexes again and compares them.
 pub fn check(member: &str, view: &GroupView, findings: &Findings) {
-    // A simulated map is a copy. A file that is opened again may show damage that its verified copy did not have.
-    view.doubt_indexes();
     match view.derived_differences() {
         Ok(differences) if differences.is_empty() => {}
         Ok(differences) => {

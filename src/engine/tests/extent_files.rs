@@ -77,6 +77,23 @@ fn damage_in_any_page_hides_no_message_and_no_key() {
 }
 
 #[test]
+fn a_file_that_is_damaged_while_it_is_closed_hides_no_message() {
+    let mut node = Node::new();
+    node.create_topic("t");
+    // More extents than there may be open files, so reading all of them closes the first.
+    let count = 300 * EXTENT_BYTES as usize / long("").len();
+    (0..count).for_each(|i| drop(node.send("t", 0, &long(&i.to_string()))));
+    assert_eq!(node.visible()[0].3.len(), count);
+    let good = node.disk.files.get(FIRST_FILE).unwrap();
+    // The tag's hash of the first unit.
+    node.disk.files.damage(FIRST_FILE, |file| file[HEADER_BYTES + 8 + 1 + 24 + 8] ^= 1);
+    let is_untagged = |hash| hash == 0;
+    let fetched = node.group.view.fetch("t", 0, 0, ALL, Some(&is_untagged)).unwrap();
+    assert_eq!(bodies(&fetched.records)[0], long("0"));
+    assert_eq!(node.disk.files.get(FIRST_FILE), Some(good));
+}
+
+#[test]
 fn a_file_of_version_1_is_used_as_it_is_and_checked_whole() {
     let (disk, good) = filled();
     let mut old = good[..good.len() - 4 * good.len().div_ceil(PAGE_BYTES + 4)].to_vec();

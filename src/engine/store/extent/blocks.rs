@@ -7,7 +7,6 @@
 //! That verdict is final for the file.
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{BufMut as _, Bytes};
@@ -68,27 +67,14 @@ impl Layout {
     }
 }
 
-/// What is known of a file's blocks. It outlives the file's map.
-#[derive(Debug)]
-pub(super) struct Verdict {
-    is_damaged: AtomicBool,
-    /// One bit for each block that was found intact.
-    intact: Box<[AtomicU64]>,
-}
-
-impl Verdict {
-    /// Has each block verified again at its next use.
-    pub(super) fn doubt(&self) {
-        self.intact.iter().for_each(|word| word.store(0, Ordering::Relaxed));
-    }
-}
-
-/// A file's content with the verdict on it.
+/// A file's content, and what is known of its blocks.
 #[derive(Debug)]
 pub(super) struct Blocks {
     pub(super) content: Bytes,
     layout: Layout,
-    pub(super) verdict: Arc<Verdict>,
+    is_damaged: AtomicBool,
+    /// One bit for each block that was found intact.
+    intact: Box<[AtomicU64]>,
 }
 
 impl Blocks {
@@ -96,8 +82,12 @@ impl Blocks {
     pub(super) fn new(content: Bytes, layout: Layout) -> Blocks {
         assert_eq!(content.len(), layout.file_bytes(), "the caller has checked the length");
         let intact = (0..layout.count().div_ceil(WORD_BITS)).map(|_| AtomicU64::new(0)).collect();
-        let verdict = Arc::new(Verdict { is_damaged: AtomicBool::new(false), intact });
-        Blocks { content, layout, verdict }
+        Blocks { content, layout, is_damaged: AtomicBool::new(false), intact }
+    }
+
+    /// Has each block verified again at its next use.
+    pub(super) fn doubt(&self) {
+        self.intact.iter().for_each(|word| word.store(0, Ordering::Relaxed));
     }
 
     /// A part of the body. Its blocks are checked, unless they have been.
@@ -117,19 +107,18 @@ impl Blocks {
 
     /// Whether a damaged block has been read.
     pub(super) fn is_damaged(&self) -> bool {
-        self.verdict.is_damaged.load(Ordering::Acquire)
+        self.is_damaged.load(Ordering::Acquire)
     }
 
     fn check(&self, block: usize) {
-        // A late reader may bring the verdict of a file that this one has replaced.
-        let (word, bit) = (self.verdict.intact.get(block / WORD_BITS), 1 << (block % WORD_BITS));
-        if word.is_some_and(|word| word.load(Ordering::Relaxed) & bit != 0) || self.is_damaged() {
+        let (word, bit) = (&self.intact[block / WORD_BITS], 1 << (block % WORD_BITS));
+        if word.load(Ordering::Relaxed) & bit != 0 || self.is_damaged() {
             return;
         }
         let stored = be_u32(&self.content, self.layout.checksums_at + block * CRC_BYTES);
         if self.layout.checksum(&self.content, block) != stored {
-            self.verdict.is_damaged.store(true, Ordering::Release);
-        } else if let Some(word) = word {
+            self.is_damaged.store(true, Ordering::Release);
+        } else {
             word.fetch_or(bit, Ordering::Relaxed);
         }
     }

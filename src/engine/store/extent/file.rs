@@ -14,12 +14,10 @@
 //! Invariant: no answer comes from a block whose checksum was not verified. The disk may still damage the file later.
 //! So no content makes a reader panic, and a reader that finds an unexpected record has the checksums verified again.
 
-use std::sync::Arc;
-
 use bytes::{BufMut as _, Bytes};
 use raft_log::{LogIndex, Position, Term};
 
-use super::blocks::{Blocks, Layout, Verdict};
+use super::blocks::{Blocks, Layout};
 use super::open::{EntryMark, OpenExtent};
 use super::unit::{FILE_UNIT_BYTES, Run, Units, be_u32, be_u64};
 
@@ -132,18 +130,7 @@ impl ExtentFile {
     /// Has the checksums verified again, because a reader found something wrong or the last check
     /// was long ago.
     pub fn doubt(&self) {
-        self.blocks.verdict.doubt();
-    }
-
-    /// The shared verdict on the content, for the next time that the file is opened.
-    pub(super) fn verdict(&self) -> Arc<Verdict> {
-        Arc::clone(&self.blocks.verdict)
-    }
-
-    /// This file with the verdict of an earlier opening.
-    pub(super) fn known_as(mut self, verdict: &Arc<Verdict>) -> ExtentFile {
-        self.blocks.verdict = Arc::clone(verdict);
-        self
+        self.blocks.doubt();
     }
 
     /// The last entry that begins in the extent.

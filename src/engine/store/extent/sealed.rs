@@ -2,14 +2,12 @@
 //!
 //! A log of a tebibyte has thousands of extents, and a process may have only a limited number of open files and maps.
 //!
-//! Invariant: the verdict on the content holds until it is doubted, however often the file is opened meanwhile, because
-//! nothing writes to the file.
+//! Invariant: a file that is opened again is verified again, because the disk may have damaged it meanwhile.
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::blocks::Verdict;
 use super::file::ExtentFile;
 use super::open::EntryMark;
 
@@ -17,7 +15,6 @@ use super::open::EntryMark;
 pub(super) struct SealedFile {
     last_entry: EntryMark,
     store_times_ms: Option<(i64, i64)>,
-    verdict: Arc<Verdict>,
     content: Mutex<Option<Arc<ExtentFile>>>,
 }
 
@@ -27,7 +24,6 @@ impl SealedFile {
         SealedFile {
             last_entry: content.last_entry(),
             store_times_ms: content.store_times_ms(),
-            verdict: content.verdict(),
             content: Mutex::new(None),
         }
     }
@@ -45,7 +41,9 @@ impl SealedFile {
     /// Has the checksums verified again, because a reader found something wrong or the last check
     /// was long ago.
     pub(super) fn doubt(&self) {
-        self.verdict.doubt();
+        if let Some(file) = &*self.content.lock() {
+            file.doubt();
+        }
     }
 
     /// The content, and whether the file had to be opened.
@@ -57,7 +55,7 @@ impl SealedFile {
         if let Some(file) = &*content {
             return Ok((Arc::clone(file), false));
         }
-        let file = Arc::new(open()?.known_as(&self.verdict));
+        let file = Arc::new(open()?);
         *content = Some(Arc::clone(&file));
         Ok((file, true))
     }
