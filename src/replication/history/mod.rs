@@ -190,7 +190,9 @@ impl Lineage {
         mistake!(IgnoresHistories => return);
         mistake!(FencesNobody => return);
         let mut inner = self.inner.lock();
-        if inner.fenced_by().is_none() {
+        // Since the name servers answered, an empty member may have adopted that history.
+        let is_own = inner.own.history(HistoryState::Committed).is_some_and(|it| it.id == rival.id);
+        if inner.fenced_by().is_none() && !is_own {
             tracing::error!(
                 group = self.group, %rival,
                 "the name servers list another group under this broker name, so this member takes \

@@ -79,3 +79,15 @@ async fn a_recovery_that_loses_power_at_any_call_never_leads_the_old_history_alo
     append_many(&cluster, cluster.leader().await, 10, 10, 10).await;
     assert_eq!(values(&cluster, 1), Vec::from_iter(0..20));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_yields_to_a_rival_history_and_never_to_its_own() {
+    let cluster = Cluster::start(Settings { members: 1, ..Settings::default() }).await;
+    cluster.leader().await;
+    cluster.append(1, 0, 10).await.unwrap();
+    let (own, lineage) = (cluster.history(1).await, cluster.handle(1).lineage());
+    lineage.yield_to(own.clone());
+    assert!(!lineage.is_fenced());
+    lineage.yield_to(History::founded(!own.id));
+    assert!(lineage.is_fenced());
+}

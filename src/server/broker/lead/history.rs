@@ -57,11 +57,7 @@ pub(super) fn learn(core: &Core, answer: &RemotingCommand) -> Option<History> {
     }
     let unsure_ms = fields.get(UNSURE_MS).and_then(|text| text.parse().ok()).unwrap_or(0);
     core.registrar.note_unsure_for(Duration::from_millis(unsure_ms).min(UNSURE_MAX));
-    let listed = fields.get(HISTORY).and_then(History::decode)?;
-    lineage.hear_of(&listed);
-    // An empty member adopts the successor of its history, and must not yield to what is now its own.
-    let own = lineage.watch().borrow().history.as_ref().map(|own| own.id);
-    (own != Some(listed.id) || lineage.is_fenced()).then_some(listed)
+    fields.get(HISTORY).and_then(History::decode).inspect(|listed| lineage.hear_of(listed))
 }
 
 /// The higher term that a name server knows, if a majority confirms this leader after the answer that named it. Raft
