@@ -87,8 +87,8 @@ features! {
     RaisedLevel = "raised-level", Drawn(4);
     /// An operator retires the first group, and takes that back.
     Retirement = "retirement", Drawn(3);
-    /// An operator gives the shared topics to the last group, which had none of them.
-    AddedGroup = "added-group", Needs(1, |it| it.groups > 1);
+    /// An operator gives the shared topics to the last group.
+    AddedGroup = "added-group", Needs(2, |it| it.groups > 1);
     Compaction = "compaction", Drawn(2);
     /// A topic's `reserve.time` is shorter than the log's time.
     ShortTime = "short-time", Drawn(3);

@@ -99,11 +99,20 @@ struct Queue {
     carried_below: i64,
 }
 
-#[derive(Default, Clone, Copy)]
+#[derive(Default)]
 struct Log {
     followed: usize,
     retained: u64,
     offloaded: u64,
+    /// The topics that the operator has configured in this group. A topic that a producer has created has no rules.
+    configured: BTreeMap<&'static str, Configured>,
+}
+
+/// Where a log stood when a topic got its rules.
+#[derive(Clone, Copy)]
+struct Configured {
+    position: u64,
+    retained: u64,
 }
 
 /// See the module.
@@ -170,7 +179,7 @@ impl Ledger {
         for entry in &entries[followed..] {
             let Ok(parsed) = payload::parse(&entry.payload) else { continue };
             for kind in parsed.batch.commands.iter().filter_map(|command| command.kind.as_ref()) {
-                self.take_command(group, kind, parsed.batch.store_timestamp_ms);
+                self.take_command(group, kind, entry.position.0, parsed.batch.store_timestamp_ms);
             }
             if payload::carried_at_ms(&entry.payload).is_ok_and(|at| at.is_none()) {
                 for record in records(&parsed.records).map_while(Result::ok) {
@@ -184,9 +193,15 @@ impl Ledger {
         Some((group, self.topics.get_key_value(topic)?.0, id))
     }
 
-    fn take_command(&mut self, group: usize, kind: &Kind, now_ms: i64) {
+    fn take_command(&mut self, group: usize, kind: &Kind, position: u64, now_ms: i64) {
         let log = self.logs.entry(group).or_default();
+        let mut configure = |topic: &str| {
+            let Some((topic, _)) = self.topics.get_key_value(topic) else { return };
+            log.configured.entry(topic).or_insert(Configured { position, retained: log.retained });
+        };
         match kind {
+            Kind::UpsertTopic(settings) => configure(&settings.topic),
+            Kind::SetTopicRules(set) => configure(&set.settings.topic),
             Kind::Retain(retain) => log.retained = log.retained.max(retain.position),
             Kind::Offload(tier) => log.offloaded = log.offloaded.max(tier.until),
             Kind::Carry(carry) => {
@@ -212,6 +227,10 @@ impl Ledger {
 
     fn take_record(&mut self, group: usize, stored: &RecordView<'_>) {
         let Some(id) = self.queue_id(group, stored.topic, stored.queue_id) else { return };
+        assert!(
+            group > 0 || self.logs[&group].configured.contains_key(id.1),
+            "the first group has the rules of {id:?} before its first message"
+        );
         // Another check reports a body that nobody sent.
         let Some(number) = message::number_of(stored.body, self.body_bytes_max) else { return };
         let record = Record {
@@ -225,19 +244,21 @@ impl Ledger {
     }
 
     fn place(&mut self, id: QueueId, offset: i64, record: Record) {
-        let (log, number) = (*self.logs.entry(id.0).or_default(), record.number);
+        let (log, number) = (&*self.logs.entry(id.0).or_default(), record.number);
         let message = &mut self.messages[number as usize];
-        // Keys and marks hold within one broker group.
-        let earlier = message.places.iter().rfind(|(earlier, _)| earlier.0 == id.0);
-        let is_surplus = earlier.is_some_and(|(id, offset)| match message.copies {
+        let is_surplus = match message.copies {
             Copies::PerAttempt => false,
+            // A dedup key holds within one broker group.
             Copies::Deduplicated => {
-                let queue = &self.queues[id];
-                queue.records[offset].position >= log.retained.max(log.offloaded)
-                    && *offset >= queue.expired_below
+                let earlier = message.places.iter().rfind(|(earlier, _)| earlier.0 == id.0);
+                earlier.zip(log.configured.get(id.1)).is_some_and(|((id, offset), configured)| {
+                    let queue = &self.queues[id];
+                    let known_from = log.retained.max(log.offloaded).max(configured.position);
+                    queue.records[offset].position >= known_from && *offset >= queue.expired_below
+                })
             }
-            Copies::One | Copies::None => true,
-        });
+            Copies::One | Copies::None => !message.places.is_empty(),
+        };
         message.places.push((id, offset));
         if is_surplus || message.topic != id.1 {
             self.findings.report(STORED_ONCE, format!("{number} is {message:?}"));
@@ -253,11 +274,14 @@ impl Ledger {
     /// The rule by which a reader may miss a record.
     fn removed_by(&self, (id, offset): (QueueId, i64), reader: Reader) -> Option<Rule> {
         let (queue, keeps) = (&self.queues[&id], self.topics[id.1]);
-        let record = &queue.records[&offset];
-        let has_left_log = record.position < self.logs[&id.0].retained;
+        let (record, log) = (&queue.records[&offset], &self.logs[&id.0]);
+        let has_left_log = record.position < log.retained;
+        let retained_without_rules =
+            log.configured.get(id.1).map_or(log.retained, |it| it.retained);
         match (reader, keeps, &record.key) {
             (Reader::Queue(_), ..) => None,
             _ if offset < queue.expired_below => Some(Rule::TopicTime),
+            _ if record.position < retained_without_rules => Some(Rule::Retention),
             // Light queues and retry topics have the log's time.
             (Reader::Subscriber | Reader::Grpc, ..) if has_left_log => Some(Rule::Retention),
             (_, Keeps::ForEver, _) => None,
@@ -363,7 +387,9 @@ mod tests {
                 Record { number, position: 0, stored_ms: 0, key, is_tombstone: false },
             );
         }
-        ledger.logs.entry(0).or_default().retained = 1;
+        let log = ledger.logs.entry(0).or_default();
+        log.configured.insert(ID.1, Configured { position: 0, retained: 0 });
+        log.retained = 1;
         ledger
     }
 
@@ -378,6 +404,24 @@ mod tests {
             let owed = retained(keeps, reader).owed();
             assert_eq!(owed.as_ref().map(|text| &text[..1]), first_owed, "{keeps:?}, {reader:?}");
         }
+    }
+
+    #[test]
+    fn a_topic_that_a_producer_has_created_keeps_nothing_longer_than_the_log() {
+        let mut ledger = retained(Keeps::ForEver, Reader::Puller);
+        ledger.logs.entry(0).or_default().configured.clear();
+        assert_eq!(ledger.owed(), None);
+    }
+
+    #[test]
+    fn an_output_in_a_second_group_is_a_surplus_copy() {
+        let mut ledger = retained(Keeps::AsTheLog, Reader::Puller);
+        let copy = Record { number: 0, position: 0, stored_ms: 0, key: None, is_tombstone: false };
+        ledger.place((1, ID.1, 0), 0, copy);
+        assert_eq!(
+            Vec::from_iter(ledger.findings.all().iter().map(|it| it.invariant)),
+            [STORED_ONCE]
+        );
     }
 
     #[test]

@@ -19,7 +19,8 @@ const CONSUMERS: &str = "witnesses";
 impl Epilogue<'_> {
     pub(super) async fn restore(&mut self) -> Option<()> {
         let (all, number) = (self.all(), self.dice.below(self.cluster.members.len()));
-        self.operate(async |clients| clients.commit(GROUP, CONSUMERS, TESTIMONY, 0).await).await?;
+        self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, TESTIMONY, 0), 0).await)
+            .await?;
         if self.world.parameters.has(Feature::Pruning) {
             self.cluster.prune(GROUP).await;
         }

@@ -5,8 +5,6 @@ use std::future::{pending, ready};
 use raftmq_client::{
     Message, ProducerOptions, ReceivedMessage, TransactionProducer, TransactionState,
 };
-use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::code::request;
 use raftmq_protocol::properties::{KEYS, TIMER_DELAY_MS};
 
 use super::Clients;
@@ -43,6 +41,7 @@ impl Clients {
         }
     }
 
+    /// While a topic has no route, this producer creates it anew in any group, as stock producers do.
     async fn send_transactions(&self) {
         let client = clients::start(client_options(NAME_SERVER, PRODUCERS)).await;
         let client = client.expect("it has a name server");
@@ -55,12 +54,6 @@ impl Clients {
                 _ => (COMMITS, Copies::PerAttempt),
             };
             let topic = self.any_topic();
-            // Without a route the client would create the topic anew, in any group and with queues that nobody reads.
-            let route =
-                RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
-            if self.ask(NAME_SERVER, route, &[]).await.is_none() {
-                continue;
-            }
             let number = self.enter(topic, copies, &[]);
             let message =
                 Message::new(topic, self.body(number)).with_tag(tag).with_key(&self.any_key());

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use futures_util::TryStreamExt as _;
-use futures_util::future::join_all;
 use hmac::Mac as _;
 use raftmq_net::remoting::signature;
 use raftmq_protocol::credentials::Credentials;
@@ -15,7 +14,7 @@ use raftmq_server::front::grpc::wire::{
 use raftmq_server::front::grpc::{Front, Options, Signatures};
 use tokio::time::timeout;
 
-use super::{Clients, PATIENCE, TOPICS};
+use super::{Clients, PATIENCE};
 use crate::clients::{INNER_USER, SECRET, USER};
 use crate::cluster::{NAME_SERVER, group_name};
 use crate::features::Feature;
@@ -56,16 +55,8 @@ async fn call<T: prost::Message + Default>(
 }
 
 impl Clients {
-    /// Lets the consumer begin at a broker group's first message.
-    pub(super) async fn start_receivers(&self, group: usize) {
-        for topic in TOPICS {
-            self.if_on(Feature::Grpc, self.commit(group, GROUP, topic, 0)).await;
-        }
-    }
-
-    /// Starts the proxy and its consumer group.
+    /// Starts the proxy.
     pub(super) async fn start_front(&self) -> Arc<Front> {
-        self.start_receivers(0).await;
         let (name_servers, instance) = (vec![NAME_SERVER.to_owned()], "proxy".to_owned());
         let options =
             Options { name_servers, instance, body_bytes_max: 1 << 20, connections_max: 1 };
@@ -104,14 +95,20 @@ impl Clients {
         }
     }
 
-    pub(super) async fn receive_by_grpc(&self, front: &Arc<Front>, group: usize) {
-        let receive_one = async |topic| {
-            loop {
-                let may_forget = self.goes_on(400).await;
-                self.receive(front, group_name(group), topic, may_forget).await;
-            }
-        };
-        join_all(TOPICS.map(receive_one)).await;
+    /// Receives a topic in a broker group for ever, from its first message on.
+    pub(super) async fn receive_by_grpc(
+        &self,
+        front: &Arc<Front>,
+        group: usize,
+        topic: &'static str,
+    ) {
+        for id in self.queue_ids(group) {
+            self.commit(GROUP, (group, topic, id), 0).await;
+        }
+        loop {
+            let may_forget = self.goes_on(400).await;
+            self.receive(front, group_name(group), topic, may_forget).await;
+        }
     }
 
     async fn receive(&self, front: &Arc<Front>, broker: &str, topic: &str, may_forget: bool) {

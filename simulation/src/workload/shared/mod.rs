@@ -1,7 +1,7 @@
 //! Clients of all protocols that share three topics, so that their features collide. The topics begin in the first
 //! group, and the seed says how long each keeps its messages. The queues of AMQP have the topics' names.
 //!
-//! Invariant: every message is in the [`Ledger`] before it is sent, and every reader exists before the first message.
+//! Invariant: every message is in the [`Ledger`] before it is sent, and every reader begins at the first message.
 
 mod amqp;
 mod bystander;
@@ -14,25 +14,29 @@ mod remoting;
 mod static_topic;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use madsim::runtime::NodeHandle;
 use madsim::task::spawn_local;
 use parking_lot::Mutex;
 use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::route::TopicRouteData;
 use raftmq_server::front::grpc::Front;
 use tokio::time::sleep;
 
 use super::message;
-use crate::cluster::{Cluster, client_address, group_name};
+use crate::cluster::{Cluster, NAME_SERVER, client_address, group_name};
 use crate::dice::Dice;
 use crate::features::{FOUNDING_LEVEL, Feature};
 use crate::history::History;
 use crate::invariants::sent_bytes::DELIVERED;
-use crate::ledger::{BRIEF_MS, Copies, Keeps, Ledger, Reader};
+use crate::ledger::{BRIEF_MS, Copies, Keeps, Ledger, QueueId, Reader};
 
 /// The shared topics.
 pub const TOPICS: [&str; 3] = ["plant", "work", "state"];
@@ -40,6 +44,8 @@ pub const TOPICS: [&str; 3] = ["plant", "work", "state"];
 pub const STATIC_TOPIC: &str = static_topic::TOPIC;
 /// The consumer group that pulls them.
 const PULLERS: &str = "stage";
+/// What a producer asks for when it creates a topic.
+const AUTO_CREATED_QUEUES_MAX: i32 = 4;
 const PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -157,26 +163,49 @@ impl Clients {
         tokio::join!(
             biased;
             sending,
-            self.pull_all(0),
+            self.follow_routes(&front),
             self.if_on(Feature::Mqtt, self.receive_as_device()),
             self.if_on(Feature::Amqp, self.consume_queues()),
-            self.if_on(Feature::Grpc, self.receive_by_grpc(&front, 0)),
             self.if_on(Feature::StaticTopic, self.pull_logical(&queue)),
-            self.if_on(Feature::AddedGroup, self.add_group(&front)),
+            self.if_on(Feature::AddedGroup, self.add_group()),
         );
     }
 
-    /// Puts the last group into the routes in the order of `addBrokerGroup --allTopics`, and consumes there for ever.
-    /// Producers that go by routes find it by themselves.
-    async fn add_group(&self, front: &Arc<Front>) {
+    /// Consumes each topic in every group that its route comes to name, for ever.
+    async fn follow_routes(&self, front: &Arc<Front>) {
+        let consume = async |(group, topic): (usize, &'static str)| {
+            let is_named = |route: TopicRouteData| {
+                route.queue_datas.iter().any(|queues| queues.broker_name == group_name(group))
+            };
+            while !self.route(topic).await.is_some_and(is_named) {
+                sleep(10 * PAUSE).await;
+            }
+            let pulling = self.queue_ids(group).map(|id| self.pull_queue((group, topic, id)));
+            let receiving = self.if_on(Feature::Grpc, self.receive_by_grpc(front, group, topic));
+            tokio::join!(biased; join_all(pulling), receiving);
+        };
+        let groups = 0..self.cluster.groups();
+        join_all(groups.flat_map(|group| TOPICS.map(|topic| (group, topic))).map(consume)).await;
+    }
+
+    async fn route(&self, topic: &str) -> Option<TopicRouteData> {
+        let ask =
+            RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+        TopicRouteData::decode(&self.ask(NAME_SERVER, ask, &[]).await?.body).ok()
+    }
+
+    /// The queues of each topic in a group. A further group has those that a producer may have created there.
+    fn queue_ids(&self, group: usize) -> Range<i32> {
+        0..if group == 0 { 1 } else { self.cluster.parameters.queues.min(AUTO_CREATED_QUEUES_MAX) }
+    }
+
+    /// Puts the last group into the routes in the order of `addBrokerGroup --allTopics`.
+    async fn add_group(&self) {
         let group = self.cluster.groups() - 1;
         self.goes_on(5_000).await;
         self.create_topics(group).await;
         self.cluster.trace.tell(format_args!("{} is added", group_name(group)));
         self.newest_group.store(group, Ordering::Relaxed);
-        self.start_receivers(group).await;
-        let receiving = self.if_on(Feature::Grpc, self.receive_by_grpc(front, group));
-        tokio::join!(biased; self.pull_all(group), receiving);
     }
 
     async fn create_topics(&self, group: usize) {
@@ -190,8 +219,8 @@ impl Clients {
                 Keeps::NewestOfEachKey => ",+cleanup.policy=COMPACTION".to_owned(),
             };
             let attributes = format!("+dedup={}{rule}", self.has(Feature::DedupKeys));
-            let create = super::operator::ask(topic, Some(1)).with_ext("attributes", attributes);
-            self.insist(group, create, &[]).await;
+            let create = super::operator::ask(topic, Some(self.queue_ids(group).end));
+            self.insist(group, create.with_ext("attributes", attributes), &[]).await;
         }
     }
 
@@ -201,13 +230,13 @@ impl Clients {
             .await;
     }
 
-    /// Creates a consumer group in a broker group, and commits its offset in a topic's first queue.
-    pub async fn commit(&self, group: usize, consumers: &str, topic: &str, offset: i64) {
+    /// Creates a consumer group in a broker group, and commits its offset in a queue.
+    pub async fn commit(&self, consumers: &str, (group, topic, id): QueueId, offset: i64) {
         self.create_consumers(group, consumers).await;
         let commit = RemotingCommand::request(request::UPDATE_CONSUMER_OFFSET)
             .with_ext("consumerGroup", consumers)
             .with_ext("topic", topic)
-            .with_ext("queueId", 0)
+            .with_ext("queueId", id)
             .with_ext("commitOffset", offset);
         self.insist(group, commit, &[]).await;
     }

@@ -4,18 +4,16 @@ use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::code::{request, response};
+use raftmq_protocol::code::response;
 use raftmq_protocol::exactly_once::{DEDUP_KEY, InputName, OUTPUT_OF};
-use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::properties::{DELAY, KEYS, PropertiesBuilder, UNIQ_KEY};
 use raftmq_protocol::record::records;
-use raftmq_protocol::route::TopicRouteData;
 use tokio::time::sleep;
 
 use super::{Clients, PAUSE, PULLERS, TOPICS, message, mqtt};
-use crate::cluster::{NAME_SERVER, group_name};
+use crate::cluster::group_name;
 use crate::features::Feature;
-use crate::ledger::{Copies, DELETED, Keeps, Reader};
+use crate::ledger::{Copies, DELETED, Keeps, QueueId, Reader};
 
 /// The answers to a pull that have no messages, but say where to go on.
 pub(super) const EMPTY_PULLS: [i32; 3] =
@@ -91,10 +89,7 @@ impl Clients {
         if !self.has(Feature::Aliases) || self.below(2) == 0 {
             return self.ask(&self.any_member(group), send, &[]).await;
         }
-        let ask =
-            RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
-        let mut route =
-            TopicRouteData::decode(&self.ask(NAME_SERVER, ask, &[]).await?.body).ok()?;
+        let mut route = self.route(topic).await?;
         route.broker_datas.retain(|broker| broker.broker_name.starts_with(group_name(group)));
         let broker = route.broker_datas.get(self.below(route.broker_datas.len().max(1)))?;
         let send = send.with_ext("n", broker.broker_name.as_str());
@@ -106,33 +101,30 @@ impl Clients {
     }
 
     /// Pulls from an offset on, and moves it. A follower that lags does not move it back.
-    async fn pull(&self, group: usize, topic: &str, next: &mut i64) -> RemotingCommand {
+    async fn pull(&self, (group, topic, id): QueueId, next: &mut i64) -> RemotingCommand {
         let answer =
-            self.insist(group, message::pull(PULLERS, topic, 0, *next), &EMPTY_PULLS).await;
+            self.insist(group, message::pull(PULLERS, topic, id, *next), &EMPTY_PULLS).await;
         *next = field(&answer, "nextBeginOffset").max(*next);
         answer
     }
 
-    /// Pulls all topics for ever. While faults strike it lags at times, and so reads carried and archived messages.
-    pub(super) async fn pull_all(&self, group: usize) {
-        let pull_one = async |topic| {
-            let mut next = 0;
-            loop {
-                let answer = self.pull(group, topic, &mut next).await;
-                for record in records(&answer.body).map_while(Result::ok) {
-                    self.number_of(record.body).inspect(|it| self.consumed(*it, Reader::Puller));
-                    if group > 0 {
-                        self.cluster.work.did(Feature::AddedGroup);
-                    }
-                }
-                // A pull of carried messages ends with their entry, and a stock consumer asks again at once.
-                let catches_up = self.shared.history.is_calm() && !answer.body.is_empty();
-                if !catches_up && self.goes_on(500).await && self.below(20) == 0 {
-                    sleep(100 * PAUSE).await;
+    /// Pulls a queue for ever. While faults strike it lags at times, and so reads carried and archived messages.
+    pub(super) async fn pull_queue(&self, queue: QueueId) {
+        let mut next = 0;
+        loop {
+            let answer = self.pull(queue, &mut next).await;
+            for record in records(&answer.body).map_while(Result::ok) {
+                self.number_of(record.body).inspect(|it| self.consumed(*it, Reader::Puller));
+                if queue.0 > 0 && queue.0 == self.newest_group.load(Ordering::Relaxed) {
+                    self.cluster.work.did(Feature::AddedGroup);
                 }
             }
-        };
-        join_all(TOPICS.map(pull_one)).await;
+            // A pull of carried messages ends with their entry, and a stock consumer asks again at once.
+            let catches_up = self.shared.history.is_calm() && !answer.body.is_empty();
+            if !catches_up && self.goes_on(500).await && self.below(20) == 0 {
+                sleep(100 * PAUSE).await;
+            }
+        }
     }
 
     /// Two rivals store an output for each input. A third, which was replaced long ago, repeats old ones.
@@ -145,7 +137,8 @@ impl Clients {
             }
         };
         while self.goes_on(200).await {
-            for input in records(&self.pull(0, from, &mut next).await.body).map_while(Result::ok) {
+            let inputs = self.pull((0, from, 0), &mut next).await.body;
+            for input in records(&inputs).map_while(Result::ok) {
                 let name = InputName {
                     group: PULLERS,
                     broker_name: group_name(0),
