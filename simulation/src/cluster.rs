@@ -30,7 +30,7 @@ use raftmq_server::config::{BrokerConfig, MemoryShares};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-pub use self::feature_settings::{AMQP_PORT, DRAIN_MS, MQTT_PORT, TIERED_HOURS};
+pub use self::feature_settings::{AMQP_PORT, ARCHIVED_HOURS, DRAIN_MS, MQTT_PORT, TIERED_HOURS};
 use self::processes::{start_member, start_name_server};
 pub use self::settings::{Listing, first_configs};
 use crate::coverage::Work;

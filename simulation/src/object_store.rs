@@ -1,5 +1,6 @@
 //! The object store of the archive.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +30,8 @@ pub enum Health {
 pub struct SimStore {
     /// The objects, for the checks.
     pub objects: Arc<MemoryStore>,
+    /// The names of all objects that it has ever had.
+    pub names: Arc<Mutex<BTreeSet<String>>>,
     /// How it answers now.
     pub health: Mutex<Health>,
     dice: Mutex<Dice>,
@@ -38,7 +41,8 @@ impl SimStore {
     /// Makes an empty store the one that all members use.
     pub fn attach(seed: u64) -> Arc<SimStore> {
         let (health, dice) = (Mutex::new(Health::Well), Mutex::new(Dice::of(seed, "store")));
-        let store = Arc::new(SimStore { objects: Arc::default(), health, dice });
+        let (objects, names) = Default::default();
+        let store = Arc::new(SimStore { objects, names, health, dice });
         raftmq_archive::memory::simulate(store.clone());
         store
     }
@@ -66,7 +70,11 @@ impl SimStore {
 impl ObjectStore for SimStore {
     fn put<'a>(&'a self, name: &'a str, content: Vec<Bytes>) -> Answer<'a, ()> {
         let (objects, name) = (Arc::clone(&self.objects), name.to_owned());
-        self.call(Box::pin(async move { objects.put(&name, content).await }))
+        let names = Arc::clone(&self.names);
+        self.call(Box::pin(async move {
+            names.lock().insert(name.clone());
+            objects.put(&name, content).await
+        }))
     }
 
     fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Option<Bytes>> {

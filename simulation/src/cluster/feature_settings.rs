@@ -16,6 +16,8 @@ pub const AMQP_PORT: u16 = 5672;
 pub const DRAIN_MS: u64 = 1_000;
 /// `tieredStoreFileReservedTime`.
 pub const TIERED_HOURS: i64 = 3;
+/// `archiveReservedTime`.
+pub const ARCHIVED_HOURS: i64 = 2;
 
 /// Keys on which no guarantee depends, each with unusual values.
 const TUNING: &[(&str, &[&str])] = &[
@@ -66,7 +68,7 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
                  tieredStoreLocalBytesMax={}",
                 parameters.segment_bytes * dice.between(1, 4)
             ),
-            Feature::Pruning => "archiveReservedTime=2".to_owned(),
+            Feature::Pruning => format!("archiveReservedTime={ARCHIVED_HOURS}"),
             Feature::Disks if !is_forgotten => {
                 let paths = DISKS.map(|disk| format!("/n{number}/{}/{disk}", GROUPS[group]));
                 format!("storePathCommitLog={}", paths.join(","))

@@ -8,9 +8,9 @@ use raftmq_encryption::Keys;
 
 use super::Kind;
 use super::nemesis::Nemesis;
-use crate::cluster::{Cluster, Member};
+use crate::cluster::{ARCHIVED_HOURS, Cluster, Member};
 use crate::dice::Dice;
-use crate::features::Feature;
+use crate::features::{Feature, HOUR_MS};
 use crate::machine::keys::{self, LAST_KEY};
 use crate::machine::segments;
 use crate::object_store::Health;
@@ -22,9 +22,18 @@ impl Cluster {
         config.archive_at(&config.archive_location().expect("the run has an archive"))
     }
 
-    /// Gives up all moments of a group's archive but the last. That may end at any call.
-    pub async fn prune(&self, group: usize) {
-        let pruned = self.archive(group).prune(i64::MAX).await;
+    /// The time before which the operator gives moments up. In half of the runs with turnover it is the leader's.
+    pub fn prunes_before_ms(&self) -> i64 {
+        let parameters = &self.parameters;
+        match parameters.has(Feature::Turnover) && Dice::of(parameters.seed, "pruning").one_in(2) {
+            true => raftmq_base::clock::now_ms() - ARCHIVED_HOURS * HOUR_MS as i64,
+            false => i64::MAX,
+        }
+    }
+
+    /// Gives up the moments of a group's archive before a time. That may end at any call.
+    pub async fn prune(&self, group: usize, before_ms: i64) {
+        let pruned = self.archive(group).prune(before_ms).await;
         if pruned.is_ok_and(|runs| runs.iter().any(|run| run.segments > 0)) {
             self.trace.tell(format_args!("the archive of group {group} is pruned"));
         }
@@ -79,7 +88,8 @@ impl Nemesis {
             *self.cluster.object_store.health.lock() = health;
             self.wait_ms(dice.between(500, 6_000)).await;
             if self.parameters.has(Feature::Pruning) && dice.one_in(2) {
-                self.cluster.prune(self.any_group(&mut dice)).await;
+                let before_ms = self.cluster.prunes_before_ms();
+                self.cluster.prune(self.any_group(&mut dice), before_ms).await;
             }
         }
     }

@@ -4,6 +4,7 @@
 //! something was done. It only adds findings.
 
 pub mod answered_when_full;
+pub mod archived_in_time;
 pub mod bounded_memory;
 pub mod checked_when_due;
 pub mod delayed_once;

@@ -19,6 +19,7 @@ use crate::faults::Kind;
 use crate::features::Feature;
 use crate::history::Queue;
 use crate::invariants::Findings;
+use crate::invariants::archived_in_time;
 use crate::invariants::bounded_memory;
 use crate::invariants::delayed_once;
 use crate::invariants::derived_files;
@@ -278,6 +279,7 @@ impl Inspector {
         if world.parameters.has(Feature::Encryption) {
             nothing_plain::check(cluster);
         }
+        (0..cluster.groups()).for_each(|group| archived_in_time::judge_pruning(cluster, group));
     }
 
     /// Compares the logs of the stopped members with the committed entries.
@@ -418,6 +420,7 @@ fn placed_in(group: usize, stored: &[Stored], world: &World) -> Vec<Placed> {
 impl Seen {
     pub(super) fn look(&mut self, cluster: &Cluster, findings: &Findings) {
         cluster.note_memories();
+        let is_epilogue = self.strangers.is_some();
         let strangers = self.strangers.iter().flatten();
         let strangers = Vec::from_iter(strangers.map(|number| cluster.members[*number].node));
         let applied = raftmq_engine::observe::take_applied().into_iter();
@@ -425,9 +428,13 @@ impl Seen {
             let logs = &mut self.group(&group).equal_logs;
             let known = logs.entries().len();
             logs.seen(name_of(cluster, node), entry, findings);
-            logs.entries()[known..]
-                .iter()
-                .for_each(|new| cluster.work.count_entry(new, &cluster.parameters));
+            for new in &logs.entries()[known..] {
+                cluster.work.count_entry(new, &cluster.parameters);
+                // An epilogue may fill the disks.
+                if !is_epilogue {
+                    archived_in_time::seen(cluster, &group, new);
+                }
+            }
         }
         cluster.work.count_origins();
         for ((node, group), index, digest) in raftmq_engine::observe::take_digests() {
@@ -436,7 +443,7 @@ impl Seen {
                 states.seen(name_of(cluster, node), index.0, digest, findings);
             }
         }
-        if self.strangers.is_some() {
+        if is_epilogue {
             return;
         }
         for mastery in raftmq_server::namesrv::observe::take_masteries() {

@@ -130,6 +130,10 @@ mistakes! {
     TrustsFailedUploads = "trusts-failed-uploads",
     /// Segments leave the disks before the archive has them.
     OffloadsUnarchived = "offloads-unarchived",
+    /// Retention removes segments that the archive lacks, although the disks have room.
+    RetainsUnarchived = "retains-unarchived",
+    /// A leader prunes moments that are younger than `archiveReservedTime`.
+    PrunesEarly = "prunes-early",
     /// Queues begin where the local log does.
     HidesArchived = "hides-archived",
     /// Pruning removes segments whose messages the group keeps.

@@ -22,7 +22,7 @@ impl Epilogue<'_> {
         self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, TESTIMONY, 0), 0).await)
             .await?;
         if self.world.parameters.has(Feature::Pruning) {
-            self.cluster.prune(GROUP).await;
+            self.cluster.prune(GROUP, i64::MAX).await;
         }
         let moment = self.archived_moment().await?;
         let target = self.dice.pick(&[Target::Index(moment), Target::Last]);

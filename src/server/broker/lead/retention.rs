@@ -283,6 +283,7 @@ pub fn reserved_ms(hours: u64) -> i64 {
 /// Lowers a position to what the archive has. An archive that is down must not stop sends, so on a disk that is too
 /// full the segments go all the same, and the archive gets a gap.
 fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position {
+    mistake!(RetainsUnarchived => return position);
     if !core.settings().has_archive {
         return position;
     }

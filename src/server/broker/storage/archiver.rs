@@ -209,6 +209,7 @@ pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
     loop {
         sleep(Duration::from_millis(reserved_ms(1).unsigned_abs())).await;
         let reserved_ms = reserved_ms(core.settings().archive_reserved_time_hours.unsigned_abs());
+        mistake!(PrunesEarly => let reserved_ms = reserved_ms.min(1));
         if reserved_ms > 0
             && core.serving()
             && let Err(error) = archive.prune(core.replica.now_ms() - reserved_ms).await

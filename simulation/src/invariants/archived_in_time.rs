@@ -1,0 +1,56 @@
+//! The archive has a segment before retention removes it, unless a disk is too full. Pruning keeps every moment that is
+//! younger than `archiveReservedTime`, unless the operator has asked for more.
+
+use futures_util::FutureExt as _;
+use raftmq_archive::Archive;
+use raftmq_engine::state::{Kind, payload};
+use raftmq_engine::store::log::LogEntry;
+
+use super::kept_long_enough::TOLERANCE_MS;
+use crate::cluster::{Cluster, group_name};
+use crate::features::Feature;
+
+const WAITS: &str = "retention waits for the archive";
+const KEEPS: &str = "pruning keeps the moments of archiveReservedTime";
+
+/// Checks an entry that a group has just committed.
+pub fn seen(cluster: &Cluster, group: &str, entry: &LogEntry) {
+    let parameters = &cluster.parameters;
+    if !parameters.has(Feature::Archive) || parameters.fills_disks() {
+        return;
+    }
+    let commands = payload::parse(&entry.payload).into_iter().flat_map(|it| it.batch.commands);
+    for command in commands {
+        let Some(Kind::Retain(retain)) = command.kind else { continue };
+        let Some(segment) = retain.position.checked_sub(parameters.segment_bytes) else { continue };
+        let (folder, blocks) = (format!("/{group}/"), format!("/blocks/{segment:020}/"));
+        let names = cluster.object_store.names.lock();
+        if !names.iter().any(|name| name.contains(&folder) && name.contains(&blocks)) {
+            let what = format!("entry {} of {group} removes the segment at {segment}", entry.index);
+            cluster.findings.report(WAITS, what);
+        }
+    }
+}
+
+/// Checks the earliest moment that pruning has left in each run of a group's archive.
+pub fn judge_pruning(cluster: &Cluster, group: usize) {
+    let parameters = &cluster.parameters;
+    if !parameters.has(Feature::Pruning) || parameters.has_wrong_clocks() {
+        return;
+    }
+    // The objects themselves answer at once, and never fail.
+    let (objects, name) = (cluster.object_store.objects.clone(), group_name(group));
+    let config = cluster.members[0].config(group);
+    let heads = Archive::new(objects, &config.broker_cluster_name, name).heads().now_or_never();
+    let heads = match heads.expect("objects in memory are there at once") {
+        Ok(heads) => heads,
+        Err(error) => return cluster.findings.report(KEEPS, error.to_string()),
+    };
+    let latest_ms = cluster.prunes_before_ms().saturating_add(TOLERANCE_MS);
+    for head in heads.iter().filter(|head| head.whole_from > head.manifest.whole_from) {
+        if head.whole_from.stored_ms > latest_ms {
+            let early_ms = head.whole_from.stored_ms - latest_ms;
+            cluster.findings.report(KEEPS, format!("{name} is pruned {early_ms} ms too early"));
+        }
+    }
+}
