@@ -56,7 +56,7 @@ impl Cluster {
         member.machine.disk.set_capacity_bytes(room_bytes);
     }
 
-    /// The leader of a group whose members all run and are connected.
+    /// The leader of a group that is not retired, and whose members all run and are connected.
     fn steady(&self, group: usize) -> Option<Lead> {
         let all_run = self
             .members
@@ -65,7 +65,9 @@ impl Cluster {
         let member = self.leader(group)?;
         let status = self.members[member].status(group)?;
         let are_connected = status.peers.iter().all(|peer| peer.connected);
-        (all_run && are_connected).then_some(Lead { member, term: status.term.0 })
+        let view = self.members[member].live(group)?.view;
+        let is_open = view.with_state(|state| state.retired_at_ms().is_none());
+        (all_run && are_connected && is_open).then_some(Lead { member, term: status.term.0 })
     }
 
     /// Sends a large message to the leader of a group. Returns whether it was stored. `None` if the group was not

@@ -14,7 +14,6 @@ use tokio::time::sleep;
 use super::{Counts, Kind};
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
-use crate::features::Feature;
 use crate::object_store::Health;
 use crate::parameters::Parameters;
 use crate::workload::Consumers;
@@ -111,9 +110,7 @@ impl Nemesis {
 
     /// Whether no other fault strikes at the same time.
     pub(super) fn is_alone(&self) -> bool {
-        self.parameters.tormentors() == 1
-            && !self.parameters.changes_members()
-            && !self.parameters.has(Feature::Retirement)
+        self.parameters.tormentors() == 1 && !self.parameters.changes_members()
     }
 
     pub(super) fn node(&self, number: usize) -> NodeId {

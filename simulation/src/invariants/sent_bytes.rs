@@ -47,7 +47,11 @@ fn take(
     let fields = (number, record.flag, record.born_timestamp_ms, record.born_host, key);
     let is_copy = record.property(REAL_TOPIC) == Some(record.topic)
         || [RETRY_TOPIC, ORIGIN_MESSAGE_ID].iter().any(|name| record.property(name).is_some());
-    if is_copy && record.topic != AMQP_DEAD_LETTERS && !sent.contains(&fields) {
+    let is_unknown = match record.topic {
+        AMQP_DEAD_LETTERS => !sent.iter().any(|earlier| earlier.0 == number),
+        _ => is_copy && !sent.contains(&fields),
+    };
+    if is_unknown {
         return Err(format!("is a copy of no earlier one: {fields:?}"));
     }
     sent.insert(fields);

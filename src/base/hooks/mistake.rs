@@ -86,6 +86,8 @@ mistakes! {
     TakesBackUnknown = "takes-back-unknown",
     /// A transaction's message is committed, and the transaction ends in a later entry.
     CommitsBeforeEnding = "commits-before-ending",
+    /// A transaction that its producer rolls back is committed.
+    CommitsRollbacks = "commits-rollbacks",
     /// A topic that deduplicates stores copies.
     StoresCopies = "stores-copies",
     /// A queue's lock goes to whoever asks.

@@ -13,7 +13,7 @@ use crate::cluster::Listing;
 use crate::features::Feature;
 use crate::workload::{TESTIMONY, message};
 
-const GOES_BACK: &str = "a consumer that ran through a restore goes back";
+const GOES_BACK: &str = "a consumer that ran through a restore goes back to its committed offset";
 const CONSUMERS: &str = "witnesses";
 
 impl Epilogue<'_> {
@@ -42,8 +42,9 @@ impl Epilogue<'_> {
         let codes = [response::PULL_OFFSET_MOVED, response::PULL_NOT_FOUND];
         let answer =
             self.operate(async move |clients| clients.insist(GROUP, pull, &codes).await).await?;
-        if answer.code != response::PULL_OFFSET_MOVED {
-            self.world.findings.report(GOES_BACK, format!("its pull gets {}", answer.code));
+        let told = (answer.code, answer.ext_fields.get("nextBeginOffset"));
+        if told != (response::PULL_OFFSET_MOVED, Some("0")) {
+            self.world.findings.report(GOES_BACK, format!("its pull gets {told:?}"));
         }
         let listing = Listing { peers: all.clone(), joins: true };
         (&all - &restored).iter().for_each(|other| self.cluster.rewrite_file(*other, &listing));

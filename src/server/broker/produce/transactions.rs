@@ -112,6 +112,7 @@ pub async fn end(core: &Core, header: &EndTransactionHeader, asker: &Asker) -> R
             )));
         }
     };
+    mistake!(CommitsRollbacks => let commits = true);
     let transaction = header.transaction;
     let half = match named_half(core, header) {
         Ok(half) => half,
