@@ -121,6 +121,23 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "turnover,aliases,tuning,differing-files,raised-level,retirement,static-topic,mqtt,bystander",
         "a flipped bit was cut as a torn write, because the trailer that knew better was unreadable",
     ),
+    (
+        3_001_267,
+        "encryption,archive,accounts,differing-files,group-settings,raised-level,retirement,added-group,compaction,\
+         short-time,mqtt,amqp,bystander",
+        "a deposed leader went on serving while its disk stalled",
+    ),
+    (
+        3_001_705,
+        "turnover,encryption,key-change,archive,tiers,pruning,accounts,aliases,drain,group-settings,raised-level,\
+         added-group,compaction,dedup-keys,deferred-writes,mqtt,grpc,bystander",
+        "no reader followed a topic that a producer had created anew in another group",
+    ),
+    (
+        3_002_329,
+        "aliases,tuning,differing-files,group-settings,dedup-keys,amqp,grpc,bystander",
+        "an index that was damaged while its file was closed passed as verified",
+    ),
 ];
 
 #[test]
