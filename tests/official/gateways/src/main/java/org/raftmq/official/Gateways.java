@@ -124,6 +124,11 @@ public final class Gateways {
     }
 
     public static void main(String[] arguments) throws Exception {
+        // After a failure outside a case, the clients' threads would keep the process alive until the suite's limit.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, failure) -> {
+            failure.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        });
         Cases cases = new Cases();
         Crossing.run(cases, arguments[0], arguments[1], arguments[2].split(",")[1], arguments[3]);
         Gateways spring = new Gateways(arguments[3]);
