@@ -7,10 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use parking_lot::RwLock;
 use sha2::Sha256;
+use zeroize::Zeroizing;
 
 use crate::cipher::{Cipher, Key};
 use crate::envelope::{ENVELOPE_BYTES, Envelope, Salt, Seal};
@@ -20,6 +22,9 @@ const WRAP_BYTES: usize = ENVELOPE_BYTES + size_of::<Key>();
 const WRAPS_MAX: usize = 128;
 /// Stands for the index of an entry where the text is a key.
 const NO_ENTRY: u64 = u64::MAX;
+
+/// On the heap, so that moving it leaves no copy that is not wiped.
+type Master = Arc<Zeroizing<Key>>;
 
 /// The fingerprint of a master key. It does not help to find the key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,7 +68,7 @@ pub struct Keys(RwLock<Ring>);
 #[derive(Clone, Default)]
 struct Ring {
     current: Option<KeyId>,
-    known: BTreeMap<KeyId, Key>,
+    known: BTreeMap<KeyId, Master>,
     /// By the wrapping key and the wrapped one.
     wraps: BTreeMap<(KeyId, KeyId), Vec<u8>>,
 }
@@ -80,11 +85,11 @@ impl Keys {
         let lines = (1..).zip(text.lines().map(str::trim));
         let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
         let keys = lines.map(|(number, line)| parse(line).ok_or(KeyError::Line(number)));
-        let keys = keys.collect::<Result<Vec<Key>, _>>()?;
+        let keys = keys.collect::<Result<Vec<Master>, _>>()?;
         let current = id_of(keys.first().ok_or(KeyError::Line(1))?);
         let mut guard = self.0.write();
         let mut ring = Ring { current: Some(current), ..guard.clone() };
-        ring.known.extend(keys.iter().map(|key| (id_of(key), *key)));
+        ring.known.extend(keys.iter().map(|key| (id_of(key), Arc::clone(key))));
         ring.hear(wrapped);
         ring.wrap_the_others(Seal { key: current, cipher })?;
         *guard = ring;
@@ -158,7 +163,8 @@ impl Keys {
         offset: u64,
         part: &mut [u8],
     ) -> Result<(), KeyError> {
-        let key = text_key(&self.0.read().key(envelope.seal.key)?, envelope);
+        let master = self.0.read().key(envelope.seal.key)?;
+        let key = text_key(&master, envelope);
         envelope.seal.cipher.decrypt_part(&key, &envelope.nonce(), offset, part);
         Ok(())
     }
@@ -168,13 +174,14 @@ impl Keys {
     /// # Errors
     /// When the key is not known.
     pub fn alias(&self, key: KeyId, name: &[u8]) -> Result<[u8; 32], KeyError> {
-        Ok(derive(&self.0.read().key(key)?, b'a', &[name]))
+        let master = self.0.read().key(key)?;
+        Ok(derive(&master, b'a', &[name]))
     }
 }
 
 impl Ring {
-    fn key(&self, id: KeyId) -> Result<Key, KeyError> {
-        self.known.get(&id).copied().ok_or(KeyError::Unknown(id))
+    fn key(&self, id: KeyId) -> Result<Master, KeyError> {
+        self.known.get(&id).cloned().ok_or(KeyError::Unknown(id))
     }
 
     fn hear(&mut self, wrapped: &[u8]) {
@@ -192,8 +199,9 @@ impl Ring {
     fn open(&mut self, wrap: &[u8]) -> Option<()> {
         let envelope = Envelope::of(wrap).ok()?;
         let master = self.key(envelope.seal.key).ok()?;
-        let key: Key = decrypted(&master, &envelope, NO_ENTRY, wrap).ok()?.try_into().ok()?;
-        self.known.insert(id_of(&key), key);
+        let plain = Zeroizing::new(decrypted(&master, &envelope, NO_ENTRY, wrap).ok()?);
+        let key = Master::new(Zeroizing::new(plain[..].try_into().ok()?));
+        self.known.insert(id_of(&key), Arc::clone(&key));
         if self.wraps.len() < WRAPS_MAX {
             self.wraps.entry((envelope.seal.key, id_of(&key))).or_insert_with(|| wrap.to_vec());
         }
@@ -213,7 +221,7 @@ impl Ring {
             if self.wraps.len() >= WRAPS_MAX {
                 return Err(KeyError::TooMany);
             }
-            self.wraps.insert((current.key, *id), encrypted(&master, current, NO_ENTRY, key));
+            self.wraps.insert((current.key, *id), encrypted(&master, current, NO_ENTRY, &key[..]));
         }
     }
 
@@ -227,11 +235,14 @@ impl Ring {
     }
 }
 
-fn parse(line: &str) -> Option<Key> {
-    let digits: Vec<u8> =
-        line.chars().map(|it| Some(it.to_digit(16)? as u8)).collect::<Option<_>>()?;
-    let digits: [u8; 64] = digits.try_into().ok()?;
-    Some(std::array::from_fn(|at| digits[2 * at] << 4 | digits[2 * at + 1]))
+fn parse(line: &str) -> Option<Master> {
+    let digits: &[u8; 64] = line.as_bytes().try_into().ok()?;
+    let digit = |at: usize| Some(char::from(digits[at]).to_digit(16)? as u8);
+    let mut key = Master::default();
+    for (at, byte) in Arc::make_mut(&mut key).iter_mut().enumerate() {
+        *byte = digit(2 * at)? << 4 | digit(2 * at + 1)?;
+    }
+    Some(key)
 }
 
 /// HMAC-SHA-256. Each use of a master key has its own first byte.
@@ -250,8 +261,8 @@ fn id_of(master: &Key) -> KeyId {
     KeyId(u64::from_be_bytes(first(derive(master, b'i', &[]))))
 }
 
-fn text_key(master: &Key, envelope: &Envelope) -> Key {
-    derive(master, b'k', &[&[envelope.seal.cipher as u8], &envelope.salt])
+fn text_key(master: &Key, envelope: &Envelope) -> Zeroizing<Key> {
+    derive(master, b'k', &[&[envelope.seal.cipher as u8], &envelope.salt]).into()
 }
 
 fn encrypt(master: &Key, mut envelope: Envelope, index: u64, buffer: &mut [u8]) {

@@ -3,7 +3,7 @@
 //! Invariant: no error and no line of the log shows a key.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -12,6 +12,7 @@ use raftmq_base::text_file;
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::{Cipher, KeyError, Keys, Seal};
 use raftmq_replication::machine::FormerKeys;
+use zeroize::Zeroizing;
 
 /// A file with a thousand keys is shorter.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -28,6 +29,17 @@ pub enum KeyFileError {
     /// The file with the former keys fails.
     #[error(transparent)]
     Former(#[from] LogError),
+}
+
+/// The text of a key file.
+///
+/// # Errors
+/// When the file cannot be read, or is no text.
+pub fn read_key_file(disk: &impl Disk, path: &Path) -> io::Result<Zeroizing<String>> {
+    let file = disk.open_to_read(path)?;
+    let mut bytes = Zeroizing::new(vec![0; file.len()?.min(FILE_BYTES_MAX) as usize]);
+    file.read_at(&mut bytes, 0)?;
+    Ok(text_file::decode(&bytes)?.into_owned().into())
 }
 
 /// The keys of a member. It has none if no key file is configured.
@@ -72,13 +84,8 @@ impl<D: Disk> KeyFile<D> {
     /// When it cannot be used. The keys are then as before.
     pub fn read(&self) -> Result<(), KeyFileError> {
         let Some(path) = &self.path else { return Ok(()) };
-        let read = || {
-            let file = self.disk.open_to_read(path)?;
-            let mut bytes = vec![0; file.len()?.min(FILE_BYTES_MAX) as usize];
-            file.read_at(&mut bytes, 0)?;
-            text_file::decode(&bytes).map(std::borrow::Cow::into_owned)
-        };
-        let text = read().map_err(|error| KeyFileError::Unread(path.clone(), error))?;
+        let text = read_key_file(&self.disk, path)
+            .map_err(|error| KeyFileError::Unread(path.clone(), error))?;
         let loaded = self.keys.load(&text, &self.stored.lock(), self.cipher);
         loaded.map_err(|error| KeyFileError::Content(path.clone(), error))
     }

@@ -9,7 +9,7 @@ use raftmq_encryption::Keys;
 use raftmq_engine::state::State;
 use raftmq_engine::store::decrypting::decrypt_snapshot;
 
-pub use self::keys::{KeyFile, KeyFileError};
+pub use self::keys::{KeyFile, KeyFileError, read_key_file};
 
 /// What the archive notes of the state in a snapshot.
 ///

@@ -30,7 +30,7 @@ pub struct BrokerHost {
 
 /// Compares in a time that does not tell where two secrets differ.
 fn are_equal(one: &[u8], other: &[u8]) -> bool {
-    one.len() == other.len() && one.iter().zip(other).fold(0, |all, (a, b)| all | (a ^ b)) == 0
+    subtle::ConstantTimeEq::ct_eq(one, other).into()
 }
 
 impl BrokerHost {
