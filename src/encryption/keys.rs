@@ -3,7 +3,8 @@
 //! A replaced key is still needed for the data that it encrypted. So it is wrapped with the key that replaced it, and
 //! members store the wrapped keys and pass them on. The operator then needs only the newest key.
 //!
-//! Invariant: no key is forgotten, and the current key opens all others, directly or through further keys.
+//! Invariants: no key is forgotten, and the key in use opens all that the group used before. No key is wrapped by an
+//! older one. The log says which is older, because a file may be outdated or have its lines in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -67,7 +68,16 @@ pub struct Keys(RwLock<Ring>);
 
 #[derive(Clone, Default)]
 struct Ring {
-    current: Option<KeyId>,
+    current: Option<Seal>,
+    /// How the last applied entry is encrypted.
+    in_use: Option<Seal>,
+    /// The keys that the state lists as replaced.
+    replaced: Vec<KeyId>,
+    /// The keys that this process has seen in use. At a low feature level the state lists none.
+    seen: BTreeSet<KeyId>,
+    /// The key in use, wrapped by a current key that the group has not taken yet. With it, the member can start on the
+    /// new key alone. It is not passed on, because the file may be a wrong one.
+    pending: Option<((KeyId, KeyId), Vec<u8>)>,
     known: BTreeMap<KeyId, Master>,
     /// By the wrapping key and the wrapped one.
     wraps: BTreeMap<(KeyId, KeyId), Vec<u8>>,
@@ -77,7 +87,7 @@ impl Keys {
     /// The length of one wrapped key.
     pub const WRAP_BYTES: usize = WRAP_BYTES;
 
-    /// Takes the keys of a key file. The first one becomes the current key, and `cipher` wraps the others with it.
+    /// Takes the keys of a key file. The first one becomes the current key.
     ///
     /// # Errors
     /// When the text is not a list of keys. The keys are then unchanged.
@@ -88,17 +98,53 @@ impl Keys {
         let keys = keys.collect::<Result<Vec<Master>, _>>()?;
         let current = id_of(keys.first().ok_or(KeyError::Line(1))?);
         let mut guard = self.0.write();
-        let mut ring = Ring { current: Some(current), ..guard.clone() };
+        let mut ring = Ring { current: Some(Seal { key: current, cipher }), ..guard.clone() };
         ring.known.extend(keys.iter().map(|key| (id_of(key), Arc::clone(key))));
-        ring.hear(wrapped);
-        ring.wrap_the_others(Seal { key: current, cipher })?;
+        // The stored wraps include the pending one, which is not the group's.
+        let is_new = |wrap: &&[u8]| {
+            Envelope::of(wrap).is_ok_and(|it| !guard.known.contains_key(&it.seal.key))
+        };
+        ring.hear(&Vec::from_iter(wrapped.chunks_exact(WRAP_BYTES).filter(is_new)).concat());
+        ring.wrap();
+        if ring.pending.is_some() && ring.wraps.len() >= WRAPS_MAX {
+            return Err(KeyError::TooMany);
+        }
         *guard = ring;
         Ok(())
     }
 
+    /// Takes how the group encrypts, and the keys that it has replaced.
+    pub fn follow(&self, in_use: Seal, replaced: impl IntoIterator<Item = KeyId>) {
+        let mut ring = self.0.write();
+        let taken = ring.pending.take().filter(|((by, _), _)| *by == in_use.key);
+        ring.wraps.extend(taken);
+        (ring.in_use, ring.replaced) = (Some(in_use), replaced.into_iter().collect());
+        ring.seen.insert(in_use.key);
+        ring.wrap();
+    }
+
     /// The first key of the key file.
     pub fn current(&self) -> Option<KeyId> {
-        self.0.read().current
+        self.0.read().current.map(|seal| seal.key)
+    }
+
+    /// Whether the group has replaced a key. Nothing is encrypted with it again.
+    pub fn is_retired(&self, key: KeyId) -> bool {
+        self.0.read().is_retired(key)
+    }
+
+    /// The current key and the configured cipher; those in use if that key is retired.
+    pub fn newest(&self) -> Option<Seal> {
+        let ring = self.0.read();
+        ring.current.filter(|seal| !ring.is_retired(seal.key)).or(ring.in_use)
+    }
+
+    /// A retired key that opens the key in use. Earlier versions wrapped keys so after a wrong file.
+    pub fn exposed_to(&self) -> Option<KeyId> {
+        let ring = self.0.read();
+        let in_use = ring.in_use?.key;
+        let mut older = ring.opened_by(in_use).into_iter().filter(|key| *key != in_use);
+        older.find(|key| ring.opened_by(*key).contains(&in_use))
     }
 
     /// All keys with which this member can decrypt.
@@ -109,6 +155,19 @@ impl Keys {
     /// The former keys, each encrypted with a later one.
     pub fn wrapped(&self) -> Vec<u8> {
         self.0.read().wraps.values().flatten().copied().collect()
+    }
+
+    /// What a member stores in place of `stored`. Wraps that no known key opens stay, for the right key.
+    pub fn to_store(&self, stored: &[u8]) -> Vec<u8> {
+        let ring = self.0.read();
+        let is_closed = |wrap: &&[u8]| {
+            Envelope::of(wrap).is_ok_and(|it| !ring.known.contains_key(&it.seal.key))
+        };
+        let own = ring.wraps.values().chain(ring.pending.iter().map(|(_, wrap)| wrap));
+        own.flatten()
+            .chain(stored.chunks_exact(WRAP_BYTES).filter(is_closed).flatten())
+            .copied()
+            .collect()
     }
 
     /// Takes those of another member's [`Keys::wrapped`] that a known key opens.
@@ -208,21 +267,28 @@ impl Ring {
         Some(())
     }
 
-    /// Wraps what the current key does not open yet. Keys that no other key wraps come first: they open the rest.
-    fn wrap_the_others(&mut self, current: Seal) -> Result<(), KeyError> {
-        let master = self.key(current.key)?;
-        loop {
-            let opened = self.opened_by(current.key);
-            let is_wrapped = |id: KeyId| self.wraps.keys().any(|(_, wrapped)| *wrapped == id);
-            let closed = self.known.iter().filter(|(id, _)| !opened.contains(id));
-            let Some((id, key)) = closed.min_by_key(|(id, _)| is_wrapped(**id)) else {
-                return Ok(());
-            };
-            if self.wraps.len() >= WRAPS_MAX {
-                return Err(KeyError::TooMany);
-            }
-            self.wraps.insert((current.key, *id), encrypted(&master, current, NO_ENTRY, &key[..]));
+    fn is_retired(&self, key: KeyId) -> bool {
+        let is_wrapped = self.wraps.keys().any(|(_, wrapped)| *wrapped == key);
+        self.in_use.is_none_or(|seal| seal.key != key)
+            && (is_wrapped || self.seen.contains(&key) || self.replaced.contains(&key))
+    }
+
+    fn wrap(&mut self) {
+        let Some(in_use) = self.in_use else { return };
+        // The newest comes first: it opens the rest.
+        for key in self.replaced.clone().into_iter().rev() {
+            let wrap = self.missing_wrap(in_use, key);
+            self.wraps.extend(wrap);
         }
+        let next = self.current.filter(|seal| !self.is_retired(seal.key));
+        self.pending = next.and_then(|next| self.missing_wrap(next, in_use.key));
+    }
+
+    /// None if `by` opens the key already, or one of the two is not known.
+    fn missing_wrap(&self, by: Seal, key: KeyId) -> Option<((KeyId, KeyId), Vec<u8>)> {
+        let (master, wrapped) = (self.known.get(&by.key)?, self.known.get(&key)?);
+        let is_missing = !self.opened_by(by.key).contains(&key);
+        is_missing.then(|| ((by.key, key), encrypted(master, by, NO_ENTRY, &wrapped[..])))
     }
 
     fn opened_by(&self, key: KeyId) -> BTreeSet<KeyId> {
@@ -344,8 +410,9 @@ mod tests {
     fn the_newest_key_opens_all_former_ones_and_no_former_one_opens_it() {
         let member = keys(&line(1), &[]);
         let oldest = member.encrypt(seal(&member, AES), 1, b"old").unwrap();
-        for number in 2..=5 {
+        for number in 1..=5 {
             member.load(&line(number), &[], AES).unwrap();
+            member.follow(seal(&member, AES), []);
         }
         assert_eq!(member.wrapped().len(), 4 * WRAP_BYTES, "one wrap for each replacement");
         let newest = member.encrypt(seal(&member, AES), 2, b"new").unwrap();
@@ -370,5 +437,37 @@ mod tests {
             assert_eq!(keys.load(text, &[], AES), Err(KeyError::Line(number)));
             assert_eq!((keys.current(), keys.known()), before);
         }
+    }
+
+    #[test]
+    fn no_file_lets_another_key_open_the_one_in_use() {
+        let [old, new] = [1, 2].map(|number| seal(&keys(&line(number), &[]), AES));
+        let member = keys(&(line(1) + &line(2)), &[]);
+        member.follow(old, []);
+        member.follow(new, [old.key]);
+        let mut stored = Vec::new();
+        for file in [line(2), line(1), line(1) + &line(2), line(9), line(9), line(2)] {
+            member.load(&file, &stored, AES).unwrap();
+            stored = member.to_store(&stored);
+            assert_eq!(keys(&line(1), &stored).known(), [old.key]);
+            assert_eq!(keys(&line(9), &member.wrapped()).known().len(), 1);
+            assert!(member.newest() != Some(old) && member.exposed_to().is_none());
+        }
+        assert_eq!(stored, member.wrapped());
+        assert!(keys(&line(2), &stored).known().contains(&old.key));
+
+        member.hear(&member.encrypt(old, NO_ENTRY, &parse(line(2).trim()).unwrap()[..]).unwrap());
+        assert_eq!(member.exposed_to(), Some(old.key), "as an earlier version wrapped it");
+        member.load(&line(3), &stored, AES).unwrap();
+        member.follow(seal(&member, AES), [old.key, new.key]);
+        assert_eq!(member.exposed_to(), None);
+    }
+
+    #[test]
+    fn a_member_starts_on_the_new_key_alone_before_the_group_has_taken_it() {
+        let member = keys(&line(1), &[]);
+        member.follow(seal(&member, AES), []);
+        member.load(&line(2), &[], AES).unwrap();
+        assert_eq!(keys(&line(2), &member.to_store(&[])).known(), member.known());
     }
 }

@@ -240,7 +240,11 @@ impl Machine for GroupMachine {
         assert!(entry.position >= self.applied_end(), "positions rise");
         assert!(!is_encrypted(&entry.payload), "an entry is decrypted before it is applied");
         if let Some(seal) = self.decrypted_with.take() {
-            self.shared.state.write().note_seal(seal);
+            let mut state = self.shared.state.write();
+            if state.seal() != Some(seal) {
+                state.note_seal(seal);
+                state.order_keys(&self.shared.keys);
+            }
         }
         let level = payload::level(&entry.payload);
         assert!(
@@ -332,6 +336,7 @@ impl Machine for GroupMachine {
         self.shared.log.clear();
         self.shared.marks.clear();
         self.shared.tiered.follow(&state);
+        state.order_keys(&self.shared.keys);
         let kept_from = self.shared.kept_from(&state).min(log_start);
         let archived = if self.shared.tiered.reaches_below() { kept_from } else { log_start };
         self.shared.extents.reset_keeping(archived..log_start, index);

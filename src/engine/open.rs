@@ -193,6 +193,7 @@ pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<G
     }
     let (state, applied, tally) = initial_state(&mut options)?;
     tiered.follow(&state);
+    state.order_keys(&keys);
     let kept_from = if tiered.reaches_below() { state.min_position() } else { Position(u64::MAX) };
     let voids: Vec<Position> = state.void_entries().iter().map(|(_, position)| position).collect();
     let log = Arc::new(VoidingLog::new(Arc::clone(&options.log), voids.iter().copied())?);

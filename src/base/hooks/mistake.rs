@@ -146,6 +146,8 @@ mistakes! {
     SavesPlainSnapshots = "saves-plain-snapshots",
     /// A leader encrypts with a key that other members may lack.
     EncryptsUnasked = "encrypts-unasked",
+    /// A leader with an outdated key file encrypts with a key that the group has replaced.
+    ReturnsToRetiredKey = "returns-to-retired-key",
     /// An output is stored although an entry in flight holds the output of the same input.
     MissesOutputsInFlight = "misses-outputs-in-flight",
     /// Retention forgets all inputs that are done.

@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 
 use raft_log::Position;
-use raftmq_encryption::{Cipher, KeyId, Seal};
+use raftmq_encryption::{Cipher, KeyId, Keys, Seal};
 use raftmq_protocol::mirror;
 
 use super::snapshot::Key;
-use super::{GroupQueue, State};
+use super::{GroupQueue, State, level};
 
 /// A part of the log that only the archive has. It begins where the tier before it ends. As a command, it lets members
 /// remove that part from their disks.
@@ -52,6 +52,9 @@ pub(super) struct Storage {
     tiers: Vec<Tier>,
     #[prost(message, optional, tag = "4")]
     restore: Option<Restore>,
+    /// The master keys of earlier entries, the oldest first.
+    #[prost(fixed64, repeated, tag = "5")]
+    replaced_keys: Vec<u64>,
 }
 
 impl Storage {
@@ -81,7 +84,20 @@ impl State {
     /// Notes how the entry that is being applied was encrypted.
     #[doc(hidden)]
     pub fn note_seal(&mut self, seal: Seal) {
+        if let Some(former) = self.seal().filter(|former| former.key != seal.key)
+            && self.level >= level::REPLACED_KEYS
+        {
+            self.storage.replaced_keys.push(former.key.0);
+        }
         (self.storage.key, self.storage.cipher) = (seal.key.0, seal.cipher as u32);
+    }
+
+    /// Tells a member's keys which of them the group uses, and which it has replaced.
+    #[doc(hidden)]
+    pub fn order_keys(&self, keys: &Keys) {
+        if let Some(seal) = self.seal() {
+            keys.follow(seal, self.storage.replaced_keys.iter().copied().map(KeyId));
+        }
     }
 
     /// The parts of the kept log that only the archive has.

@@ -96,12 +96,7 @@ impl<D: Disk> KeyFile<D> {
     /// Of the disk.
     pub fn store(&self) -> Result<(), KeyFileError> {
         let mut stored = self.stored.lock();
-        let wrapped = self.keys.wrapped();
-        // Under a wrong key nothing opens, and the file has to stay for the right one.
-        let all = stored.chunks(Keys::WRAP_BYTES);
-        let unopened = all.filter(|wrap| !wrapped.chunks(Keys::WRAP_BYTES).any(|it| it == *wrap));
-        let unopened = unopened.filter(|wrap| wrap.len() == Keys::WRAP_BYTES);
-        let content = Vec::from_iter(wrapped.iter().chain(unopened.flatten()).copied());
+        let content = self.keys.to_store(&stored);
         if content != *stored {
             self.former.store(&content)?;
             *stored = content;

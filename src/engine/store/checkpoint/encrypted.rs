@@ -30,7 +30,7 @@ impl EncryptedCheckpoint {
     }
 
     fn encrypt(&self, (name, value): &Change) -> Result<Change, KeyError> {
-        let seal = Seal { key: self.keys.current().unwrap_or(self.seal.key), ..self.seal };
+        let seal = self.keys.newest().unwrap_or(self.seal);
         let encrypt = |value: &Vec<u8>| {
             let piece = [&(name.len() as u64).to_be_bytes()[..], name, value].concat();
             self.keys.encrypt(seal, NO_INDEX, &piece)

@@ -63,6 +63,11 @@ async fn switch(core: &Core, seal: Seal) -> Result<(), String> {
     if core.view.level() < level::ENCRYPTION {
         return Err(format!("the group is below feature level {}", level::ENCRYPTION));
     }
+    let is_retired = core.storage.keys.is_retired(seal.key);
+    mistake!(ReturnsToRetiredKey => let is_retired = false);
+    if is_retired {
+        return Err(format!("key {} is retired, and is never used again", seal.key));
+    }
     let answers = who_lists(core, KNOWN_KEYS, &seal.key.to_string()).await;
     mistake!(EncryptsUnasked => let answers = answers.into_iter().take(0).collect());
     match answers.iter().find(|(_, knows)| *knows != Some(true)) {

@@ -62,6 +62,7 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         ("encryptionFileKey", storage.keys.current().map(|key| key.to_string())),
         ("encryptionKey", seal.map(|seal| seal.key.to_string())),
         ("encryptionCipher", seal.map(|seal| seal.cipher.name().to_owned())),
+        ("encryptionExposedTo", storage.keys.exposed_to().map(|key| key.to_string())),
         ("encryptionObstacle", status.key_obstacle.clone()),
         ("encryptionFileFailure", status.key_file_failure.clone()),
     ];

@@ -63,6 +63,14 @@ impl Group<'_> {
                 let advice = "give all members the same archive and the newest feature level, before the disks fill";
                 findings.push(warning(place(), what, advice));
             }
+            if let Some(key) = fact("encryptionExposedTo") {
+                let what = format!("the retired key {key} opens the key in use");
+                findings.push(error(
+                    place(),
+                    what,
+                    "upgrade all members, then replace the master key",
+                ));
+            }
             if let Some(failure) = fact("encryptionFileFailure") {
                 let what = format!("it cannot renew its keys: {failure}");
                 findings.push(warning(
@@ -80,7 +88,7 @@ impl Group<'_> {
                 fact("encryptionFileKey").filter(|key| fact("encryptionKey") != Some(key))
             {
                 let what =
-                    format!("its key file begins with key {key}, which the group does not use yet");
+                    format!("its key file begins with key {key}, which the group does not use");
                 let advice = "give all members the same key file and the newest feature level";
                 findings.push(warning(place(), what, advice).doctor_only());
             }
@@ -104,6 +112,7 @@ mod tests {
             ("tieredObstacle", "n1 does not see it", Severity::Warning),
             ("encryptionFileFailure", "line 1 is no key", Severity::Warning),
             ("encryptionObstacle", "n1 lacks key 00ab", Severity::Warning),
+            ("encryptionExposedTo", "00ab", Severity::Error),
             ("encryptionFileKey", "00ab", Severity::Warning),
         ] {
             let finding = with(|said| drop(said.runtime.insert(key.into(), value.into())));
