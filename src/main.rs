@@ -67,6 +67,8 @@ enum Command {
     Backup(raftmq_tools::backup::BackupArgs),
     /// Writes a member's store from a backup, as of a time or an entry.
     Restore(raftmq_tools::backup::RestoreArgs),
+    /// Generates and replaces the master key of encryption at rest.
+    Key(raftmq_tools::key::KeyArgs),
     /// Drains or replaces a disk of a stopped member whose log has several.
     Disk(raftmq_tools::disk::DiskArgs),
     /// Looks at a cluster and changes it.
@@ -200,6 +202,7 @@ fn main() -> ExitCode {
         Command::Recover(arguments) => raftmq_tools::recover::run(&arguments),
         Command::Init(arguments) => raftmq_tools::recover::init(&arguments),
         Command::Backup(arguments) => raftmq_tools::backup::run(&arguments),
+        Command::Key(arguments) => raftmq_tools::key::run(&arguments),
         Command::Restore(arguments) => raftmq_tools::backup::restore(&arguments),
         Command::Disk(arguments) => raftmq_tools::disk::run(&arguments),
         Command::Admin(tool) => tool.run(admin::run),

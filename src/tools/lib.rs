@@ -17,6 +17,7 @@ pub mod console;
 pub mod disk;
 pub mod import;
 pub mod inspect;
+pub mod key;
 pub mod mirror;
 mod progress;
 pub mod quickstart;

@@ -103,7 +103,11 @@ fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
     let [directory, _] = blocks("backup.md", "Turn the archive on");
     let [tiers] = blocks("backup.md", "Tiered storage");
     site.run(&format!("{make_key}mkdir /mnt/archive"));
-    site.round_of_brokers(&format!("{key_line}{directory}{tiers}"));
+    for (member, file) in BROKER_FILES.iter().enumerate() {
+        site.run(&format!("mkdir keys-{member}; cp /etc/raftmq/master.key keys-{member}"));
+        site.add(file, &key_line.replace("master.key", &format!("keys-{member}/master.key")));
+    }
+    site.round_of_brokers(&format!("{directory}{tiers}"));
     let key = |site: &Site| {
         let keys =
             site.run("raftmq admin brokerStatus -c RaftCluster | grep ' encryptionKey ' || true");
@@ -112,13 +116,21 @@ fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
     let first = poll::until("the group encrypts", LIMIT, || key(&site));
     site.finish("encryption, archive and tiers on");
 
-    let [both_keys, new_key] = blocks("encryption.md", "Replace the key");
-    site.run(&both_keys);
+    let [generate, add_key, retire] = blocks("encryption.md", "Replace the key");
+    site.run(&format!("{generate}{add_key}"));
+    assert!(!site.try_run(&generate).0, "a key is never overwritten");
+    let (_, early) = site.try_run(&format!("{} --timeout 1", retire.trim()));
+    assert!(early.contains("nothing was changed"), "{early}");
+    for step in [&add_key, &retire] {
+        for file in BROKER_FILES {
+            site.run(&step.replace("n0.conf", file));
+        }
+    }
+    site.run("for file in keys-*/master.key; do cmp $file new.key; done");
     poll::until("the key changes", LIMIT, || {
         key(&site).filter(|now| now.lines().all(|it| !first.contains(it)))
     });
-    // This cluster has no accounts, so `doctor` always has something to say.
-    site.run(&new_key.replace("until raftmq admin doctor", "while raftmq admin doctor | grep key"));
+    assert!(site.try_run(&add_key.replace("new.key", "master.key")).1.contains("is retired"));
     site.restart(0, built());
     under_load(&mut site, &mut all, |_| {});
     site.finish("a master key");
