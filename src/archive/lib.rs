@@ -14,6 +14,8 @@ extern crate raftmq_base;
 
 mod block;
 mod cache;
+#[cfg(not(madsim))]
+mod credentials;
 mod error;
 mod facts;
 mod location;

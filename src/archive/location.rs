@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::ObjectStore;
 
@@ -28,10 +29,14 @@ pub struct Bucket {
     pub access_key: String,
     /// Their secret.
     pub secret_key: String,
+    /// A file with credentials that may change; empty if there is none.
+    pub credentials_file: PathBuf,
     /// The bucket is a part of the host's name, and not of the path.
     pub is_virtual_hosted: bool,
     /// Without other credentials, the cloud's metadata service may be asked for them.
     pub may_ask_metadata: bool,
+    /// How long a request is repeated while the store is busy or away. Brokers try again themselves.
+    pub retry_for: Option<Duration>,
 }
 
 impl Location {

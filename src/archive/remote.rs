@@ -5,22 +5,27 @@
 
 use std::error::Error;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AwsCredential, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ClientOptions, ObjectStoreExt as _, RetryConfig};
-use tokio::sync::OnceCell;
+use object_store::{BackoffConfig, ClientOptions, ObjectStoreExt as _, PutPayload, RetryConfig};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
-use crate::{Answer, ArchiveError, Bucket, Location, ObjectStore};
+use crate::{Answer, ArchiveError, Bucket, Location, ObjectStore, credentials};
 
 /// A block has at most one segment, and a snapshot is smaller.
 const OBJECT_BYTES_MAX: u64 = raft_log::SEGMENT_BYTES_MAX + (1 << 20);
 /// Callers try again themselves, and show the error meanwhile.
 const RETRIES_MAX: usize = 2;
+const BACKOFF_MAX: Duration = Duration::from_secs(3);
+/// Credentials are read again after this time.
+const CREDENTIALS_AGE_MAX: Duration = Duration::from_secs(1);
 /// A connection that delivers nothing for so long is given up.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 const REQUEST_LIMIT: Duration = Duration::from_secs(300);
@@ -29,26 +34,61 @@ type Client = Arc<dyn object_store::ObjectStore>;
 
 pub(crate) struct Remote {
     location: Location,
-    client: OnceCell<Client>,
+    opened: Mutex<Option<(Instant, Arc<Clients>)>>,
+    /// A bucket with Object Lock refuses uploads without a checksum header, and some other stores refuse that header.
+    /// So it is sent once an upload has succeeded only with it.
+    needs_checksum: AtomicBool,
+}
+
+struct Clients {
+    credential: Option<AwsCredential>,
+    plain: Client,
+    with_checksum: Client,
 }
 
 impl Remote {
     pub(crate) fn new(location: Location) -> Remote {
-        Remote { location, client: OnceCell::new() }
+        Remote { location, opened: Mutex::default(), needs_checksum: AtomicBool::new(false) }
     }
 
-    async fn client(&self) -> Result<&Client, ArchiveError> {
+    async fn clients(&self) -> Result<Arc<Clients>, ArchiveError> {
+        let mut opened = self.opened.lock().await;
+        let former = match opened.clone() {
+            Some((at, clients)) if at.elapsed() < CREDENTIALS_AGE_MAX => return Ok(clients),
+            former => former.map(|(_, clients)| clients),
+        };
         let location = self.location.clone();
         // A directory on a network may hang, and certificates are read from files.
-        let open = || async {
-            let opened = tokio::task::spawn_blocking(move || open(&location)).await;
-            opened.map_err(|error| failure(&error))?
-        };
-        self.client.get_or_try_init(open).await
+        let renewed = tokio::task::spawn_blocking(move || renew(&location, former)).await;
+        let clients = renewed.map_err(|error| failure(&error))??;
+        *opened = Some((Instant::now(), Arc::clone(&clients)));
+        Ok(clients)
+    }
+
+    async fn client(&self) -> Result<Client, ArchiveError> {
+        Ok(Arc::clone(&self.clients().await?.plain))
     }
 }
 
-fn open(location: &Location) -> Result<Client, ArchiveError> {
+/// Keeps the former clients, with their connections, while the credentials are the same.
+fn renew(location: &Location, former: Option<Arc<Clients>>) -> Result<Arc<Clients>, ArchiveError> {
+    let credential = match location {
+        Location::Directory(_) => None,
+        Location::Bucket(bucket) => credentials::find(bucket, |name| std::env::var(name).ok())?,
+    };
+    if let Some(former) = former.filter(|former| former.credential == credential) {
+        return Ok(former);
+    }
+    let plain = open(location, credential.as_ref(), None)?;
+    let with_checksum = open(location, credential.as_ref(), Some(Checksum::SHA256))?;
+    Ok(Arc::new(Clients { credential, plain, with_checksum }))
+}
+
+fn open(
+    location: &Location,
+    credential: Option<&AwsCredential>,
+    checksum: Option<Checksum>,
+) -> Result<Client, ArchiveError> {
     match location {
         // A missing directory is not created: it may be a file system that is not mounted.
         Location::Directory(path) => match LocalFileSystem::new_with_prefix(path) {
@@ -58,15 +98,23 @@ fn open(location: &Location) -> Result<Client, ArchiveError> {
                 path.display()
             ))),
         },
-        Location::Bucket(bucket) => open_bucket(bucket, |name| std::env::var(name).ok()),
+        Location::Bucket(bucket) => {
+            let builder = credential.map_or_else(AmazonS3Builder::from_env, signing);
+            open_bucket(
+                bucket,
+                checksum.into_iter().fold(builder, AmazonS3Builder::with_checksum_algorithm),
+            )
+        }
     }
 }
 
-fn open_bucket(
-    bucket: &Bucket,
-    variable: impl Fn(&str) -> Option<String>,
-) -> Result<Client, ArchiveError> {
-    let mut builder = with_credentials(bucket, variable)?;
+fn signing(AwsCredential { key_id, secret_key, token }: &AwsCredential) -> AmazonS3Builder {
+    let builder =
+        AmazonS3Builder::new().with_access_key_id(key_id).with_secret_access_key(secret_key);
+    token.iter().fold(builder, AmazonS3Builder::with_token)
+}
+
+fn open_bucket(bucket: &Bucket, mut builder: AmazonS3Builder) -> Result<Client, ArchiveError> {
     let (name, folder) = bucket.name.split_once('/').unwrap_or((&bucket.name, ""));
     let (scheme, host) = bucket.endpoint.split_once("://").unwrap_or(("https", &bucket.endpoint));
     if !host.is_empty() {
@@ -93,34 +141,23 @@ fn open_bucket(
         .with_client_options(options)
         // Not every store that speaks S3 has it.
         .with_disable_bulk_delete(true)
-        .with_retry(RetryConfig { max_retries: RETRIES_MAX, ..RetryConfig::default() })
+        .with_retry(retries(bucket))
         .build()
         .map_err(|error| failure(&error))?;
     Ok(Arc::new(PrefixStore::new(store, path(folder)?)))
 }
 
-fn with_credentials(
-    bucket: &Bucket,
-    variable: impl Fn(&str) -> Option<String>,
-) -> Result<AmazonS3Builder, ArchiveError> {
-    let signed = |access_key: &str, secret_key: &str| {
-        AmazonS3Builder::new().with_access_key_id(access_key).with_secret_access_key(secret_key)
-    };
-    if !bucket.access_key.is_empty() && !bucket.secret_key.is_empty() {
-        return Ok(signed(&bucket.access_key, &bucket.secret_key));
+fn retries(bucket: &Bucket) -> RetryConfig {
+    let backoff = BackoffConfig { max_backoff: BACKOFF_MAX, ..BackoffConfig::default() };
+    match bucket.retry_for {
+        Some(retry_timeout) => RetryConfig { backoff, max_retries: usize::MAX, retry_timeout },
+        None => RetryConfig { backoff, max_retries: RETRIES_MAX, ..RetryConfig::default() },
     }
-    match (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")) {
-        (Some(access_key), Some(secret_key)) => {
-            let builder = signed(&access_key, &secret_key);
-            Ok(variable("AWS_SESSION_TOKEN").into_iter().fold(builder, AmazonS3Builder::with_token))
-        }
-        _ if bucket.may_ask_metadata => Ok(AmazonS3Builder::from_env()),
-        _ => Err(ArchiveError::Store(
-            "there are no credentials; set objectStoreAccessKey and objectStoreSecretKey, or AWS_ACCESS_KEY_ID and \
-             AWS_SECRET_ACCESS_KEY"
-                .to_owned(),
-        )),
-    }
+}
+
+/// The crate has the status only in its text.
+fn is_bad_request(error: &object_store::Error) -> bool {
+    error.to_string().contains("400 Bad Request")
 }
 
 fn path(name: &str) -> Result<Path, ArchiveError> {
@@ -140,7 +177,16 @@ fn failure(error: &dyn Error) -> ArchiveError {
 impl ObjectStore for Remote {
     fn put<'a>(&'a self, name: &'a str, content: Vec<Bytes>) -> Answer<'a, ()> {
         Box::pin(async move {
-            let put = self.client().await?.put(&path(name)?, content.into_iter().collect()).await;
+            let (clients, path) = (self.clients().await?, path(name)?);
+            let content = PutPayload::from_iter(content);
+            if !self.needs_checksum.load(Ordering::Relaxed) {
+                match clients.plain.put(&path, content.clone()).await {
+                    Err(error) if is_bad_request(&error) => {}
+                    put => return put.map(drop).map_err(|error| failure(&error)),
+                }
+            }
+            let put = clients.with_checksum.put(&path, content).await;
+            self.needs_checksum.store(put.is_ok(), Ordering::Relaxed);
             put.map(drop).map_err(|error| failure(&error))
         })
     }
@@ -182,14 +228,73 @@ impl ObjectStore for Remote {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
     use super::*;
 
-    #[test]
-    fn without_credentials_no_client_is_made() {
+    /// A bucket on loopback that answers the head of each request with a status.
+    async fn bucket(mut status: impl FnMut(&str) -> u16 + Send + 'static) -> Bucket {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let (mut stream, mut head) = (BufReader::new(stream), String::new());
+                while stream.read_line(&mut head).await.unwrap() > 2 {}
+                let rest = "etag: 1\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+                stream
+                    .write_all(format!("HTTP/1.1 {} \r\n{rest}", status(&head)).as_bytes())
+                    .await
+                    .unwrap();
+            }
+        });
+        let [name, region, access_key, secret_key] = ["b", "r", "a", "s"].map(str::to_owned);
+        Bucket { endpoint, name, region, access_key, secret_key, ..Bucket::default() }
+    }
+
+    #[tokio::test]
+    async fn a_checksum_header_is_sent_only_where_it_is_needed() {
+        for is_locked in [true, false] {
+            let status = move |head: &str| {
+                if head.contains("x-amz-checksum-") == is_locked { 200 } else { 400 }
+            };
+            Location::Bucket(bucket(status).await).store().put("o", Vec::new()).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_command_waits_for_a_busy_store() {
+        for retry_for in [None, Some(Duration::from_secs(60))] {
+            let mut busy = [503; RETRIES_MAX + 2].into_iter();
+            let bucket = Bucket { retry_for, ..bucket(move |_| busy.next().unwrap_or(404)).await };
+            assert_eq!(
+                Location::Bucket(bucket).store().get("o").await.is_ok(),
+                retry_for.is_some()
+            );
+        }
+    }
+
+    #[tokio::test]
+    #[allow(clippy::disallowed_methods, reason = "another program writes this file")]
+    async fn renewed_credentials_are_read() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let write = |token: &str| {
+            let keys = "aws_access_key_id = a\r\naws_secret_access_key=s\r\naws_session_token";
+            std::fs::write(
+                &file,
+                format!("\u{feff}[other]\r\n{keys}=new==\r\n[default]\r\n{keys} = {token}"),
+            )
+            .unwrap();
+        };
         let bucket =
-            Bucket { name: "b".to_owned(), access_key: "only".to_owned(), ..Bucket::default() };
-        let refused = with_credentials(&bucket, |_| None).unwrap_err();
-        assert!(refused.to_string().contains("objectStoreSecretKey"), "{refused}");
-        assert!(with_credentials(&bucket, |_| Some("from the environment".to_owned())).is_ok());
+            bucket(|head| if head.contains("security-token: new==") { 404 } else { 403 }).await;
+        let bucket =
+            Bucket { access_key: String::new(), credentials_file: file.path().into(), ..bucket };
+        let store = Location::Bucket(bucket).store();
+        write("expired");
+        assert!(store.get("o").await.unwrap_err().to_string().contains("403"));
+        write("new==");
+        tokio::time::sleep(CREDENTIALS_AGE_MAX).await;
+        assert_eq!(store.get("o").await, Ok(None));
     }
 }

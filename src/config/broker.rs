@@ -335,6 +335,9 @@ settings_with_tls! {
              and AWS_SESSION_TOKEN are read from the environment.";
         [Equal] object_store_secret_key: Secret = "objectStoreSecretKey", "", "", Any,
             "The secret of the credentials.";
+        [Member] object_store_credentials_file: PathBuf = "objectStoreCredentialsFile", "", "", Any,
+            "A credentials file in the format of AWS, in place of those two keys. It is read again \
+             each second, so temporary credentials can be renewed.";
         [Equal] object_store_virtual_hosted: bool = "objectStoreVirtualHosted", "false", "", Any,
             "The bucket's name is put before the endpoint's host, as Alibaba's OSS needs it.";
         [Equal] object_store_metadata_enable: bool = "objectStoreMetadataEnable", "false", "", Any,

@@ -140,6 +140,8 @@ impl BrokerConfig {
             secret_key: self.object_store_secret_key.expose().to_owned(),
             is_virtual_hosted: self.object_store_virtual_hosted,
             may_ask_metadata: self.object_store_metadata_enable,
+            credentials_file: self.object_store_credentials_file.clone(),
+            retry_for: None,
         })
     }
 
