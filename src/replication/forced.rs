@@ -24,10 +24,24 @@ pub async fn begin_successor<D: Disk>(
     options: &ReplicaOptions,
     address: String,
 ) -> Result<History, StartError> {
+    let former = log.history_file().load()?.map(|record| record.history);
+    let earliest_ms =
+        former.as_ref().and_then(History::begun_ms).map_or(0, |ms| ms.saturating_add(1));
+    let now_ms = raftmq_base::clock::now_ms().max(earliest_ms);
+    begin(log, options, address, |id| History::successor_of(former.as_ref(), id).begun_at(now_ms))
+        .await
+}
+
+/// As [`begin_successor`], with the history that `named` makes of a random id.
+pub async fn begin<D: Disk>(
+    log: &mut Log<D>,
+    options: &ReplicaOptions,
+    address: String,
+    named: impl FnOnce(u64) -> History,
+) -> Result<History, StartError> {
     debug_assert!(log.last_index() > LogIndex(0), "an empty log has nothing to recover");
     let version = membership_of(log, options)?.version + LEAP;
-    let former = log.history_file().load()?.map(|record| record.history);
-    let history = History::successor_of(former.as_ref(), random_id());
+    let history = named(random_id());
     log.history_file().store(&HistoryRecord::new(HistoryState::Committed, history.clone()))?;
 
     let hard_state = log.initial_state()?.hard_state;

@@ -17,6 +17,11 @@ pub(crate) const TITLE: &str = "raftmq history, format 1";
 
 /// Among predecessors, stands for the time in which a group had no id.
 const UNNAMED: u64 = 0;
+/// Among predecessors, stands before the time at which an operator began the history. Earlier releases take both for
+/// the ids of histories that they never meet.
+const BEGUN_AT: u64 = u64::MAX;
+/// Among predecessors, marks a rehearsal.
+const REHEARSAL: u64 = u64::MAX - 1;
 /// A history names so many predecessors. Members of still older ones are refused, but not fenced.
 const PREDECESSORS_MAX: usize = 32;
 
@@ -62,7 +67,12 @@ pub struct History {
 impl History {
     /// The history of a new group.
     pub fn founded(random: u64) -> History {
-        History { id: random.max(1), origin: Origin::Founded, generation: 0, predecessors: vec![] }
+        History {
+            id: random.clamp(1, REHEARSAL - 1),
+            origin: Origin::Founded,
+            generation: 0,
+            predecessors: vec![],
+        }
     }
 
     /// The history of a log that has had no id so far.
@@ -72,22 +82,79 @@ impl History {
 
     /// The history that replaces `former`, or a history without an id.
     pub fn successor_of(former: Option<&History>, random: u64) -> History {
-        let mut predecessors = former.map_or_else(Vec::new, |former| former.predecessors.clone());
-        // A member that was away may not have learned the id of an upgraded group.
-        if former.is_none_or(|former| former.origin == Origin::Upgraded) {
-            predecessors.push(UNNAMED);
+        let new = History { origin: Origin::Recovered, generation: 1, ..History::founded(random) };
+        match former {
+            Some(former) => new.replacing(former),
+            None => History { predecessors: vec![UNNAMED], ..new },
         }
-        predecessors.extend(former.map(|former| former.id));
+    }
+
+    /// The history of a restore that is only tried. Every other history replaces it.
+    pub fn rehearsal(random: u64) -> History {
+        History { predecessors: vec![REHEARSAL], ..History::successor_of(None, random) }
+    }
+
+    /// This history, as a successor of one more. The successor of a rehearsal is a rehearsal.
+    #[must_use]
+    pub fn replacing(self, former: &History) -> History {
+        let mut added = former.replaced();
+        // A member that was away may not have learned the id of an upgraded group.
+        added.extend((former.origin == Origin::Upgraded).then_some(UNNAMED));
+        added.push(former.id);
+        let mut replaced = self.replaced();
+        replaced.retain(|id| !added.contains(id));
+        replaced.extend(added);
+        let generation = self.generation.max(former.generation.saturating_add(1));
+        let begun_ms = self.begun_ms();
+        History { generation, ..self }.with(replaced, begun_ms)
+    }
+
+    /// This history, with the time at which an operator begins it. Of two that have a predecessor in common and do not
+    /// know each other, the later replaces the earlier.
+    #[must_use]
+    pub fn begun_at(self, time_ms: i64) -> History {
+        let replaced = self.replaced();
+        self.with(replaced, Some(time_ms.max(1)))
+    }
+
+    fn with(self, mut predecessors: Vec<u64>, begun_ms: Option<i64>) -> History {
+        // The oldest ids are dropped, and never that mark.
+        predecessors.sort_by_key(|id| *id == REHEARSAL);
+        predecessors.extend(begun_ms.into_iter().flat_map(|ms| [BEGUN_AT, ms.cast_unsigned()]));
         predecessors.drain(..predecessors.len().saturating_sub(PREDECESSORS_MAX));
-        let generation = former.map_or(0, |former| former.generation).saturating_add(1);
-        History { origin: Origin::Recovered, generation, predecessors, ..History::founded(random) }
+        History { predecessors, ..self }
+    }
+
+    /// See [`History::begun_at`].
+    pub fn begun_ms(&self) -> Option<i64> {
+        self.predecessors.iter().skip_while(|id| **id != BEGUN_AT).nth(1).map(|ms| ms.cast_signed())
+    }
+
+    /// See [`History::rehearsal`].
+    pub fn is_rehearsal(&self) -> bool {
+        self.predecessors.contains(&REHEARSAL)
+    }
+
+    /// The predecessors without the time.
+    fn replaced(&self) -> Vec<u64> {
+        let mut parts = self.predecessors.splitn(2, |id| *id == BEGUN_AT);
+        let before = parts.next().unwrap_or_default();
+        before.iter().chain(parts.flatten().skip(1)).copied().collect()
     }
 
     /// Whether this history replaces `other`, or a history without an id.
     pub fn succeeds(&self, other: Option<&History>) -> bool {
-        let was_unnamed = other.is_none_or(|other| other.origin == Origin::Upgraded);
-        other.is_some_and(|other| self.predecessors.contains(&other.id))
-            || (was_unnamed && self.predecessors.contains(&UNNAMED))
+        let own = self.replaced();
+        let Some(other) = other else { return own.contains(&UNNAMED) };
+        if self.is_rehearsal() != other.is_rehearsal() {
+            return other.is_rehearsal();
+        }
+        let theirs = other.replaced();
+        let is_sibling = !theirs.contains(&self.id)
+            && own.iter().any(|id| *id != UNNAMED && theirs.contains(id));
+        own.contains(&other.id)
+            || (other.origin == Origin::Upgraded && own.contains(&UNNAMED))
+            || (is_sibling && self.begun_ms() > other.begun_ms())
     }
 
     /// One word for the file, for other members and for name servers.
@@ -251,6 +318,35 @@ mod tests {
         assert!(recovered().history.succeeds(None));
         let last = (10..100).fold(first, |former, id| History::successor_of(Some(&former), id));
         assert_eq!(History::decode(&last.encode()), Some(last));
+    }
+
+    #[test]
+    fn the_later_of_two_restores_wins_and_a_rehearsal_never_does() {
+        let first = History::founded(1);
+        let after = |former: &History, id, time_ms| {
+            History::successor_of(Some(former), id).begun_at(time_ms)
+        };
+        let rehearsal = History::rehearsal(2).begun_at(9_000);
+        let (early, late) = (after(&first, 3, 1_000), after(&first, 4, 2_000));
+        let rising = [
+            rehearsal.clone(),
+            (10..100).fold(rehearsal, |former, id| after(&former, id, 9_001)),
+            first.clone(),
+            History::successor_of(Some(&first), 5),
+            early.clone(),
+            after(&early, 6, 500),
+            late.clone(),
+        ];
+        for (at, one) in rising.iter().enumerate() {
+            assert_eq!(History::decode(&one.encode()).as_ref(), Some(one));
+            for (other_at, other) in rising.iter().enumerate() {
+                assert_eq!(one.succeeds(Some(other)), at > other_at, "{one:?} {other:?}");
+            }
+        }
+        let stranger = after(&History::founded(7), 8, 1_000);
+        assert!(
+            !late.succeeds(Some(&stranger)) && late.replacing(&stranger).succeeds(Some(&stranger))
+        );
     }
 
     #[test]

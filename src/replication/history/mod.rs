@@ -192,7 +192,7 @@ impl Lineage {
         let mut inner = self.inner.lock();
         // Since the name servers answered, an empty member may have adopted that history.
         let is_own = inner.own.history(HistoryState::Committed).is_some_and(|it| it.id == rival.id);
-        if inner.fenced_by().is_none() && !is_own {
+        if inner.fenced_by().is_none() && !is_own && !rival.is_rehearsal() {
             tracing::error!(
                 group = self.group, %rival,
                 "the name servers list another group under this broker name, so this member takes \
