@@ -30,7 +30,30 @@ pub enum ArchiveError {
 }
 
 impl ArchiveError {
-    pub(crate) fn damaged(name: &str, reason: impl ToString) -> ArchiveError {
+    /// The object that is missing or damaged; none for other errors, which say nothing of the objects.
+    pub fn object(&self) -> Option<&str> {
+        match self {
+            ArchiveError::Missing(name) | ArchiveError::Damaged { name, .. } => Some(name),
+            ArchiveError::Store(_) | ArchiveError::Newer { .. } => None,
+        }
+    }
+
+    /// See [`ArchiveError::Damaged`].
+    pub fn damaged(name: &str, reason: impl ToString) -> ArchiveError {
         ArchiveError::Damaged { name: name.to_owned(), reason: reason.to_string() }
+    }
+}
+
+/// What was read of an object, or its *flaw*: that it is missing or damaged.
+pub type Checked<T> = Result<T, ArchiveError>;
+
+/// Separates the flaw of one object, after which a caller can go on, from the other errors.
+///
+/// # Errors
+/// Those other errors.
+pub fn checked<T>(read: Result<T, ArchiveError>) -> Result<Checked<T>, ArchiveError> {
+    match read {
+        Err(error) if error.object().is_none() => Err(error),
+        read => Ok(read),
     }
 }

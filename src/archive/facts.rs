@@ -1,6 +1,6 @@
 //! What the objects of a run say of themselves, as JSON.
 
-use raft_log::Boundary;
+use raft_log::{Boundary, StoredEntry};
 use serde::{Deserialize, Serialize};
 
 /// The log up to an entry.
@@ -12,6 +12,14 @@ pub struct Mark {
     pub term: u64,
     /// Its header checksum, which vouches for the whole log up to it.
     pub crc: u32,
+}
+
+impl Mark {
+    /// The log with one more entry.
+    #[must_use]
+    pub fn followed_by(self, entry: &StoredEntry) -> Mark {
+        Mark { index: entry.index.0, term: entry.term.0, crc: entry.header(self.crc).encode().1 }
+    }
 }
 
 impl From<Boundary> for Mark {
@@ -54,6 +62,12 @@ pub struct Manifest {
     pub members_version: u64,
     /// The former master keys, wrapped.
     pub former_keys: Vec<u8>,
+    /// The last entry that the group had applied when the run began. Earlier versions leave it out.
+    #[serde(default)]
+    pub began_index: u64,
+    /// The runs that hold the group's tiers. Earlier versions leave them out.
+    #[serde(default)]
+    pub tiers: Vec<String>,
 }
 
 /// What the state at a segment's start needs of the log before it.

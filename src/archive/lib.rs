@@ -14,10 +14,13 @@ extern crate raftmq_base;
 
 mod block;
 mod cache;
+mod choice;
 #[cfg(not(madsim))]
 mod credentials;
 mod error;
 mod facts;
+mod head;
+mod identity;
 mod location;
 #[cfg(any(test, madsim))]
 pub mod memory;
@@ -34,11 +37,13 @@ mod writer;
 
 pub use self::block::{Block, block_end, block_start};
 pub use self::cache::BlockCache;
-pub use self::error::ArchiveError;
+pub use self::choice::{Doubt, Runs, Target};
+pub use self::error::{ArchiveError, Checked, checked};
 pub use self::facts::{Manifest, Mark, Moment, Point, StateFacts};
+pub use self::head::Head;
 pub use self::location::{Bucket, Location};
 pub use self::prune::Pruned;
-pub use self::run::{Archive, Head, Run, Traffic};
+pub use self::run::{Archive, Run, Traffic};
 pub use self::store::{Answer, ObjectStore};
 pub use self::walk::Walk;
 pub use self::writer::{Present, Writer};

@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use crate::ObjectStore;
 
+/// See [`Location::with_retries`].
+const RETRY_FOR: Duration = Duration::from_secs(60);
+
 /// A directory or a bucket.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Location {
@@ -40,6 +43,17 @@ pub struct Bucket {
 }
 
 impl Location {
+    /// The location for a long command, which repeats a request while the store is busy or away.
+    #[must_use]
+    pub fn with_retries(self) -> Location {
+        match self {
+            Location::Bucket(bucket) => {
+                Location::Bucket(Bucket { retry_for: Some(RETRY_FOR), ..bucket })
+            }
+            directory => directory,
+        }
+    }
+
     /// The store. It connects at its first use.
     pub fn store(&self) -> Arc<dyn ObjectStore> {
         #[cfg(madsim)]

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_log::{BoundarySnapshot, History, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
+use raft_log::{BoundarySnapshot, History};
 use raftmq_base::metrics::histogram::Histogram;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::facts::{Floor, TailFacts};
-use crate::{ArchiveError, Block, Manifest, Mark, Moment, ObjectStore, Point, object};
+use crate::{ArchiveError, Block, Head, Mark, Moment, ObjectStore, Point, checked, object};
 
 pub(crate) const BLOCKS: &str = "blocks";
 pub(crate) const POINTS: &str = "points";
@@ -17,8 +16,6 @@ pub(crate) const SNAPSHOTS: &str = "snapshots";
 pub(crate) const TAIL: &str = "tail";
 pub(crate) const FLOOR: &str = "floor";
 
-/// A leader replaces the pieces of the tail while they are read. A reader begins again so often.
-const TAIL_ATTEMPTS: usize = 5;
 const SIZE_BOUNDS: &[u64] = &[1 << 10, 10 << 10, 100 << 10, 1 << 20, 10 << 20, 32 << 20];
 
 /// The sizes of the objects that were written and read.
@@ -44,37 +41,6 @@ pub struct Run {
     name: Arc<str>,
 }
 
-/// What a run holds now.
-#[derive(Clone)]
-pub struct Head {
-    /// The run.
-    pub run: Run,
-    /// How far it reaches.
-    pub manifest: Manifest,
-    /// The history of its log.
-    pub history: History,
-    /// The position of the first segment that pruning has left.
-    pub first_position: u64,
-    /// The earliest moment that can be restored.
-    pub whole_from: Moment,
-    /// Why the tail cannot be read. The manifest is then that of the last point.
-    pub flaw: Option<ArchiveError>,
-    /// The entries behind the last block.
-    pub(crate) tail: Block,
-}
-
-impl Head {
-    /// The last moment that can be restored.
-    pub fn last(&self) -> Moment {
-        Moment { index: self.manifest.end.index, stored_ms: self.manifest.last_stored_ms }
-    }
-
-    /// False while a new run has not caught up with the moment at which it began.
-    pub fn is_restorable(&self) -> bool {
-        self.manifest.end.index >= self.whole_from.index.max(1)
-    }
-}
-
 impl Archive {
     /// The archive of a group in a store.
     pub fn new(store: Arc<dyn ObjectStore>, cluster: &str, group: &str) -> Archive {
@@ -91,6 +57,32 @@ impl Archive {
     /// The run of this name, whether it exists or not.
     pub fn run(&self, name: &str) -> Run {
         Run { archive: self.clone(), name: name.into() }
+    }
+
+    pub(crate) async fn put(
+        &self,
+        name: &str,
+        facts: &impl Serialize,
+        body: Bytes,
+    ) -> Result<(), ArchiveError> {
+        let path = format!("{}/{name}", self.folder);
+        let content = object::encode(&path, facts, body);
+        let bytes = content.iter().map(|part| part.len() as u64).sum();
+        self.store.put(&path, content).await?;
+        self.traffic.uploads.observe(bytes);
+        Ok(())
+    }
+
+    pub(crate) async fn get<T: DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<(T, Bytes), ArchiveError> {
+        let path = format!("{}/{name}", self.folder);
+        let Some(object) = self.store.get(&path).await? else {
+            return Err(ArchiveError::Missing(path));
+        };
+        self.traffic.downloads.observe(object.len() as u64);
+        object::decode(&path, &object)
     }
 
     /// All runs, oldest first.
@@ -165,21 +157,14 @@ impl Run {
         facts: &impl Serialize,
         body: Bytes,
     ) -> Result<(), ArchiveError> {
-        let path = self.path(name);
-        let content = object::encode(&path, facts, body);
-        let bytes = content.iter().map(|part| part.len() as u64).sum();
-        self.archive.store.put(&path, content).await?;
-        self.archive.traffic.uploads.observe(bytes);
-        Ok(())
+        self.archive.put(&format!("{}/{name}", self.name), facts, body).await
     }
 
-    async fn get<T: DeserializeOwned>(&self, name: &str) -> Result<(T, Bytes), ArchiveError> {
-        let path = self.path(name);
-        let Some(object) = self.archive.store.get(&path).await? else {
-            return Err(ArchiveError::Missing(path));
-        };
-        self.archive.traffic.downloads.observe(object.len() as u64);
-        object::decode(&path, &object)
+    pub(crate) async fn get<T: DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<(T, Bytes), ArchiveError> {
+        self.archive.get(&format!("{}/{name}", self.name)).await
     }
 
     pub(crate) async fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
@@ -221,35 +206,45 @@ impl Run {
         Ok(self.get(&numbered(POINTS, position)).await?.0)
     }
 
-    /// The last of these points that `is_before` accepts. It accepts the earlier ones too.
+    /// The last of these points that is intact and that `is_before` accepts. It accepts the earlier ones too.
     ///
     /// # Errors
-    /// As [`Run::block`].
+    /// Of the store.
     pub async fn last_point(
         &self,
-        mut positions: &[u64],
+        positions: &[u64],
         is_before: impl Fn(Moment) -> bool,
     ) -> Result<Option<Point>, ArchiveError> {
-        let mut found = None;
+        let (mut found, mut positions) = (None, positions.to_vec());
         while !positions.is_empty() {
             let middle = positions.len() / 2;
-            let point = self.point(positions[middle]).await?;
-            match is_before(point.moment()) {
-                true => (found, positions) = (Some(point), &positions[middle + 1..]),
-                false => positions = &positions[..middle],
+            match checked(self.point(positions.remove(middle)).await)? {
+                Ok(point) if is_before(point.moment()) => {
+                    (found, positions) = (Some(point), positions.split_off(middle))
+                }
+                Ok(_) => positions.truncate(middle),
+                Err(_) => {}
             }
         }
         Ok(found)
     }
 
-    /// The snapshot of the point at a position, which stands for the log up to `before`.
+    /// The positions of the snapshots, ascending.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn snapshots(&self) -> Result<Vec<u64>, ArchiveError> {
+        self.numbers(SNAPSHOTS).await
+    }
+
+    /// The snapshot at a position. It has to stand for the log up to `before`, if that is known.
     ///
     /// # Errors
     /// As [`Run::block`].
     pub async fn snapshot(
         &self,
         position: u64,
-        before: Mark,
+        before: Option<Mark>,
     ) -> Result<BoundarySnapshot, ArchiveError> {
         let name = numbered(SNAPSHOTS, position);
         let damaged = |reason: String| ArchiveError::damaged(&self.path(&name), reason);
@@ -257,98 +252,48 @@ impl Run {
         let snapshot =
             BoundarySnapshot::decode(body).map_err(|error| damaged(error.to_string()))?;
         let boundary = snapshot.boundary;
-        match boundary.position.0 == position && Mark::from(boundary) == before {
+        match boundary.position.0 == position && before.is_none_or(|it| it == boundary.into()) {
             true => Ok(snapshot),
             false => Err(damaged("it stands for another log".to_owned())),
         }
     }
 
-    pub(crate) async fn floor(&self) -> Result<Floor, ArchiveError> {
-        match self.get(FLOOR).await {
-            Err(ArchiveError::Missing(_)) => Ok(Floor::default()),
-            found => Ok(found?.0),
-        }
-    }
-
-    /// What the run holds; none if its first leader got nothing written.
+    /// The last intact snapshot at or before a position; none for the log's first position, which needs none.
     ///
     /// # Errors
-    /// When neither the tail nor the last point can be read.
-    pub async fn head(&self) -> Result<Option<Head>, ArchiveError> {
-        let (manifest, tail, flaw) = match self.settled_tail().await {
-            Ok(Some((manifest, tail))) => (manifest, tail, None),
-            Err(error @ (ArchiveError::Store(_) | ArchiveError::Newer { .. })) => {
-                return Err(error);
-            }
-            unread => {
-                let Some(&last) = self.points().await?.last() else {
-                    return unread.map(|_| None);
-                };
-                let manifest = self.point(last).await?.manifest;
-                // A run's first point is written before its first tail.
-                let is_begun = last > manifest.first_position;
-                let missing = is_begun.then(|| ArchiveError::Missing(self.path(TAIL)));
-                let tail = Block { before: manifest.end, last: manifest.end, entries: Vec::new() };
-                (manifest, tail, unread.err().or(missing))
-            }
-        };
-        let history = History::decode(&manifest.history).filter(|history| self.is_of(history));
-        let is_sound = (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&manifest.segment_bytes);
-        let Some(history) = history.filter(|_| is_sound) else {
-            return Err(ArchiveError::damaged(&self.path(TAIL), "it describes no log"));
-        };
-        let floor = self.floor().await?;
-        Ok(Some(Head {
-            run: self.clone(),
-            history,
-            first_position: manifest.first_position.max(floor.position),
-            whole_from: manifest.whole_from.max(floor.whole_from),
-            manifest,
-            flaw,
-            tail,
-        }))
-    }
-
-    async fn settled_tail(&self) -> Result<Option<(Manifest, Block)>, ArchiveError> {
-        for _ in 1..TAIL_ATTEMPTS {
-            match self.tail().await {
-                Err(ArchiveError::Missing(_)) => {}
-                read => return read,
+    /// When the run has neither.
+    pub async fn snapshot_at_or_before(
+        &self,
+        position: u64,
+    ) -> Result<Option<BoundarySnapshot>, ArchiveError> {
+        let mut flaw = ArchiveError::Missing(self.path(&numbered(SNAPSHOTS, position)));
+        for at in self.snapshots().await?.into_iter().rev().filter(|at| *at <= position) {
+            match checked(self.snapshot(at, None).await)? {
+                Ok(snapshot) => return Ok(Some(snapshot)),
+                Err(error) => flaw = error,
             }
         }
-        self.tail().await
+        let has_beginning = position == 0 || self.numbers(BLOCKS).await?.first() == Some(&0);
+        if has_beginning { Ok(None) } else { Err(flaw) }
     }
 
-    /// The newest piece of the tail, without those that it refers to.
-    pub(crate) async fn newest_piece(&self) -> Result<Option<(TailFacts, Block)>, ArchiveError> {
-        let names = self.list(TAIL).await?;
-        match names.iter().rfind(|name| name.starts_with(|it: char| it.is_ascii_digit())) {
-            Some(newest) => self.piece(newest).await.map(Some),
-            None => Ok(None),
-        }
-    }
-
-    async fn piece(&self, name: &str) -> Result<(TailFacts, Block), ArchiveError> {
-        let name = format!("{TAIL}/{name}");
-        let (facts, body): (TailFacts, _) = self.get(&name).await?;
-        let block = Block::decode(&self.path(&name), facts.span, body)?;
-        Ok((facts, block))
-    }
-
-    async fn tail(&self) -> Result<Option<(Manifest, Block)>, ArchiveError> {
-        let Some((facts, newest)) = self.newest_piece().await? else { return Ok(None) };
-        let (before, mut pieces) = (facts.manifest.in_blocks, Vec::new());
-        for name in &facts.earlier {
-            pieces.push(self.piece(name).await?.1);
-        }
-        let mut tail = Block { before, last: before, entries: Vec::new() };
-        for piece in pieces.into_iter().chain([newest]) {
-            if piece.before != tail.last {
-                return Err(ArchiveError::damaged(&self.path(TAIL), "its pieces do not fit"));
+    /// Checks the point and the snapshot at a segment's start. None if the segment has neither, or is the log's first.
+    ///
+    /// # Errors
+    /// As [`Run::block`].
+    pub async fn check_point(
+        &self,
+        position: u64,
+    ) -> Result<Option<BoundarySnapshot>, ArchiveError> {
+        match self.point(position).await {
+            point if position == 0 => point.map(|_| None),
+            Err(missing @ ArchiveError::Missing(_)) => {
+                match checked(self.snapshot(position, None).await)? {
+                    Err(ArchiveError::Missing(_)) => Ok(None),
+                    _ => Err(missing),
+                }
             }
-            tail.last = piece.last;
-            tail.entries.extend(piece.entries);
+            point => self.snapshot(position, Some(point?.manifest.end)).await.map(Some),
         }
-        Ok(Some((facts.manifest, tail)))
     }
 }

@@ -35,13 +35,22 @@ fn entries(log: &Log<SimDisk>) -> Vec<StoredEntry> {
 
 /// Copies the log up to an entry, with a piece of the tail for each. An entry's time is its index.
 async fn copy(archive: &Archive, log: &Log<SimDisk>, last: u64) -> Result<(), ArchiveError> {
-    static CLOCK: AtomicU64 = AtomicU64::new(1);
-    let (history, reader) = (History::founded(7), log.reader());
-    let now = CLOCK.fetch_add(1, Ordering::Relaxed);
+    copy_as(&History::founded(7), archive, log, last).await
+}
+
+async fn copy_as(
+    history: &History,
+    archive: &Archive,
+    log: &Log<SimDisk>,
+    last: u64,
+) -> Result<(), ArchiveError> {
+    static TERM: AtomicU64 = AtomicU64::new(1);
+    let (term, reader) = (TERM.fetch_add(1, Ordering::Relaxed), log.reader());
     let resumed =
-        archive.resume(&history, now, |index| reader.chain_crc_at(LogIndex(index))).await?;
+        archive.resume(history, term, |index| reader.chain_crc_at(LogIndex(index))).await?;
+    let now_ms = archive.runs().await?.len() as i64;
     let begin =
-        || archive.begin((&history, now), (SEGMENT, reader.start()), Moment::default(), now as i64);
+        || archive.begin((history, term), (SEGMENT, reader.start()), Default::default(), now_ms);
     let mut writer = resumed.unwrap_or_else(begin);
     for entry in &entries(log)[writer.next_index() as usize - 1..last as usize] {
         if entry.position.0 % SEGMENT == 0 {
@@ -68,13 +77,12 @@ async fn copy(archive: &Archive, log: &Log<SimDisk>, last: u64) -> Result<(), Ar
 async fn read(archive: &Archive) -> Result<Vec<StoredEntry>, ArchiveError> {
     let Some(head) = archive.heads().await?.pop() else { return Ok(Vec::new()) };
     head.flaw.clone().map_or(Ok(()), Err)?;
-    for position in head.run.points().await?.into_iter().filter(|position| *position > 0) {
-        head.run.snapshot(position, head.run.point(position).await?.manifest.end).await?;
+    for position in head.run.points().await? {
+        head.run.check_point(position).await?;
     }
-    let (mut walk, mut entries) =
-        (head.walk(&head.run.point(head.first_position).await?), Vec::new());
+    let (mut walk, mut entries) = (head.walk(head.first_position, None), Vec::new());
     while let Some((_, block)) = walk.next().await? {
-        entries.extend(block.entries);
+        entries.extend(block?.entries);
     }
     Ok(entries)
 }
@@ -232,5 +240,61 @@ async fn the_cache_finds_the_entry_of_any_position_within_its_budget() {
     tokio::select! {
         () = cache.serve() => unreachable!("it never returns"),
         () = reading => assert!(until.0 > 2 * budget as u64),
+    }
+}
+
+fn restored_at(time_ms: i64) -> History {
+    History::successor_of(Some(&History::founded(7)), 8).begun_at(time_ms)
+}
+
+/// The ids of the chosen histories.
+async fn chosen(archive: &Archive, target: Target) -> Result<Vec<u64>, Doubt> {
+    let runs = archive.survey().await.unwrap();
+    Ok(runs.choose(target, None)?.iter().map(|head| head.history.id).collect())
+}
+
+#[tokio::test]
+async fn a_history_is_abandoned_only_if_it_ended_before_its_successor_began() {
+    for (second, target, expected) in [
+        (restored_at(25), Target::Last, Ok(vec![8])),
+        (restored_at(25), Target::Time(15), Ok(vec![7])),
+        (restored_at(25), Target::Time(22), Err(Doubt::Outside)),
+        (restored_at(25), Target::Time(27), Ok(vec![8])),
+        (restored_at(25), Target::Index(15), Ok(vec![7, 8])),
+        (restored_at(10), Target::Last, Err(Doubt::Ambiguous)),
+        (restored_at(10), Target::Time(5), Ok(vec![7])),
+        (restored_at(10), Target::Time(15), Err(Doubt::Ambiguous)),
+        (restored_at(10), Target::Time(27), Err(Doubt::Ambiguous)),
+        (History::founded(9).begun_at(25), Target::Last, Err(Doubt::Ambiguous)),
+        (History::founded(9).begun_at(25), Target::Time(27), Ok(vec![9])),
+    ] {
+        let (_, archive) = in_memory();
+        copy(&archive, &log_of(0), 20).await.unwrap();
+        copy_as(&second, &archive, &log_of(1), 30).await.unwrap();
+        assert_eq!(chosen(&archive, target).await, expected, "{second:?} {target:?}");
+    }
+}
+
+#[tokio::test]
+async fn no_damage_to_the_newest_run_leads_to_an_abandoned_one() {
+    let ((store, archive), second) = (in_memory(), restored_at(25));
+    copy(&archive, &log_of(0), 20).await.unwrap();
+    copy_as(&second, &archive, &log_of(1), 30).await.unwrap();
+    archive.set_identity(Some(&second)).await.unwrap();
+    let whole = store.0.lock().clone();
+    for (folder, is_lost) in [("tail", false), ("tail", true), ("", false), ("", true)] {
+        let mut objects = whole.clone();
+        let hit =
+            objects.iter_mut().filter(|(name, _)| name.contains(&format!("-{second}/{folder}")));
+        hit.for_each(|(_, object)| object.clear());
+        objects.retain(|_, object| !(is_lost && object.is_empty()));
+        *store.0.lock() = objects;
+        let refused = chosen(&archive, Target::Last).await;
+        assert!(
+            matches!(refused, Err(Doubt::Damaged(_) | Doubt::Incomplete(_))),
+            "{folder} {refused:?}"
+        );
+        let runs = archive.survey().await.unwrap();
+        assert!(runs.choose(Target::Last, Some(runs.heads[0].run.name())).is_ok());
     }
 }

@@ -1,64 +1,87 @@
-//! Reads the entries of a run in their order, some blocks ahead.
+//! Reads the blocks of a run in their order, some of them ahead.
 //!
-//! Invariant: every block that is returned continues the one before it.
+//! Invariant: a block that is returned continues the one before it, if that one was intact.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use tokio::task::JoinHandle;
 
 use crate::run::block_name;
-use crate::{ArchiveError, Block, Head, Mark, Point, block_end};
+use crate::{ArchiveError, Block, Checked, Head, Mark, Run, block_end, checked};
 
 const AHEAD_BLOCKS: usize = 4;
 
 /// See the module.
-pub struct Walk<'a> {
-    head: &'a Head,
-    /// The first block that was not asked for.
-    next: u64,
+pub struct Walk {
+    run: Run,
+    segment_bytes: u64,
+    /// The blocks that were not asked for.
+    left: Range<u64>,
     asked: VecDeque<(u64, JoinHandle<Result<Block, ArchiveError>>)>,
-    passed: Mark,
-    is_over: bool,
+    tail: Option<Block>,
+    passed: Option<Mark>,
 }
 
-impl Head {
-    /// The entries from a point to the run's end.
-    pub fn walk(&self, from: &Point) -> Walk<'_> {
-        let (next, passed) = (from.position(), from.manifest.end);
-        Walk { head: self, next, asked: VecDeque::new(), passed, is_over: false }
+impl Run {
+    /// The blocks that begin in a range of positions. The range begins with a block.
+    pub fn walk(&self, segment_bytes: u64, left: Range<u64>) -> Walk {
+        Walk {
+            run: self.clone(),
+            segment_bytes,
+            left,
+            asked: VecDeque::new(),
+            tail: None,
+            passed: None,
+        }
     }
 }
 
-impl Walk<'_> {
-    /// The next block and its first position. The last one is the tail.
+impl Head {
+    /// The blocks from a position on, and then the tail. They have to continue `before`, if that is known.
+    pub fn walk(&self, from: u64, before: Option<Mark>) -> Walk {
+        let mut walk = self.run.walk(self.manifest.segment_bytes, from..self.manifest.blocks_end);
+        (walk.tail, walk.passed) = (Some(self.tail.clone()), before);
+        walk
+    }
+}
+
+impl Walk {
+    /// The first position of the next block, and the block or its flaw.
     ///
     /// # Errors
-    /// When a block is missing or damaged, or the store fails.
-    pub async fn next(&mut self) -> Result<Option<(u64, Block)>, ArchiveError> {
-        let (run, manifest) = (&self.head.run, &self.head.manifest);
-        let segment_bytes = manifest.segment_bytes;
-        while self.asked.len() < AHEAD_BLOCKS && self.next < manifest.blocks_end {
-            let (run, start) = (run.clone(), self.next);
+    /// Of the store.
+    pub async fn next(&mut self) -> Result<Option<(u64, Checked<Block>)>, ArchiveError> {
+        let segment_bytes = self.segment_bytes;
+        while self.asked.len() < AHEAD_BLOCKS && !self.left.is_empty() {
+            let (run, start) = (self.run.clone(), self.left.start);
             let read = tokio::spawn(async move { run.block(segment_bytes, start).await });
             self.asked.push_back((start, read));
-            self.next = block_end(segment_bytes, start);
+            self.left.start = block_end(segment_bytes, start);
         }
-        let (start, block) = match self.asked.pop_front() {
+        let (start, read) = match self.asked.front_mut() {
             Some((start, read)) => {
-                (start, read.await.map_err(|error| ArchiveError::Store(error.to_string()))??)
+                (*start, read.await.map_err(|error| ArchiveError::Store(error.to_string()))?)
             }
-            None if std::mem::replace(&mut self.is_over, true) => return Ok(None),
-            None => (manifest.blocks_end, self.head.tail.clone()),
+            None => match self.tail.take() {
+                Some(tail) => (self.left.end, Ok(tail)),
+                None => return Ok(None),
+            },
         };
-        if block.before != std::mem::replace(&mut self.passed, block.last) {
-            let name = run.path(&block_name(segment_bytes, start));
-            return Err(ArchiveError::damaged(&name, "it does not continue the entries before it"));
-        }
+        self.asked.pop_front();
+        let block = checked(read)?.and_then(|block| match self.passed {
+            Some(passed) if passed != block.before => {
+                let name = self.run.path(&block_name(segment_bytes, start));
+                Err(ArchiveError::damaged(&name, "it does not continue the entries before it"))
+            }
+            _ => Ok(block),
+        });
+        self.passed = block.as_ref().ok().map(|block| block.last);
         Ok(Some((start, block)))
     }
 }
 
-impl Drop for Walk<'_> {
+impl Drop for Walk {
     fn drop(&mut self) {
         self.asked.iter().for_each(|(_, read)| read.abort());
     }

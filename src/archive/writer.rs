@@ -29,6 +29,8 @@ pub struct Present {
     pub members_version: u64,
     /// The former master keys, wrapped.
     pub former_keys: Vec<u8>,
+    /// The runs that hold the group's tiers.
+    pub tiers: Vec<String>,
 }
 
 /// See the module.
@@ -93,7 +95,7 @@ impl Archive {
         &self,
         (history, term): (&History, u64),
         (segment_bytes, start): (u64, Boundary),
-        whole_from: Moment,
+        (whole_from, began_index): (Moment, u64),
         now_ms: i64,
     ) -> Writer {
         let manifest = Manifest {
@@ -101,6 +103,7 @@ impl Archive {
             segment_bytes,
             first_position: start.position.0,
             whole_from,
+            began_index,
             blocks_end: start.position.0,
             in_blocks: start.into(),
             end: start.into(),
@@ -223,9 +226,9 @@ impl Writer {
             (start, before) = (piece.bytes.start, piece.span.before);
             self.replaced.push(piece.name);
         }
-        let Present { last_stored_ms, members_version, former_keys } = present.clone();
+        let Present { last_stored_ms, members_version, former_keys, tiers } = present.clone();
         let manifest =
-            Manifest { last_stored_ms, members_version, former_keys, ..self.pushed.clone() };
+            Manifest { last_stored_ms, members_version, former_keys, tiers, ..self.pushed.clone() };
         let earlier = self.pieces.iter().map(|piece| piece.name.clone()).collect();
         let facts = TailFacts { manifest, span: Span { before, last }, earlier };
         let name = format!("{:020}-{:020}", last.index, self.term);

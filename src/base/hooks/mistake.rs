@@ -142,6 +142,12 @@ mistakes! {
     PrunesKeptSegments = "prunes-kept-segments",
     /// After a restore, running consumers go on where they were.
     RestoresWithoutResets = "restores-without-resets",
+    /// A restore takes the newest run that it can read, although another one may be meant.
+    GuessesRun = "guesses-run",
+    /// The rehearsal of a restore writes to the real group's archive.
+    RehearsalWrites = "rehearsal-writes",
+    /// A second restore does not fence the first one.
+    RestoresWithoutTime = "restores-without-time",
     /// The snapshots of an encrypted log are plain.
     SavesPlainSnapshots = "saves-plain-snapshots",
     /// A leader encrypts with a key that other members may lack.

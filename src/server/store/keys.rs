@@ -59,9 +59,25 @@ impl<D: Disk> KeyFile<D> {
     /// # Errors
     /// When a key file is configured and cannot be used.
     pub fn open(disk: D, config: &BrokerConfig) -> Result<KeyFile<D>, KeyFileError> {
+        Self::open_with(disk, config, FormerKeysFile::load)
+    }
+
+    /// Reads only the key file, as on a machine whose store is lost.
+    ///
+    /// # Errors
+    /// As [`KeyFile::open`].
+    pub fn open_without_store(disk: D, config: &BrokerConfig) -> Result<KeyFile<D>, KeyFileError> {
+        Self::open_with(disk, config, |_| Ok(Vec::new()))
+    }
+
+    fn open_with(
+        disk: D,
+        config: &BrokerConfig,
+        load: fn(&FormerKeysFile<D>) -> Result<Vec<u8>, LogError>,
+    ) -> Result<KeyFile<D>, KeyFileError> {
         let path = Some(config.encryption_key_file.clone()).filter(|it| !it.as_os_str().is_empty());
         let former = FormerKeysFile::new(disk.clone(), &config.store_path_dledger_commit_log);
-        let stored = Mutex::new(if path.is_some() { former.load()? } else { Vec::new() });
+        let stored = Mutex::new(if path.is_some() { load(&former)? } else { Vec::new() });
         let (cipher, keys) = (config.encryption_cipher, Arc::default());
         let file = KeyFile { disk, path, cipher, keys, former, stored };
         file.read()?;

@@ -3,27 +3,38 @@
 mod keys;
 pub mod restore;
 
-use raft_log::Position;
+use std::ops::Range;
+
+use raft_log::{BoundarySnapshot, Position};
 use raftmq_archive::StateFacts;
 use raftmq_encryption::Keys;
-use raftmq_engine::state::State;
+use raftmq_engine::state::{State, Tier};
 use raftmq_engine::store::decrypting::decrypt_snapshot;
 
 pub use self::keys::{KeyFile, KeyFileError, read_key_file};
+use self::restore::RestoreError;
+
+/// The state in a snapshot, or that at the log's first position.
+fn state_in(keys: &Keys, snapshot: Option<&BoundarySnapshot>) -> Result<State, RestoreError> {
+    let Some(snapshot) = snapshot else { return Ok(State::default()) };
+    let plain = decrypt_snapshot(keys, snapshot.boundary.index, snapshot.state.clone())?;
+    State::restore(&plain).map_err(|error| RestoreError::Refused(error.to_string()))
+}
 
 /// What the archive notes of the state in a snapshot.
 ///
 /// # Errors
 /// A text for the operator when the snapshot cannot be read.
-pub fn state_facts(
-    keys: &Keys,
-    snapshot: &raft_log::BoundarySnapshot,
-) -> Result<StateFacts, String> {
-    let plain = decrypt_snapshot(keys, snapshot.boundary.index, snapshot.state.clone());
-    let state = State::restore(&plain.map_err(|error| error.to_string())?);
-    let state = state.map_err(|error| error.to_string())?;
+pub fn state_facts(keys: &Keys, snapshot: &BoundarySnapshot) -> Result<StateFacts, String> {
+    let state = state_in(keys, Some(snapshot)).map_err(|error| error.to_string())?;
     let (Position(kept_from), Position(local_from)) =
         (state.min_position(), state.local_position());
     let tiers = state.tiers().iter().map(|tier| tier.run.clone()).collect();
     Ok(StateFacts { stored_ms: state.last_store_timestamp_ms(), kept_from, local_from, tiers })
+}
+
+/// The run and the positions of each tier.
+pub fn tier_ranges(kept_from: u64, tiers: &[Tier]) -> Vec<(String, Range<u64>)> {
+    let starts = std::iter::once(kept_from).chain(tiers.iter().map(|tier| tier.until));
+    starts.zip(tiers).map(|(start, tier)| (tier.run.clone(), start..tier.until)).collect()
 }

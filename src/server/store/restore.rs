@@ -1,11 +1,12 @@
 //! Makes a member's store from an archive, as of one moment. The member then founds a successor history alone.
 //!
-//! Invariant: a marker keeps brokers from the store until it is complete. A restore that fails removes what it wrote,
-//! and one that was interrupted begins anew.
+//! Invariant: a marker keeps brokers from the store until it is complete. A restore that is refused removes what it
+//! wrote. One that is interrupted, or whose object store fails, is resumed by the next.
 
+mod cut;
 mod plan;
+mod verify;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,18 +14,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::{Bytes, BytesMut};
 use raft::eraftpb::{Entry, HardState};
 use raft_log::{
-    Disk, DiskFile as _, EntryKind, History, HistoryRecord, HistoryState, Log, LogError,
-    Membership, StoredEntry,
+    BoundarySnapshot, Disk, DiskFile as _, History, Log, LogError, LogIndex, Membership, SpreadDisk,
 };
-use raftmq_archive::{ArchiveError, Mark, Moment};
+pub use raftmq_archive::Target;
+use raftmq_archive::{ArchiveError, Head, Mark, block_start, checked};
 use raftmq_config::BrokerConfig;
-use raftmq_encryption::{Envelope, KeyError, Keys, Seal};
+use raftmq_encryption::{Envelope, KeyError, Keys};
 use raftmq_engine::host::Host;
 use raftmq_engine::state::{Command, CommandBatch, Kind, LEVEL, MarkRestored, payload};
-use raftmq_engine::store::decrypting::decrypt_payload;
 use raftmq_replication::{Listen, StartError, forced};
 
-pub use self::plan::{Plan, Target, time_text};
+pub use self::cut::Cut;
+pub use self::plan::{Plan, Planner, runs_of, time_text};
+pub use self::verify::Verified;
 use super::{KeyFile, KeyFileError};
 
 /// In the store's root, while a restore writes.
@@ -57,13 +59,20 @@ pub enum RestoreError {
     Directory(PathBuf, io::Error),
 }
 
-/// A finished restore.
-#[derive(Debug, Clone)]
-pub struct Restored {
-    /// The last entry that was restored.
-    pub moment: Moment,
-    /// The history that begins there.
-    pub history: History,
+impl RestoreError {
+    /// Whether the restore has kept what it had copied.
+    pub fn is_resumable(&self) -> bool {
+        matches!(self, RestoreError::Archive(ArchiveError::Store(_)))
+    }
+}
+
+/// What a restored member is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// It becomes the group, and fences the former members.
+    Replace,
+    /// It only reads the archive, and fences nobody.
+    Rehearse,
 }
 
 /// Keeps a broker from serving a part of a log.
@@ -77,31 +86,27 @@ pub fn refuse_unfinished(disk: &impl Disk, root: &Path) -> io::Result<()> {
     }
 }
 
-/// Writes the store. `position` shows how far the log reaches meanwhile.
+/// Writes the store, and returns its history. `position` shows how far the log reaches meanwhile.
 ///
 /// # Errors
-/// See [`RestoreError`]. The store's directories are empty then, unless they were not before.
+/// See [`RestoreError`].
 pub async fn restore<H: Host>(
     host: &H,
-    config: &BrokerConfig,
-    plan: &Plan,
+    plan: &Plan<'_>,
+    purpose: Purpose,
     position: &AtomicU64,
-) -> Result<Restored, RestoreError> {
-    let (disk, root) = (host.disk(), &config.store_path_root_dir);
-    let (archived, own) = (plan.head.manifest.segment_bytes, config.mapped_file_size_commit_log);
-    if archived != own {
-        return Err(RestoreError::Refused(format!(
-            "the archived log has segments of another size: set mappedFileSizeCommitLog={archived}"
-        )));
-    }
+) -> Result<History, RestoreError> {
+    let (disk, config) = (host.disk(), plan.planner.config);
+    let root = &config.store_path_root_dir;
     let marker = root.join(MARKER);
     let in_root = |error| RestoreError::Directory(root.clone(), error);
-    match disk.exists(&marker).map_err(in_root)? {
-        true => empty(&disk, config)?,
-        false => refuse_used(&disk, config)?,
+    let resumed = match disk.exists(&marker).map_err(in_root)? {
+        true => resumable(host, plan).await?,
+        false => refuse_used(&disk, config).map(|()| None)?,
+    };
+    if resumed.is_none() {
+        empty(&disk, config)?;
     }
-    let keys = KeyFile::open(disk.clone(), config)?;
-    keys.keys().hear(&plan.former_keys);
     let mark = || {
         disk.create_dir_all(root)?;
         if !disk.exists(&marker)? {
@@ -110,9 +115,11 @@ pub async fn restore<H: Host>(
         disk.sync_dir(root)
     };
     mark().map_err(in_root)?;
-    let restored = write(host, config, plan, &keys, position).await;
-    if restored.is_err() {
-        empty(&disk, config)?;
+    let restored = write(host, plan, resumed, purpose, position).await;
+    match &restored {
+        Err(error) if error.is_resumable() => return restored,
+        Err(_) => empty(&disk, config)?,
+        Ok(_) => {}
     }
     disk.remove(&marker).and_then(|()| disk.sync_dir(root)).map_err(in_root)?;
     restored
@@ -175,177 +182,161 @@ fn empty(disk: &impl Disk, config: &BrokerConfig) -> Result<(), RestoreError> {
     Ok(())
 }
 
+type StoreLog<H> = Log<SpreadDisk<<H as Host>::Disk>>;
+
+fn open<H: Host>(host: &H, config: &BrokerConfig) -> Result<StoreLog<H>, RestoreError> {
+    Ok(Log::open(
+        config.log_disk(host)?,
+        &config.store_path_dledger_commit_log,
+        config.log_options(host),
+    )?)
+}
+
+/// The log of an earlier attempt, if it is a beginning of the planned one, and the block with its last entry.
+async fn resumable<H: Host>(
+    host: &H,
+    plan: &Plan<'_>,
+) -> Result<Option<(StoreLog<H>, u64)>, RestoreError> {
+    let Ok(log) = open(host, plan.planner.config) else { return Ok(None) };
+    let (reader, last) = (log.reader(), log.last_index());
+    let is_part = reader.first_position().0 == plan.start() && last.0 < plan.cut.last.index;
+    let Some(position) = reader.position_of(last).filter(|_| is_part) else { return Ok(None) };
+    let start = block_start(plan.head.manifest.segment_bytes, position.0);
+    let Some((_, Ok(block))) = plan.head.walk(start, None).next().await? else { return Ok(None) };
+    let archived = block
+        .entries
+        .iter()
+        .take_while(|it| it.index <= last)
+        .fold(block.before, Mark::followed_by);
+    Ok((reader.chain_crc_at(last) == Some(archived.crc)).then_some((log, start)))
+}
+
 async fn write<H: Host>(
     host: &H,
-    config: &BrokerConfig,
-    plan: &Plan,
-    keys: &KeyFile<H::Disk>,
+    plan: &Plan<'_>,
+    resumed: Option<(StoreLog<H>, u64)>,
+    purpose: Purpose,
     position: &AtomicU64,
-) -> Result<Restored, RestoreError> {
-    let (disk, options) = (config.log_disk(host)?, config.log_options(host));
-    let mut log = Log::open(disk, &config.store_path_dledger_commit_log, options)?;
-    keys.store()?;
-    let mut cut = Cut::new(plan, keys.keys());
-    copy(&mut log, &mut cut, position).await?;
-    refuse_other_archive(config, &cut.tiers).await?;
-
-    let (index, term) = (log.last_index().0 + 1, log.last_term().0.max(1));
-    log.append(&[Entry { index, term, data: cut.last_payload(index)?, ..Entry::default() }])?;
+) -> Result<History, RestoreError> {
+    let config = plan.planner.config;
+    let (mut log, from) = match resumed {
+        Some(resumed) => resumed,
+        None => {
+            let mut log = open(host, config)?;
+            if let Some(snapshot) = &plan.snapshot {
+                log.install_snapshot(&snapshot.to_raft())?;
+            }
+            (log, plan.start())
+        }
+    };
+    let copied = copy(&mut log, plan, from, position).await;
     log.begin_sync().await?;
-    log.set_hard_state(HardState {
-        term: plan.term.max(term),
-        commit: index,
-        ..HardState::default()
-    });
+    copied?;
+    let keys = KeyFile::open_without_store(host.disk(), config)?;
+    keys.keys().hear(&plan.planner.keys.wrapped());
+    let (index, term) = (log.last_index().0 + 1, log.last_term().0.max(1));
+    let data = last_payload(plan, keys.keys(), index)?;
+    keys.store()?;
+    log.append(&[Entry { index, term, data, ..Entry::default() }])?;
+    log.begin_sync().await?;
+    let manifests = plan.planner.runs.heads.iter().map(|head| &head.manifest);
+    let term = manifests.clone().map(|it| it.end.term).fold(term, u64::max);
+    log.set_hard_state(HardState { term, commit: index, ..HardState::default() });
     log.begin_sync().await?;
     let address = config.own_peer().address();
     let alone =
         Membership::first([config.raft_id()].into(), [(config.raft_id(), address.clone())].into());
     // The log's own changes of members are replayed, and must count as older.
-    log.members_file().store(&Membership { version: plan.members_version.max(1), ..alone })?;
-    log.history_file().store(&HistoryRecord::new(HistoryState::Committed, plan.newest.clone()))?;
-    let options = config.replica_options(Listen::Address(address.clone()));
-    let history = forced::begin_successor(&mut log, &options, address).await?;
-    Ok(Restored { moment: Moment { index: index - 1, stored_ms: cut.stored_ms }, history })
+    let version = manifests.map(|it| it.members_version).fold(1, u64::max);
+    log.members_file().store(&Membership { version, ..alone })?;
+    let (options, now_ms) =
+        (config.replica_options(Listen::Address(address.clone())), raftmq_base::clock::now_ms());
+    let named = |id| match purpose {
+        Purpose::Replace => plan.successor(id, now_ms),
+        Purpose::Rehearse => History::rehearsal(id).begun_at(now_ms),
+    };
+    Ok(forced::begin(&mut log, &options, address, named).await?)
 }
 
-/// Appends the archive's entries up to the target, and saves the snapshots between them.
+/// Appends the entries that the log lacks from a block on, and saves the snapshots between them.
 async fn copy<D: Disk>(
     log: &mut Log<D>,
-    cut: &mut Cut<'_>,
+    plan: &Plan<'_>,
+    from: u64,
     position: &AtomicU64,
 ) -> Result<(), RestoreError> {
-    let plan = cut.plan;
-    let (run, from) = (&plan.head.run, plan.from.position());
-    if from > 0 {
-        let snapshot = run.snapshot(from, plan.from.manifest.end).await?;
-        cut.note_key(&snapshot.state)?;
-        log.install_snapshot(&snapshot.to_raft())?;
-    }
-    let (mut walk, mut syncing) = (plan.head.walk(&plan.from), None);
-    while !cut.is_reached
+    let (head, last) = (plan.head, plan.cut.last);
+    let (mut walk, mut syncing) = (head.walk(from, None), None);
+    while log.last_index().0 < last.index
         && let Some((start, block)) = walk.next().await?
     {
-        let (before, last): (Mark, Mark) = (block.before, block.last);
-        let mut entries: Vec<Entry> = Vec::with_capacity(block.entries.len());
-        for entry in block.entries {
-            if cut.takes(&entry)? {
-                entries.push(entry.into());
-            }
-        }
-        if entries.is_empty() {
-            continue;
-        }
-        if start > from && plan.points.binary_search(&start).is_ok() {
-            let snapshot = run.snapshot(start, before).await?;
+        let mut block = block.map_err(|flaw| ends_at(head, log.last_index().0, flaw))?;
+        check_chain(log, block.before)?;
+        // A segment can do without its snapshot, as after a full disk.
+        if start > plan.start()
+            && start.is_multiple_of(head.manifest.segment_bytes)
+            && let Ok(snapshot) = checked(head.run.snapshot(start, Some(block.before)).await)?
+        {
             log.snapshots().save(snapshot.boundary, &snapshot.state)?;
         }
-        log.append(&entries)?;
-        let crc = log.reader().chain_crc_at(raft_log::LogIndex(last.index));
-        if crc.is_some_and(|crc| crc != last.crc) {
-            let reason = format!("entry {} does not lie where the archive has it", last.index);
-            return Err(RestoreError::Refused(reason));
+        block.entries.retain(|entry| entry.index > log.last_index() && entry.index.0 <= last.index);
+        if block.entries.is_empty() {
+            continue;
         }
+        block.entries.iter().try_for_each(|entry| check_key(&plan.planner.keys, &entry.payload))?;
+        log.append(&Vec::from_iter(block.entries.into_iter().map(Entry::from)))?;
         // One block is synced while the next one is appended.
         if let Some(earlier) = syncing.replace(log.begin_sync()) {
             earlier.await?;
         }
         position.store(log.tail().0, Ordering::Relaxed);
     }
-    Ok(log.begin_sync().await?)
+    check_chain(log, last)
 }
 
-/// Messages that had left the members' disks are not copied, so the member has to find them in its own archive.
-async fn refuse_other_archive(
-    config: &BrokerConfig,
-    tiers: &BTreeSet<String>,
-) -> Result<(), RestoreError> {
-    let runs = match config.archive_location() {
-        Some(location) if !tiers.is_empty() => config.archive_at(&location).runs().await?,
-        _ => Vec::new(),
-    };
-    match tiers.iter().find(|tier| !runs.iter().any(|run| run.name() == *tier)) {
-        Some(tier) => Err(RestoreError::Refused(format!(
-            "at that moment older messages were only in run {tier} of the group's archive: name that archive, or a \
-             copy of it, in the configuration"
-        ))),
-        None => Ok(()),
+fn check_chain<D: Disk>(log: &Log<D>, Mark { index, crc, .. }: Mark) -> Result<(), RestoreError> {
+    match log.reader().chain_crc_at(LogIndex(index)) == Some(crc) {
+        true => Ok(()),
+        false => {
+            Err(RestoreError::Refused(format!("the archive's objects disagree at entry {index}")))
+        }
     }
 }
 
-/// Finds the last entry of the target, and notes what the entries up to it say.
-struct Cut<'a> {
-    plan: &'a Plan,
-    keys: &'a Keys,
-    is_reached: bool,
-    stored_ms: i64,
-    seal: Option<Seal>,
-    /// The runs that hold older messages.
-    tiers: BTreeSet<String>,
+/// A store is of no use without its keys, so a missing one is named now.
+fn check_key(keys: &Keys, bytes: &[u8]) -> Result<(), KeyError> {
+    match Envelope::of(bytes) {
+        Ok(Envelope { seal, .. }) if !keys.known().contains(&seal.key) => {
+            Err(KeyError::Unknown(seal.key))
+        }
+        _ => Ok(()),
+    }
 }
 
-impl<'a> Cut<'a> {
-    fn new(plan: &'a Plan, keys: &'a Keys) -> Cut<'a> {
-        let state = &plan.last_point.state;
-        let (stored_ms, tiers) = (state.stored_ms, state.tiers.iter().cloned().collect());
-        Cut { plan, keys, is_reached: false, stored_ms, seal: None, tiers }
-    }
+/// Where the log behind a snapshot begins, and the log before that.
+fn start_of(snapshot: Option<&BoundarySnapshot>) -> (u64, Mark) {
+    snapshot.map(|it| (it.boundary.position.0, it.boundary.into())).unwrap_or_default()
+}
 
-    /// A store is of no use without its keys, so a missing one is named now.
-    fn note_key(&mut self, bytes: &[u8]) -> Result<(), KeyError> {
-        let Ok(Envelope { seal, .. }) = Envelope::of(bytes) else { return Ok(()) };
-        if self.seal.replace(seal) != Some(seal) && !self.keys.known().contains(&seal.key) {
-            return Err(KeyError::Unknown(seal.key));
-        }
-        Ok(())
+/// The state cannot be replayed past a block that is lost.
+fn ends_at(head: &Head, index: u64, flaw: ArchiveError) -> RestoreError {
+    match index >= head.whole_from.index {
+        true => RestoreError::Refused(format!(
+            "{flaw}, or restore with --run {} --to {index}",
+            head.run.name()
+        )),
+        false => flaw.into(),
     }
+}
 
-    fn takes(&mut self, entry: &StoredEntry) -> Result<bool, RestoreError> {
-        self.is_reached |= matches!(self.plan.target, Target::Index(last) if entry.index.0 > last);
-        if self.is_reached || entry.kind != EntryKind::Normal || entry.payload.is_empty() {
-            return Ok(!self.is_reached);
-        }
-        if entry.position.0 >= self.plan.last_point.position() {
-            let (mut position, mut bytes) = (entry.payload_position, entry.payload.clone());
-            decrypt_payload(self.keys, entry.index, &mut position, &mut bytes)?;
-            if payload::level(&bytes) > LEVEL {
-                let reason = "a newer version of raftmq wrote this log: restore it with that one";
-                return Err(RestoreError::Refused(reason.to_owned()));
-            }
-            // An entry that does not parse is void on every member.
-            if let Ok(parsed) = payload::parse(&bytes) {
-                self.note_batch(parsed.batch);
-            }
-        }
-        if !self.is_reached {
-            self.note_key(&entry.payload)?;
-        }
-        Ok(!self.is_reached)
-    }
-
-    fn note_batch(&mut self, batch: CommandBatch) {
-        if matches!(self.plan.target, Target::Time(last_ms) if batch.store_timestamp_ms > last_ms) {
-            self.is_reached = true;
-            return;
-        }
-        self.stored_ms = self.stored_ms.max(batch.store_timestamp_ms);
-        for command in batch.commands {
-            if let Some(Kind::Offload(tier)) = command.kind {
-                self.tiers.insert(tier.run);
-            }
-        }
-    }
-
-    /// The entry that marks the restore. The only member runs this program, so the level may rise.
-    fn last_payload(&self, index: u64) -> Result<Bytes, KeyError> {
-        let commands =
-            vec![Command::raise_level(LEVEL), Kind::MarkRestored(MarkRestored {}).into()];
-        let store_timestamp_ms = self.stored_ms.max(self.plan.head.whole_from.stored_ms);
-        let mut bytes = BytesMut::new();
-        payload::begin(&CommandBatch { commands, store_timestamp_ms }, 0, &mut bytes);
-        match self.seal {
-            Some(seal) => self.keys.encrypt(seal, index, &bytes).map(Bytes::from),
-            None => Ok(bytes.freeze()),
-        }
-    }
+/// The entry that marks the restore. The only member runs this program and has the newest key. So the level may rise,
+/// and a key that was retired after the restored moment encrypts nothing new.
+fn last_payload(plan: &Plan<'_>, keys: &Keys, index: u64) -> Result<Bytes, KeyError> {
+    let commands = vec![Command::raise_level(LEVEL), Kind::MarkRestored(MarkRestored {}).into()];
+    let store_timestamp_ms = plan.cut.moment().stored_ms.max(plan.head.whole_from.stored_ms);
+    let mut bytes = BytesMut::new();
+    payload::begin(&CommandBatch { commands, store_timestamp_ms }, 0, &mut bytes);
+    let Some(seal) = plan.cut.seal else { return Ok(bytes.freeze()) };
+    keys.follow(seal, []);
+    keys.encrypt(keys.newest().unwrap_or(seal), index, &bytes).map(Bytes::from)
 }

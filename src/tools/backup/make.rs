@@ -45,6 +45,9 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
              member's",
         ));
     };
+    if record.history.is_rehearsal() {
+        return Err(refused("this member is a rehearsal: copy a member of the real group"));
+    }
     let committed = match applied {
         Ok(applied) => applied.max(hard_state.commit),
         Err(_) if found.end.index <= hard_state.commit => hard_state.commit,
@@ -71,7 +74,7 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
         None => archive.begin(
             (history, term),
             (identity.segment_bytes, start),
-            whole_from,
+            (whole_from, last.index),
             clock::now_ms(),
         ),
     };
@@ -79,6 +82,7 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
         last_stored_ms: last.stored_ms,
         members_version: found.members.map_or(0, |members| members.version),
         former_keys: keys.keys().wrapped(),
+        ..Present::default()
     };
     let (from, copied) = (writer.written().blocks_end, AtomicU64::new(0));
     let total = found.end.position.0.saturating_sub(from) / MIB;

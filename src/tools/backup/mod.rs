@@ -2,6 +2,7 @@
 //!
 //! Both take a member's configuration file. It names the group, the store, the archive and the keys.
 
+mod list;
 mod make;
 mod verify;
 
@@ -10,14 +11,15 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::{Args, Subcommand, ValueEnum};
-use raft_log::LogError;
-use raftmq_archive::{Archive, ArchiveError, Head, Location};
+use raft_log::{LogError, RealDisk};
+use raftmq_archive::{Archive, ArchiveError, Location};
 use raftmq_base::{open_files, output};
 use raftmq_engine::host::ThisMachine;
 use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_server::store::KeyFileError;
-use raftmq_server::store::restore::{self, Plan, RestoreError, Target, time_text};
-use serde_json::json;
+use raftmq_server::store::restore::{
+    self, Plan, Planner, Purpose, RestoreError, Target, runs_of, time_text,
+};
 
 use crate::progress;
 
@@ -89,6 +91,12 @@ pub struct RestoreArgs {
     /// The run to restore from, if several have that moment.
     #[arg(long, value_name = "RUN")]
     run: Option<String>,
+    /// Shows the plan, and restores nothing.
+    #[arg(long)]
+    check: bool,
+    /// Tries the restore beside the real group: the member only reads the archive, and fences nobody.
+    #[arg(long)]
+    rehearse: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -102,7 +110,11 @@ enum Error {
     #[error(transparent)]
     Keys(#[from] KeyFileError),
     #[error("{0}; nothing was restored")]
-    Restore(#[from] RestoreError),
+    NotRestored(RestoreError),
+    #[error("{0}; run the same command again, and it resumes")]
+    Interrupted(RestoreError),
+    #[error(transparent)]
+    Plan(#[from] RestoreError),
     #[error(transparent)]
     Output(#[from] output::Unwritten),
     #[error(transparent)]
@@ -140,14 +152,19 @@ fn location(settings: &BrokerConfig, text: &str) -> Location {
 }
 
 impl Source {
-    fn open(&self) -> Result<(BrokerConfig, Archive), Error> {
+    fn locate(&self) -> Result<(BrokerConfig, Location), Error> {
         let settings = BrokerConfig::load(&self.config, &[])?;
         let named = self.from.as_deref().map(|text| location(&settings, text));
         let Some(location) = named.or_else(|| settings.archive_location()) else {
             let file = self.config.display();
             return Err(Error::Refused(format!("{file} names no archive: give one with --from")));
         };
-        let archive = settings.archive_at(&location);
+        Ok((settings, location))
+    }
+
+    fn open(&self) -> Result<(BrokerConfig, Archive), Error> {
+        let (settings, location) = self.locate()?;
+        let archive = settings.archive_at(&location.with_retries());
         Ok((settings, archive))
     }
 }
@@ -158,12 +175,15 @@ pub fn run(arguments: &BackupArgs) -> ExitCode {
         match &arguments.command {
             BackupCommand::Make { config, to } => {
                 let settings = BrokerConfig::load(config, &[])?;
-                make::make(&settings, &location(&settings, to)).await
+                make::make(&settings, &location(&settings, to).with_retries()).await
             }
-            BackupCommand::List { source, output } => list(&source.open()?.1, *output).await,
+            BackupCommand::List { source, output } => {
+                let (settings, location) = source.locate()?;
+                list::list(&settings.archive_at(&location), *output).await
+            }
             BackupCommand::Verify(source) => {
                 let (settings, archive) = source.open()?;
-                verify::verify(&settings, &archive).await
+                verify::verify(&Planner::new(RealDisk::new(), &settings, &archive).await?).await
             }
             BackupCommand::Prune { source, before } => prune(&source.open()?.1, *before).await,
         }
@@ -174,32 +194,74 @@ pub fn run(arguments: &BackupArgs) -> ExitCode {
 pub fn restore(arguments: &RestoreArgs) -> ExitCode {
     finish(async {
         let (settings, archive) = arguments.source.open()?;
-        let plan = Plan::new(&archive, arguments.to, arguments.run.as_deref()).await?;
-        let (from, position) = (plan.from.position(), AtomicU64::new(0));
-        let manifest = &plan.head.manifest;
-        let end = manifest.blocks_end.min(plan.last_point.position() + manifest.segment_bytes);
-        let line = || {
-            let done = position.load(Ordering::Relaxed).saturating_sub(from);
-            format!("{} of about {} MiB restored", done / MIB, end.saturating_sub(from) / MIB)
-        };
-        let restoring = restore::restore(&ThisMachine, &settings, &plan, &position);
-        let restored = progress::during(restoring, line).await?;
-        let (member, group) = (settings.member_id(), &settings.broker_name);
-        output::announce(format_args!(
-            "Restored entry {} of {} from run {}. The new history is {}, generation {}.\n\
-             1. Start {member}. It takes messages {} s later, when running consumers have gone back.\n\
+        run_restore(arguments, &settings, &archive).await.map_err(|error| {
+            match error.is_resumable() {
+                true => Error::Interrupted(error),
+                false => Error::NotRestored(error),
+            }
+        })
+    })
+}
+
+async fn run_restore(
+    arguments: &RestoreArgs,
+    settings: &BrokerConfig,
+    archive: &Archive,
+) -> Result<(), RestoreError> {
+    let planner = Planner::new(RealDisk::new(), settings, archive).await?;
+    let planning = planner.plan(arguments.to, arguments.run.as_deref());
+    let plan = progress::during(planning, || "planning".to_owned()).await?;
+    if arguments.check {
+        output::announce(format_args!("{}", plan_text(&plan)));
+        return Ok(());
+    }
+    // Scripts read the result from the first line of the standard output.
+    output::remark(format_args!("{}", plan_text(&plan)));
+    let (start, position) = (plan.start(), AtomicU64::new(0));
+    let line = || {
+        let done = position.load(Ordering::Relaxed).saturating_sub(start);
+        format!("{} of {} MiB restored", done / MIB, (plan.cut.end - start).div_ceil(MIB))
+    };
+    let purpose = if arguments.rehearse { Purpose::Rehearse } else { Purpose::Replace };
+    let history =
+        progress::during(restore::restore(&ThisMachine, &plan, purpose, &position), line).await?;
+    let (member, group, moment) = (settings.member_id(), &settings.broker_name, plan.cut.moment());
+    let quiet_s = settings.restore_quiet_ms / 1_000;
+    let steps = match purpose {
+        Purpose::Rehearse => {
+            format!("This is a rehearsal. Start {member} with name servers of its own.")
+        }
+        Purpose::Replace => format!(
+            "1. Start {member}. It takes messages {quiet_s} s later, when running consumers have gone back.\n\
              2. Start the other members with empty directories.\n\
              3. Run raftmq admin addMember -g {group} -m 'NAME-HOST:PORT;NAME-HOST:PORT'.\n\
-             4. Set back the stopped consumers that keep their own offsets, such as broadcast consumers and Flink jobs.",
-            restored.moment.index,
-            time_text(restored.moment.stored_ms),
-            plan.head.run.name(),
-            restored.history,
-            restored.history.generation,
-            settings.restore_quiet_ms / 1_000,
-        ));
-        Ok(())
-    })
+             4. Set back the stopped consumers that keep their own offsets, such as broadcast consumers and Flink jobs."
+        ),
+    };
+    output::announce(format_args!(
+        "Restored entry {} of {} from run {}. The new history is {history}, generation {}.\n{steps}",
+        moment.index,
+        time_text(moment.stored_ms),
+        plan.head.run.name(),
+        history.generation,
+    ));
+    Ok(())
+}
+
+fn plan_text(plan: &Plan<'_>) -> String {
+    let (head, moment) = (plan.head, plan.cut.moment());
+    let mut lines = vec![
+        format!("run       {}, generation {}", head.run.name(), head.history.generation),
+        format!("moment    entry {} of {}", moment.index, time_text(moment.stored_ms)),
+        format!("left out  {} later entries of this run", head.last().index - moment.index),
+        format!("copies    {} MiB", (plan.cut.end - plan.start()).div_ceil(MIB)),
+    ];
+    for (run, positions) in plan.cut.tiers() {
+        let mib = (positions.end - positions.start).div_ceil(MIB);
+        lines.push(format!("tier      {mib} MiB stay in run {}", output::escaped(&run)));
+    }
+    lines.extend(plan.cut.seal.map(|seal| format!("key       {}", seal.key)));
+    lines.join("\n")
 }
 
 fn finish(command: impl Future<Output = Result<(), Error>>) -> ExitCode {
@@ -218,53 +280,8 @@ fn finish(command: impl Future<Output = Result<(), Error>>) -> ExitCode {
     }
 }
 
-/// The heads of an archive that has some. An empty one is more likely a wrong name than a group without a log.
-async fn heads(archive: &Archive) -> Result<Vec<Head>, Error> {
-    let heads = archive.heads().await?;
-    let advice = "the archive has nothing of this group; check the location, brokerClusterName and dLegerGroup";
-    if heads.is_empty() { Err(Error::Refused(advice.to_owned())) } else { Ok(heads) }
-}
-
-async fn list(archive: &Archive, format: Format) -> Result<(), Error> {
-    let heads = heads(archive).await?;
-    let bytes = |head: &Head| head.manifest.blocks_end.saturating_sub(head.first_position);
-    let state = |head: &Head| match &head.flaw {
-        Some(flaw) => flaw.to_string(),
-        None if head.is_restorable() => "restorable".to_owned(),
-        None => "catching up".to_owned(),
-    };
-    if format == Format::Json {
-        let runs = heads.iter().map(|head| {
-            json!({
-                "run": head.run.name(), "history": head.history.to_string(), "generation": head.history.generation,
-                "first": head.whole_from, "last": head.last(), "bytes": bytes(head), "state": state(head),
-            })
-        });
-        return Ok(output::line(serde_json::Value::from_iter(runs))?);
-    }
-    let row = |[run, from, to, first, last, mib, state]: [&str; 7]| {
-        output::line(format_args!(
-            "{run:<30}  {from:<24}  {to:<24} {first:>12} {last:>12} {mib:>9}  {state}"
-        ))
-    };
-    row(["#Run", "#From", "#To", "#FirstIndex", "#LastIndex", "#MiB", "#State"])?;
-    for head in &heads {
-        let (first, last) = (head.whole_from, head.last());
-        row([
-            head.run.name(),
-            &time_text(first.stored_ms),
-            &time_text(last.stored_ms),
-            &first.index.to_string(),
-            &last.index.to_string(),
-            &(bytes(head) / MIB).to_string(),
-            &state(head),
-        ])?;
-    }
-    Ok(())
-}
-
 async fn prune(archive: &Archive, before_ms: i64) -> Result<(), Error> {
-    heads(archive).await?;
+    runs_of(archive).await?;
     for pruned in progress::during(archive.prune(before_ms), || "pruning".to_owned()).await? {
         let (run, segments, from) =
             (pruned.run, pruned.segments, time_text(pruned.whole_from.stored_ms));

@@ -1,91 +1,63 @@
-//! Reads every object that a restore may need, and checks it. With keys, the tags of encrypted texts are checked too.
+//! Checks all runs of an archive, and prints what was found.
 
+use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use raft_log::{EntryKind, RealDisk};
-use raftmq_archive::{Archive, Head};
+use raftmq_archive::{Head, Run};
 use raftmq_base::output;
-use raftmq_encryption::{Keys, is_encrypted};
-use raftmq_server::config::BrokerConfig;
-use raftmq_server::store::KeyFile;
+use raftmq_server::store::restore::{Planner, RestoreError, Verified};
 
-use super::{Error, MIB, heads};
+use super::{Error, MIB};
 use crate::progress;
 
-/// What was found intact in a run.
-#[derive(Default)]
-struct Checked {
-    entries: u64,
-    snapshots: u64,
-    /// Encrypted texts whose tags were not checked, because there is no key file.
-    unopened: u64,
-}
-
-impl Checked {
-    fn decrypt(&mut self, keys: &Keys, index: u64, bytes: &[u8]) -> Result<(), Error> {
-        match is_encrypted(bytes) {
-            true if keys.current().is_none() => self.unopened += 1,
-            true => {
-                let refused = |error| Error::Refused(format!("at entry {index}: {error}"));
-                keys.decrypt(index, bytes).map_err(refused)?;
-            }
-            false => {}
-        }
-        Ok(())
+pub(super) async fn verify(planner: &Planner<'_>) -> Result<(), Error> {
+    let runs = &planner.runs;
+    runs.unreadable.iter().for_each(|(run, flaw)| remark(run, flaw));
+    let mut failed = runs.unreadable.len();
+    for head in &runs.heads {
+        let found = read(planner, head).await.inspect_err(|error| remark(&head.run, error));
+        let Some(Verified { entries, snapshots, unopened, .. }) =
+            found.ok().filter(Verified::is_sound)
+        else {
+            failed += 1;
+            continue;
+        };
+        let note = unopened.map(|key| {
+            format!("; without a key file, nothing was decrypted, and a restore needs key {key}")
+        });
+        let (run, note) = (head.run.name(), note.unwrap_or_default());
+        output::line(format_args!(
+            "{run}: {entries} entries and {snapshots} snapshots are intact{note}"
+        ))?;
     }
-}
-
-pub(super) async fn verify(config: &BrokerConfig, archive: &Archive) -> Result<(), Error> {
-    let (heads, keys) = (heads(archive).await?, KeyFile::open(RealDisk::new(), config)?);
-    heads.iter().for_each(|head| keys.keys().hear(&head.manifest.former_keys));
-    let mut failed = 0;
-    for head in &heads {
-        let (run, read) = (head.run.name(), AtomicU64::new(0));
-        let total = head.manifest.blocks_end.saturating_sub(head.first_position) / MIB;
-        let line =
-            || format!("{run}: {} of about {total} MiB read", read.load(Ordering::Relaxed) / MIB);
-        match progress::during(check(head, keys.keys(), &read), line).await {
-            Ok(Checked { entries, snapshots, unopened }) => {
-                let note =
-                    if unopened > 0 { "; without a key file, nothing was decrypted" } else { "" };
-                output::line(format_args!(
-                    "{run}: {entries} entries and {snapshots} snapshots are intact{note}"
-                ))?;
-            }
-            Err(error) => {
-                output::remark(format_args!(
-                    "raftmq: {run}: {}",
-                    output::escaped(&error.to_string())
-                ));
-                failed += 1;
-            }
-        }
-    }
+    let count = runs.heads.len() + runs.unreadable.len();
     match failed {
-        0 => Ok(()),
-        _ => Err(Error::Refused(format!(
-            "{failed} of {} runs cannot be restored whole",
-            heads.len()
-        ))),
+        0 => planner
+            .verify_choice()
+            .map_err(|error| Error::Refused(format!("restore --to last would refuse: {error}"))),
+        _ => Err(Error::Refused(format!("{failed} of {count} runs cannot be restored whole"))),
     }
 }
 
-async fn check(head: &Head, keys: &Keys, read: &AtomicU64) -> Result<Checked, Error> {
-    head.flaw.clone().map_or(Ok(()), Err)?;
-    let (run, points, mut checked) = (&head.run, head.run.points().await?, Checked::default());
-    let mut walk = head.walk(&run.point(head.first_position).await?);
-    while let Some((start, block)) = walk.next().await? {
-        if start > 0 && points.binary_search(&start).is_ok() {
-            run.point(start).await?;
-            let snapshot = run.snapshot(start, block.before).await?;
-            checked.decrypt(keys, block.before.index, &snapshot.state)?;
-            checked.snapshots += 1;
-        }
-        for entry in block.entries.iter().filter(|entry| entry.kind == EntryKind::Normal) {
-            checked.decrypt(keys, entry.index.0, &entry.payload)?;
-        }
-        checked.entries += block.entries.len() as u64;
-        read.store(start - head.first_position, Ordering::Relaxed);
-    }
-    Ok(checked)
+/// Checks a run, and prints its findings.
+async fn read(planner: &Planner<'_>, head: &Head) -> Result<Verified, RestoreError> {
+    let (run, position) = (&head.run, AtomicU64::new(0));
+    let mib = |position: u64| position.saturating_sub(head.first_position) / MIB;
+    let line = || {
+        let (done, total) = (mib(position.load(Ordering::Relaxed)), mib(head.manifest.blocks_end));
+        format!("{}: {done} of about {total} MiB read", run.name())
+    };
+    let found = progress::during(planner.verify(head, &position), line).await?;
+    found
+        .flawed_blocks
+        .iter()
+        .map(|(_, flaw)| flaw)
+        .chain(&found.flawed_points)
+        .for_each(|flaw| remark(run, flaw));
+    found.refusal.iter().for_each(|refusal| remark(run, refusal));
+    Ok(found)
+}
+
+fn remark(run: &Run, what: impl Display) {
+    output::remark(format_args!("raftmq: {}: {}", run.name(), output::escaped(&what.to_string())));
 }

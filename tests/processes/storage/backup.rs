@@ -62,7 +62,7 @@ fn a_backup_of_a_running_member_grows_and_bad_input_restores_nothing() {
         Vec::from_iter(objects.iter().filter(|it| it.to_str().unwrap().contains(kind)))
     };
     let (blocks, snapshots) = (of_kind("/blocks/"), of_kind("/snapshots/"));
-    for object in [blocks[blocks.len() / 2], snapshots[1], of_kind("/tail/")[0]] {
+    for object in [blocks[blocks.len() / 2], of_kind("/tail/")[0]] {
         let whole = std::fs::read(object).unwrap();
         let mut changed = whole.clone();
         *changed.last_mut().unwrap() ^= 1;
@@ -79,6 +79,11 @@ fn a_backup_of_a_running_member_grows_and_bad_input_restores_nothing() {
         }
         std::fs::write(object, whole).unwrap();
     }
+
+    // A snapshot holds no messages, so its damage is named and stops no restore.
+    std::fs::write(snapshots[1], "damaged").unwrap();
+    let said = raftmq(&cluster, &verify);
+    assert!(said.code == 1 && said.problem.contains("/snapshots/"), "{said:?}");
 
     // What a restore that was killed leaves behind.
     std::fs::write(store(&cluster, 0).join("unfinished-restore"), "").unwrap();

@@ -4,8 +4,9 @@
 
 use std::sync::atomic::AtomicU64;
 
+use raftmq_engine::host::Host as _;
 use raftmq_protocol::code::response;
-use raftmq_server::store::restore::{Plan, RestoreError, Target, restore};
+use raftmq_server::store::restore::{Planner, Purpose, RestoreError, Target, restore};
 use tokio::time::{Instant, sleep};
 
 use super::{ASK_AGAIN, Epilogue, GROUP, Machines, QUIET, STEP_LIMIT};
@@ -59,7 +60,7 @@ impl Epilogue<'_> {
             self.inspector.seen().look(self.cluster, &self.world.findings);
             let moment = self.inspector.seen().groups[GROUP].equal_logs.committed();
             sleep(QUIET + ASK_AGAIN).await;
-            match Plan::new(&archive, Target::Index(moment), None).await {
+            match archive.survey().await.ok()?.choose(Target::Index(moment), None) {
                 Ok(_) => return Some(moment),
                 Err(error) if began.elapsed() > STEP_LIMIT => return self.fail(&error.to_string()),
                 Err(_) => {}
@@ -71,8 +72,11 @@ impl Epilogue<'_> {
     async fn restore_twice(&mut self, number: usize, target: Target) -> Result<u64, RestoreError> {
         let (machine, config) =
             (&self.cluster.members[number].machine, self.cluster.members[number].config(GROUP));
-        let plan = Plan::new(&self.cluster.archive(GROUP), target, None).await?;
-        let attempt = async || restore(&machine.boot(), &config, &plan, &AtomicU64::new(0)).await;
+        let planner =
+            Planner::new(machine.boot().disk(), &config, &self.cluster.archive(GROUP)).await?;
+        let plan = planner.plan(target, None).await?;
+        let attempt =
+            async || restore(&machine.boot(), &plan, Purpose::Replace, &AtomicU64::new(0)).await;
         machine.disk.power_off_at_call(self.dice.between(1, 300));
         let mut outcome = attempt().await;
         machine.disk.keep_power();
@@ -89,6 +93,6 @@ impl Epilogue<'_> {
         }
         sleep(ASK_AGAIN).await;
         machine.process_ended();
-        Ok(outcome?.moment.index)
+        outcome.map(|_| plan.cut.moment().index)
     }
 }

@@ -284,7 +284,7 @@ pub fn reserved_ms(hours: u64) -> i64 {
 /// full the segments go all the same, and the archive gets a gap.
 fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position {
     mistake!(RetainsUnarchived => return position);
-    if !core.settings().has_archive {
+    if !core.settings().has_archive || core.is_rehearsal() {
         return position;
     }
     let written = core.storage.status.lock().written.clone();

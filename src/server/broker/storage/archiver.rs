@@ -49,7 +49,7 @@ pub(super) async fn run<D: Disk>(
     let mut role = core.status.clone();
     loop {
         let ReplicaStatus { term, serving: serves, .. } = *role.borrow();
-        let outcome = match core.leads_in(term) {
+        let outcome = match core.leads_in(term) && !core.is_rehearsal() {
             true => archiver.lead(term).await,
             // A store that hangs must not keep a new leader from saying how far the archive is behind.
             false => tokio::select! {
@@ -58,7 +58,7 @@ pub(super) async fn run<D: Disk>(
                 looked = archiver.look() => looked,
             },
         };
-        let leads = core.serving();
+        let (serves, leads) = (core.serving(), core.writes_archive());
         {
             let mut status = core.storage.status.lock();
             status.failures += u64::from(outcome.is_err());
@@ -71,7 +71,7 @@ pub(super) async fn run<D: Disk>(
         let pause = if leads { interval } else { INTERVALS_PER_LOOK * interval };
         tokio::select! {
             biased;
-            Ok(()) = async { role.wait_for(|now| now.serving).await.map(drop) }, if !leads => {}
+            Ok(()) = async { role.wait_for(|now| now.serving).await.map(drop) }, if !serves => {}
             () = sleep(pause) => {}
         }
     }
@@ -100,6 +100,9 @@ impl<D: Disk> Archiver<'_, D> {
             }
             present.members_version = core.members().version;
             present.former_keys = core.storage.keys.wrapped();
+            present.tiers = core
+                .view
+                .with_state(|state| state.tiers().iter().map(|it| it.run.clone()).collect());
             while writer.next_index() <= applied.0 && !writer.is_full() {
                 let entries = self.read(LogIndex(writer.next_index()), applied).await?;
                 self.push(&mut writer, &entries, &mut present).await?;
@@ -143,7 +146,12 @@ impl<D: Disk> Archiver<'_, D> {
         let Some((index, stored_ms)) = whole_from else { return Ok(None) };
         let log = (core.config.mapped_file_size_commit_log, start);
         let (whole_from, now_ms) = (Moment { index, stored_ms }, core.replica.now_ms());
-        let writer = self.archive.begin((&history, term.0), log, whole_from, now_ms);
+        let writer = self.archive.begin(
+            (&history, term.0),
+            log,
+            (whole_from, core.view.applied().0),
+            now_ms,
+        );
         tracing::info!(run = writer.run().name(), position = %start.position, "a run of the archive begins");
         Ok(Some(writer))
     }
@@ -211,7 +219,7 @@ pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
         let reserved_ms = reserved_ms(core.settings().archive_reserved_time_hours.unsigned_abs());
         mistake!(PrunesEarly => let reserved_ms = reserved_ms.min(1));
         if reserved_ms > 0
-            && core.serving()
+            && core.writes_archive()
             && let Err(error) = archive.prune(core.replica.now_ms() - reserved_ms).await
         {
             core.storage.status.lock().failures += 1;

@@ -41,6 +41,7 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         Some((_, cache)) => cache.0.failure().map(|error| error.to_string()),
         None => (tiered > 0).then(|| "its file names no archive".to_owned()),
     };
+    let is_rehearsal = core.is_rehearsal();
     let (serving, status) = (core.serving(), storage.status.lock());
     let is_filling = core.disk.used_percent() >= core.config.disk_space_clean_forcibly_ratio;
     let facts = [
@@ -52,6 +53,7 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         ("archiveBehindBytes", behind.map(|(bytes, _)| bytes.to_string())),
         ("archiveBehindSeconds", behind.map(|(_, seconds)| seconds.to_string())),
         ("archiveIntervalMs", behind.map(|_| core.config.archive_interval_ms.to_string())),
+        ("rehearsal", is_rehearsal.then(|| true.to_string())),
         ("archiveFailure", status.archive_failure.clone()),
         ("archiveReadFailure", status.reindex_failure.clone().or(read_failure)),
         ("retentionHeldBy", core.disk.held_by().filter(|_| is_filling).map(str::to_owned)),

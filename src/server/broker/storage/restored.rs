@@ -4,7 +4,7 @@
 //! committed offsets are reset by the restore. Others, such as broadcast consumers, are found out only while they ask
 //! for an offset that does not exist. So at first the group takes no messages, and delivers none that wait.
 
-use raft_log::Position;
+use raft_log::{History, Position};
 use raftmq_engine::state::Command;
 
 use crate::broker::answer::Failure;
@@ -14,6 +14,17 @@ use crate::broker::core::Core;
 const SUSPECTED_MS: i64 = 86_400_000;
 
 impl Core {
+    /// Whether the group comes from `raftmq restore --rehearse`. It only reads the archive, which is the real group's.
+    pub fn is_rehearsal(&self) -> bool {
+        mistake!(RehearsalWrites => return false);
+        self.replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
+    }
+
+    /// Whether this member may change the archive now.
+    pub fn writes_archive(&self) -> bool {
+        self.serving() && !self.is_rehearsal()
+    }
+
     /// The entry that begins the quiet time after a restore, if the log lacks it. It removes nothing.
     pub fn entry_to_resume(&self) -> Option<Command> {
         let restore = self.view.with_state(|state| state.last_restore())?;

@@ -1,141 +1,173 @@
-//! Chooses the run and the segments for a restore. Nothing is written.
+//! Plans a restore: its run, its segments, its tiers and its keys. Nothing is written.
+//!
+//! Invariant: `restore` and `backup verify` use the same plan. After it, only the objects that are copied can fail.
 
-use raft_log::History;
-use raftmq_archive::{Archive, Head, Moment, Point};
+use std::sync::Arc;
 
-use super::RestoreError;
+use raft_log::{BoundarySnapshot, Disk, History};
+use raftmq_archive::{Archive, Doubt, Head, Runs, Target, checked};
+use raftmq_config::BrokerConfig;
+use raftmq_encryption::Keys;
 
-/// The last moment of a restored log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Target {
-    /// The newest entry in the archive.
-    Last,
-    /// The entry with this index.
-    Index(u64),
-    /// The last entry with a store timestamp up to this one.
-    Time(i64),
-}
+use super::{Cut, RestoreError, check_key, start_of};
+use crate::store::KeyFile;
 
-impl Target {
-    fn includes(self, moment: Moment) -> bool {
-        match self {
-            Target::Last => true,
-            Target::Index(index) => moment.index <= index,
-            Target::Time(time_ms) => moment.stored_ms <= time_ms,
-        }
-    }
+/// An empty archive is more likely a wrong name than a group without a log.
+const EMPTY: &str =
+    "the archive has nothing of this group; check the location, brokerClusterName and dLegerGroup";
 
-    fn is_within(self, head: &Head) -> bool {
-        let is_reached = match self {
-            Target::Last => true,
-            Target::Index(index) => index <= head.last().index,
-            Target::Time(time_ms) => time_ms <= head.last().stored_ms,
-        };
-        head.is_restorable() && is_reached && self.includes(head.whole_from)
-    }
+/// An archive, as a machine with an empty store finds it.
+pub struct Planner<'a> {
+    pub(super) config: &'a BrokerConfig,
+    /// The archive's runs.
+    pub runs: Runs,
+    /// Those of the key file, and the former ones of all runs: the operator may have only a key that is younger than
+    /// the chosen run.
+    pub(super) keys: Arc<Keys>,
 }
 
 /// What a restore copies.
-pub struct Plan {
+pub struct Plan<'a> {
+    pub(super) planner: &'a Planner<'a>,
     /// The run.
-    pub head: Head,
-    /// Where the restored log begins.
-    pub from: Point,
-    /// The last point that the target includes.
-    pub last_point: Point,
-    pub(super) target: Target,
-    pub(super) points: Vec<u64>,
-    /// The history that the restored one succeeds. It is the archive's newest, so that a second restore replaces the
-    /// first.
-    pub(super) newest: History,
-    /// The highest term and membership version in the archive.
-    pub(super) term: u64,
-    pub(super) members_version: u64,
-    /// Those of all runs: the operator may have only a key that is younger than this run.
-    pub(super) former_keys: Vec<u8>,
+    pub head: &'a Head,
+    /// The restored log begins behind it, or at the first position.
+    pub(super) snapshot: Option<BoundarySnapshot>,
+    /// Where the restored log ends.
+    pub cut: Cut,
 }
 
-impl Plan {
+/// The runs of an archive that has some.
+///
+/// # Errors
+/// When it has none, or the store fails.
+pub async fn runs_of(archive: &Archive) -> Result<Runs, RestoreError> {
+    let runs = archive.survey().await?;
+    match runs.heads.is_empty() && runs.unreadable.is_empty() {
+        true => Err(RestoreError::Refused(EMPTY.to_owned())),
+        false => Ok(runs),
+    }
+}
+
+impl<'a> Planner<'a> {
+    /// Reads the key file and the heads of all runs.
+    ///
+    /// # Errors
+    /// When either cannot be read.
+    pub async fn new(
+        disk: impl Disk,
+        config: &'a BrokerConfig,
+        archive: &Archive,
+    ) -> Result<Planner<'a>, RestoreError> {
+        let keys = Arc::clone(KeyFile::open_without_store(disk, config)?.keys());
+        let runs = runs_of(archive).await?;
+        let mut wraps = Vec::from_iter(
+            runs.heads.iter().flat_map(|head| head.manifest.former_keys.chunks(Keys::WRAP_BYTES)),
+        );
+        wraps.sort_unstable();
+        wraps.dedup();
+        keys.hear(&wraps.concat());
+        Ok(Planner { config, runs, keys })
+    }
+
     /// The plan for a target, in the run of this name if one is given.
     ///
     /// # Errors
-    /// When the archive cannot be read, or does not have that moment.
-    pub async fn new(
-        archive: &Archive,
-        target: Target,
-        run: Option<&str>,
-    ) -> Result<Plan, RestoreError> {
-        let heads = archive.heads().await?;
-        let head = choose(&heads, target, run).ok_or_else(|| outside(&heads))?.clone();
-        if let Some(flaw) = head.flaw.as_ref().filter(|_| target == Target::Last) {
-            let index = head.last().index;
-            return Err(RestoreError::Refused(format!("{flaw}, or restore with --to {index}")));
+    /// When the archive does not have that moment, has it twice, or lacks something that it needs.
+    pub async fn plan(&self, target: Target, run: Option<&str>) -> Result<Plan<'_>, RestoreError> {
+        let mut heads = self.runs.choose(target, run).map_err(|doubt| self.refusal(&doubt))?;
+        let head = heads.pop().expect("a choice has a run");
+        let segment_bytes = head.manifest.segment_bytes;
+        if segment_bytes != self.config.mapped_file_size_commit_log {
+            return Err(RestoreError::Refused(format!(
+                "the archived log has segments of another size: set mappedFileSizeCommitLog={segment_bytes}"
+            )));
         }
-        let mut points = head.run.points().await?;
-        points.retain(|at| (head.first_position..=head.manifest.blocks_end).contains(at));
-        let last_point = match head.run.last_point(&points, |at| target.includes(at)).await? {
-            Some(point) => point,
-            None => head.run.point(head.first_position).await?,
+        let cut = Cut::find(head, target, &self.keys).await?;
+        for other in heads {
+            if Cut::find(other, target, &self.keys).await?.last != cut.last {
+                return Err(self.refusal(&Doubt::Ambiguous));
+            }
+        }
+        for (run, positions) in cut.tiers() {
+            let tier = self.tier(&run).await?;
+            if tier.first_position > positions.start
+                || (tier.flaw.is_none() && tier.manifest.blocks_end < positions.end)
+            {
+                return Err(lacks_tier(&run));
+            }
+            // The oldest entries have the oldest key. Damage in a tier costs only its own messages.
+            let block = checked(tier.run.block(segment_bytes, positions.start).await)?;
+            block
+                .iter()
+                .flat_map(|block| &block.entries)
+                .try_for_each(|it| check_key(&self.keys, &it.payload))?;
+        }
+        // The log of a leader that was given a snapshot may begin later than the group's.
+        let snapshot = head
+            .run
+            .snapshot_at_or_before(cut.local_from().max(head.manifest.first_position))
+            .await?;
+        snapshot.iter().try_for_each(|snapshot| check_key(&self.keys, &snapshot.state))?;
+        Ok(Plan { planner: self, head, snapshot, cut })
+    }
+
+    /// Tiers are not copied, so the member has to find them in the archive that its own file names.
+    pub(super) async fn tier(&self, run: &str) -> Result<Head, RestoreError> {
+        let location = self.config.archive_location().ok_or_else(|| lacks_tier(run))?;
+        self.config
+            .archive_at(&location.with_retries())
+            .run(run)
+            .head()
+            .await?
+            .ok_or_else(|| lacks_tier(run))
+    }
+
+    pub(super) fn refusal(&self, doubt: &Doubt) -> RestoreError {
+        let range = |head: &Head| {
+            let (run, first, last) = (head.run.name(), head.whole_from, head.last());
+            let (from, to) = (time_text(first.stored_ms), time_text(last.stored_ms));
+            format!("run {run} has {from} to {to}, entries {} to {}", first.index, last.index)
         };
-        let from = points.iter().rfind(|at| **at <= last_point.state.local_from);
-        let from = head.run.point(from.copied().unwrap_or(head.first_position)).await?;
-        let manifests = || heads.iter().map(|head| &head.manifest);
-        let newest = heads.iter().map(|head| &head.history).max_by_key(|it| it.generation);
-        let mut former_keys =
-            Vec::from_iter(manifests().flat_map(|manifest| {
-                manifest.former_keys.chunks(raftmq_encryption::Keys::WRAP_BYTES)
-            }));
-        former_keys.sort_unstable();
-        former_keys.dedup();
-        Ok(Plan {
-            newest: newest.unwrap_or(&head.history).clone(),
-            term: manifests().map(|manifest| manifest.end.term).max().unwrap_or(0),
-            members_version: manifests().map(|it| it.members_version).max().unwrap_or(0),
-            former_keys: former_keys.concat(),
-            head,
-            from,
-            last_point,
-            target,
-            points,
+        let ranges =
+            Vec::from_iter(self.runs.heads.iter().filter(|head| head.is_restorable()).map(range));
+        RestoreError::Refused(match ranges.is_empty() {
+            true => format!("{doubt}: no run can be restored"),
+            false => format!("{doubt}: {}", ranges.join("; ")),
         })
     }
 }
 
-fn choose<'a>(heads: &'a [Head], target: Target, run: Option<&str>) -> Option<&'a Head> {
-    let named = heads.iter().filter(|head| run.is_none_or(|run| head.run.name() == run));
-    let mut within = named.filter(|head| target.is_within(head));
-    match target {
-        Target::Last => within.max_by_key(|head| head.last().stored_ms),
-        Target::Index(_) => within.next_back(),
-        // The run of a restored group spans the time that the restore gave up, but has nothing of it.
-        Target::Time(time_ms) => {
-            let was_written = |head: &&Head| head.run.began_ms() <= Some(time_ms);
-            within.clone().rfind(was_written).or_else(|| within.next())
-        }
+impl Plan<'_> {
+    /// The position at which the restored log begins.
+    pub fn start(&self) -> u64 {
+        start_of(self.snapshot.as_ref()).0
     }
+
+    /// A history that replaces all that the archive knows. By its time, it also replaces restores without a run.
+    pub(super) fn successor(&self, id: u64, now_ms: i64) -> History {
+        let runs = &self.planner.runs;
+        let known = runs.heads.iter().map(|head| &head.history).chain(&runs.last_writer);
+        let history = known
+            .clone()
+            .fold(History::successor_of(Some(&self.head.history), id), History::replacing);
+        mistake!(RestoresWithoutTime => return history);
+        let times = known
+            .filter_map(History::begun_ms)
+            .chain(runs.heads.iter().map(|head| head.last().stored_ms));
+        history.begun_at(times.map(|ms| ms.saturating_add(1)).fold(now_ms, i64::max))
+    }
+}
+
+fn lacks_tier(run: &str) -> RestoreError {
+    RestoreError::Refused(format!(
+        "older messages of that moment are only in run {run}, and the configured archive lacks them: name the group's \
+         archive, or a whole copy of it, in the configuration. While the group still runs, restore only with --rehearse"
+    ))
 }
 
 /// A store timestamp as commands print and take it.
 pub fn time_text(stored_ms: i64) -> String {
     let time = jiff::Timestamp::from_millisecond(stored_ms);
     time.map_or_else(|_| stored_ms.to_string(), |time| format!("{time:.3}"))
-}
-
-fn outside(heads: &[Head]) -> RestoreError {
-    let range = |head: &Head| {
-        let (first, last) = (head.whole_from, head.last());
-        let (from, to) = (time_text(first.stored_ms), time_text(last.stored_ms));
-        format!(
-            "run {} has {from} to {to}, entries {} to {}",
-            head.run.name(),
-            first.index,
-            last.index
-        )
-    };
-    let ranges = Vec::from_iter(heads.iter().filter(|head| head.is_restorable()).map(range));
-    RestoreError::Refused(match ranges.is_empty() {
-        true => "the archive has nothing of this group; check the location, brokerClusterName and dLegerGroup"
-            .to_owned(),
-        false => format!("the archive does not have that moment: {}", ranges.join("; ")),
-    })
 }

@@ -28,6 +28,15 @@ impl Group<'_> {
                 let advice = "give it the tieredStoreFilePath or objectStoreBucket of the others, and restart it";
                 findings.push(warning(place(), what, advice));
             }
+            if fact("rehearsal").is_some() {
+                let what = "it is a rehearsal of a restore, so nothing that it takes is archived"
+                    .to_owned();
+                findings.push(warning(
+                    place(),
+                    what,
+                    "for real use, restore again without --rehearse",
+                ));
+            }
             let usual_s = BEHIND_INTERVALS * number("archiveIntervalMs").unwrap_or(0) / 1_000;
             let behind_s = number("archiveBehindSeconds");
             if let Some(failure) = fact("archiveFailure") {

@@ -1,0 +1,185 @@
+//! Chooses the run for a restore. Runs form a tree by their histories, and only one branch is the group.
+//!
+//! Invariant: nothing is guessed. A history counts as abandoned only if its successor began after its last entry.
+
+use raft_log::History;
+
+use crate::{Archive, ArchiveError, Head, Moment, Run, checked};
+
+/// The last moment of a restored log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Target {
+    /// The newest entry in the archive.
+    Last,
+    /// The entry with this index.
+    Index(u64),
+    /// The last entry with a store timestamp up to this one.
+    Time(i64),
+}
+
+impl Target {
+    /// Whether the restored log has a moment.
+    pub fn includes(self, moment: Moment) -> bool {
+        match self {
+            Target::Last => true,
+            Target::Index(index) => moment.index <= index,
+            Target::Time(time_ms) => moment.stored_ms <= time_ms,
+        }
+    }
+
+    fn is_reached_by(self, head: &Head) -> bool {
+        match self {
+            Target::Last => head.flaw.is_none(),
+            Target::Index(index) => index <= head.last().index,
+            Target::Time(time_ms) => time_ms <= head.last().stored_ms,
+        }
+    }
+
+    fn is_within(self, head: &Head) -> bool {
+        head.is_restorable() && self.is_reached_by(head) && self.includes(head.whole_from)
+    }
+}
+
+/// Why no run is chosen.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Doubt {
+    /// No run has the target.
+    #[error("the archive does not have that moment")]
+    Outside,
+    /// Two histories ran at the same time, are unrelated, or have different entries at the target.
+    #[error("several runs could be meant, so name one with --run")]
+    Ambiguous,
+    /// A run that could be meant does not say how far it reaches.
+    #[error("{0}, or name a run with --run and one of its moments with --to")]
+    Damaged(ArchiveError),
+    /// A history had entries that no run can restore.
+    #[error(
+        "the newest run of history {0} is missing or has not caught up, so name an older moment's run with --run"
+    )]
+    Incomplete(History),
+}
+
+/// All runs of an archive.
+pub struct Runs {
+    /// Those that have a head, oldest first.
+    pub heads: Vec<Head>,
+    /// Those of which neither the tail nor a point is intact.
+    pub unreadable: Vec<(Run, ArchiveError)>,
+    /// The history that the archive's identity names.
+    pub last_writer: Option<History>,
+}
+
+impl Archive {
+    /// Reads the heads of all runs. A damaged one hides no other.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn survey(&self) -> Result<Runs, ArchiveError> {
+        let last_writer = checked(self.identity().await)?.ok().flatten();
+        let mut runs = Runs { heads: Vec::new(), unreadable: Vec::new(), last_writer };
+        for run in self.runs().await? {
+            match checked(run.head().await)? {
+                Ok(head) => runs.heads.extend(head),
+                Err(flaw) => runs.unreadable.push((run, flaw)),
+            }
+        }
+        Ok(runs)
+    }
+}
+
+impl Runs {
+    /// The runs that can be meant, oldest first. If there are several, the caller compares their entries at the target.
+    ///
+    /// # Errors
+    /// When there is none, or the operator has to choose.
+    pub fn choose(&self, target: Target, run: Option<&str>) -> Result<Vec<&Head>, Doubt> {
+        let is_named = |it: &Run| run.is_none_or(|name| it.name() == name);
+        let named = self.heads.iter().filter(|head| is_named(&head.run));
+        let within = Vec::from_iter(named.clone().filter(|head| target.is_within(head)));
+        mistake!(GuessesRun => if let Some(last) = within.last() { return Ok(vec![last]) });
+        let until_ms = match target {
+            Target::Time(time_ms) if run.is_none() => time_ms,
+            _ => i64::MAX,
+        };
+        let begun = Vec::from_iter(named.filter(|head| self.begun_ms(&head.history) <= until_ms));
+        let unreadable = self
+            .unreadable
+            .iter()
+            .filter(|(it, _)| is_named(it) && it.began_ms() <= Some(until_ms));
+        let cut_short = begun.iter().filter(|head| !target.is_reached_by(head));
+        let cut_short = cut_short.filter_map(|head| Some((&head.run, head.flaw.as_ref()?)));
+        for (damaged, flaw) in cut_short.chain(unreadable.map(|(it, flaw)| (it, flaw))) {
+            let continues =
+                |head: &&Head| damaged.is_of(&head.history) && head.run.name() > damaged.name();
+            if !within.iter().any(continues) {
+                return Err(Doubt::Damaged(flaw.clone()));
+            }
+        }
+        let chosen = match target {
+            _ if run.is_some() || begun.is_empty() => within,
+            Target::Index(_) => within,
+            Target::Last => vec![furthest(&self.in_force(&begun, target)?)?],
+            Target::Time(time_ms) => at_time(&self.in_force(&begun, target)?, time_ms, within),
+        };
+        if chosen.is_empty() { Err(Doubt::Outside) } else { Ok(chosen) }
+    }
+
+    /// When an operator began a history, or else when its first run began.
+    fn begun_ms(&self, history: &History) -> i64 {
+        let runs = self.heads.iter().filter(|head| head.history.id == history.id);
+        history
+            .begun_ms()
+            .or_else(|| runs.filter_map(|head| head.run.began_ms()).min())
+            .unwrap_or(0)
+    }
+
+    /// The runs of the one history that was the group at the target.
+    fn in_force<'a>(&self, begun: &[&'a Head], target: Target) -> Result<Vec<&'a Head>, Doubt> {
+        // Empty machines may have founded a new group after the loss. Only a time says that this one is meant.
+        let follows = |later: &History, head: &Head| {
+            let is_unrelated = later.id != head.history.id && !head.history.succeeds(Some(later));
+            let is_later = self.begun_ms(later) > self.begun_ms(&head.history);
+            (later.succeeds(Some(&head.history))
+                || (is_unrelated && is_later && target != Target::Last))
+                && head.last().stored_ms <= self.begun_ms(later)
+        };
+        let mut left = begun.to_vec();
+        left.retain(|head| !begun.iter().any(|later| follows(&later.history, head)));
+        let history = &left.first().ok_or(Doubt::Ambiguous)?.history;
+        if left.iter().any(|head| head.history.id != history.id) {
+            return Err(Doubt::Ambiguous);
+        }
+        let had_begun =
+            |it: &History| target.includes(Moment { index: 0, stored_ms: self.begun_ms(it) });
+        match self.last_writer.as_ref().filter(|it| it.succeeds(Some(history)) && had_begun(it)) {
+            Some(lost) => Err(Doubt::Incomplete(lost.clone())),
+            None => Ok(left),
+        }
+    }
+}
+
+/// Of one history's runs, the one with its newest entry.
+fn furthest<'a>(runs: &[&'a Head]) -> Result<&'a Head, Doubt> {
+    let whole = runs.iter().copied().filter(|head| Target::Last.is_within(head));
+    let has_all = |head: &&Head| {
+        let mut later = runs.iter().filter(|other| other.run.name() >= head.run.name());
+        later.all(|other| other.began_index() <= head.last().index)
+    };
+    let furthest = whole.max_by_key(|head| (head.last().stored_ms, head.last().index));
+    furthest.filter(has_all).ok_or_else(|| Doubt::Incomplete(runs[0].history.clone()))
+}
+
+/// Of one history's runs, the one that was being written at a time. If that part is pruned, `others` may have a copy.
+fn at_time<'a>(runs: &[&'a Head], time_ms: i64, others: Vec<&'a Head>) -> Vec<&'a Head> {
+    let target = Target::Time(time_ms);
+    let mut within = runs.iter().copied().filter(|head| target.is_within(head));
+    match within
+        .clone()
+        .rfind(|head| head.run.began_ms() <= Some(time_ms))
+        .or_else(|| within.next())
+    {
+        Some(head) => vec![head],
+        None if runs.iter().any(|head| target.is_reached_by(head)) => others,
+        None => Vec::new(),
+    }
+}

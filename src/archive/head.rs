@@ -1,0 +1,171 @@
+//! How far a run reaches, by its tail, and where it begins, by its floor.
+
+use std::collections::BTreeSet;
+
+use raft_log::{History, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
+
+use crate::facts::{Floor, TailFacts};
+use crate::run::{FLOOR, TAIL};
+use crate::{ArchiveError, Block, Manifest, Moment, Run, checked};
+
+/// A leader replaces the pieces of the tail while they are read. A reader begins again so often.
+const TAIL_ATTEMPTS: usize = 5;
+
+/// What a run holds now.
+#[derive(Clone)]
+pub struct Head {
+    /// The run.
+    pub run: Run,
+    /// How far it reaches.
+    pub manifest: Manifest,
+    /// The history of its log.
+    pub history: History,
+    /// The position of the first segment that pruning has left.
+    pub first_position: u64,
+    /// The earliest moment that can be restored.
+    pub whole_from: Moment,
+    /// Why the tail cannot be read. The manifest is then that of the last point.
+    pub flaw: Option<ArchiveError>,
+    /// The entries behind the last block.
+    pub(crate) tail: Block,
+}
+
+impl Head {
+    /// The last moment that can be restored.
+    pub fn last(&self) -> Moment {
+        Moment { index: self.manifest.end.index, stored_ms: self.manifest.last_stored_ms }
+    }
+
+    /// False while a new run has not caught up with the moment at which it began.
+    pub fn is_restorable(&self) -> bool {
+        self.manifest.end.index >= self.whole_from.index.max(1)
+    }
+
+    /// The last entry that the group is known to have had when the run began.
+    pub(crate) fn began_index(&self) -> u64 {
+        self.manifest.began_index.max(self.manifest.whole_from.index)
+    }
+
+    /// The positions of the points that pruning has left, ascending.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn points(&self) -> Result<Vec<u64>, ArchiveError> {
+        let mut points = self.run.points().await?;
+        points.retain(|at| (self.first_position..=self.manifest.blocks_end).contains(at));
+        Ok(points)
+    }
+
+    /// The other runs that hold tiers of this run's first or last moment.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn needs(&self) -> Result<BTreeSet<String>, ArchiveError> {
+        let (points, mut needs) =
+            (self.points().await?, BTreeSet::from_iter(self.manifest.tiers.clone()));
+        for moment in [self.whole_from, self.last()] {
+            let point = self.run.last_point(&points, |at| at.index <= moment.index).await?;
+            needs.extend(point.into_iter().flat_map(|point| point.state.tiers));
+        }
+        needs.remove(self.run.name());
+        Ok(needs)
+    }
+}
+
+impl Run {
+    async fn floor(&self) -> Result<Floor, ArchiveError> {
+        match self.get(FLOOR).await {
+            Err(ArchiveError::Missing(_)) => Ok(Floor::default()),
+            // A restore finds out by itself whether its segments are still there.
+            Err(ArchiveError::Damaged { .. }) => {
+                let first = self.point(self.points().await?.first().copied().unwrap_or(0)).await?;
+                Ok(Floor { position: first.position(), whole_from: first.moment() })
+            }
+            found => Ok(found?.0),
+        }
+    }
+
+    /// What the run holds; none if its first leader got nothing written.
+    ///
+    /// # Errors
+    /// When neither the tail nor a point can be read.
+    pub async fn head(&self) -> Result<Option<Head>, ArchiveError> {
+        let (manifest, tail, flaw) = match self.settled_tail().await {
+            Ok(Some((manifest, tail))) => (manifest, tail, None),
+            Err(error @ (ArchiveError::Store(_) | ArchiveError::Newer { .. })) => {
+                return Err(error);
+            }
+            unread => {
+                let points = self.points().await?;
+                let Some(&last) = points.last() else { return unread.map(|_| None) };
+                let manifest = match checked(self.point(last).await)? {
+                    Ok(point) => point.manifest,
+                    Err(flaw) => self.last_point(&points, |_| true).await?.ok_or(flaw)?.manifest,
+                };
+                // A run's first point is written before its first tail.
+                let is_begun = last > manifest.first_position;
+                let missing = is_begun.then(|| ArchiveError::Missing(self.path(TAIL)));
+                let tail = Block { before: manifest.end, last: manifest.end, entries: Vec::new() };
+                (manifest, tail, unread.err().or(missing))
+            }
+        };
+        let history = History::decode(&manifest.history).filter(|history| self.is_of(history));
+        let is_sound = (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&manifest.segment_bytes);
+        let Some(history) = history.filter(|_| is_sound) else {
+            return Err(ArchiveError::damaged(&self.path(TAIL), "it describes no log"));
+        };
+        let floor = self.floor().await?;
+        Ok(Some(Head {
+            run: self.clone(),
+            history,
+            first_position: manifest.first_position.max(floor.position),
+            whole_from: manifest.whole_from.max(floor.whole_from),
+            manifest,
+            flaw,
+            tail,
+        }))
+    }
+
+    async fn settled_tail(&self) -> Result<Option<(Manifest, Block)>, ArchiveError> {
+        for _ in 1..TAIL_ATTEMPTS {
+            match self.tail().await {
+                Err(ArchiveError::Missing(_)) => {}
+                read => return read,
+            }
+        }
+        self.tail().await
+    }
+
+    /// The newest piece of the tail, without those that it refers to.
+    pub(crate) async fn newest_piece(&self) -> Result<Option<(TailFacts, Block)>, ArchiveError> {
+        let names = self.list(TAIL).await?;
+        match names.iter().rfind(|name| name.starts_with(|it: char| it.is_ascii_digit())) {
+            Some(newest) => self.piece(newest).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    pub(crate) async fn piece(&self, name: &str) -> Result<(TailFacts, Block), ArchiveError> {
+        let name = format!("{TAIL}/{name}");
+        let (facts, body): (TailFacts, _) = self.get(&name).await?;
+        let block = Block::decode(&self.path(&name), facts.span, body)?;
+        Ok((facts, block))
+    }
+
+    async fn tail(&self) -> Result<Option<(Manifest, Block)>, ArchiveError> {
+        let Some((facts, newest)) = self.newest_piece().await? else { return Ok(None) };
+        let (before, mut pieces) = (facts.manifest.in_blocks, Vec::new());
+        for name in &facts.earlier {
+            pieces.push(self.piece(name).await?.1);
+        }
+        let mut tail = Block { before, last: before, entries: Vec::new() };
+        for piece in pieces.into_iter().chain([newest]) {
+            if piece.before != tail.last {
+                return Err(ArchiveError::damaged(&self.path(TAIL), "its pieces do not fit"));
+            }
+            tail.last = piece.last;
+            tail.entries.extend(piece.entries);
+        }
+        Ok(Some((facts.manifest, tail)))
+    }
+}

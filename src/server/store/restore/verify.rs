@@ -1,0 +1,127 @@
+//! Reads every object of a run, and plans its restore. With keys, the tags of encrypted texts are checked too.
+//!
+//! Invariant: a run without a finding can be restored with the same file, if that names the keys.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use raft_log::EntryKind;
+use raftmq_archive::{ArchiveError, Head, Target, checked};
+use raftmq_encryption::{Envelope, KeyId};
+
+use super::{Planner, RestoreError};
+
+/// What was found in a run.
+#[derive(Debug, Default)]
+pub struct Verified {
+    /// The intact entries.
+    pub entries: u64,
+    /// The intact snapshots.
+    pub snapshots: u64,
+    /// The newest key of the texts that were not decrypted, because there is no key file.
+    pub unopened: Option<KeyId>,
+    /// The missing and damaged blocks, each with its position.
+    pub flawed_blocks: Vec<(u64, ArchiveError)>,
+    /// The missing and damaged points and snapshots. They hold no messages.
+    pub flawed_points: Vec<ArchiveError>,
+    /// Where a restore of the last moment begins, if that is known.
+    pub restored_from: Option<u64>,
+    /// Why a restore would be refused.
+    pub refusal: Option<RestoreError>,
+}
+
+impl Verified {
+    /// Whether there is no finding.
+    pub fn is_sound(&self) -> bool {
+        self.flawed_blocks.is_empty() && self.flawed_points.is_empty() && self.refusal.is_none()
+    }
+}
+
+impl Planner<'_> {
+    /// Checks that `--to last` needs no choice by the operator.
+    ///
+    /// # Errors
+    /// As a restore would refuse.
+    pub fn verify_choice(&self) -> Result<(), RestoreError> {
+        self.runs.choose(Target::Last, None).map(drop).map_err(|doubt| self.refusal(&doubt))
+    }
+
+    /// Checks a run. `position` shows how far it is read meanwhile.
+    ///
+    /// # Errors
+    /// Of the store, and when a text cannot be decrypted.
+    pub async fn verify(
+        &self,
+        head: &Head,
+        position: &AtomicU64,
+    ) -> Result<Verified, RestoreError> {
+        let (mut found, mut walk) = (Verified::default(), head.walk(head.first_position, None));
+        while let Some((start, block)) = walk.next().await? {
+            if start.is_multiple_of(head.manifest.segment_bytes) {
+                self.verify_point(head, start, &mut found).await?;
+            }
+            for entry in block.iter().flat_map(|block| &block.entries) {
+                found.entries += 1;
+                if entry.kind == EntryKind::Normal {
+                    self.decrypt(entry.index.0, &entry.payload, &mut found)?;
+                }
+            }
+            found.flawed_blocks.extend(block.err().map(|flaw| (start, flaw)));
+            position.store(start, Ordering::Relaxed);
+        }
+        found.refusal = self.verify_plan(head, &mut found).await.err();
+        Ok(found)
+    }
+
+    async fn verify_point(
+        &self,
+        head: &Head,
+        position: u64,
+        found: &mut Verified,
+    ) -> Result<(), RestoreError> {
+        let read = match head.run.check_point(position).await {
+            // The run's earliest moments have no other snapshot.
+            Ok(None) if position == head.first_position => {
+                head.run.snapshot_at_or_before(position).await
+            }
+            read => read,
+        };
+        match checked(read)? {
+            Ok(None) => {}
+            Ok(Some(snapshot)) => {
+                self.decrypt(snapshot.boundary.index.0, &snapshot.state, found)?;
+                found.snapshots += 1;
+            }
+            Err(flaw) => found.flawed_points.push(flaw),
+        }
+        Ok(())
+    }
+
+    async fn verify_plan(&self, head: &Head, found: &mut Verified) -> Result<(), RestoreError> {
+        head.flaw.clone().map_or(Ok(()), Err)?;
+        if !head.is_restorable() {
+            return Ok(());
+        }
+        for run in head.needs().await? {
+            self.tier(&run).await?;
+        }
+        if found.unopened.is_none() {
+            found.restored_from =
+                Some(self.plan(Target::Last, Some(head.run.name())).await?.start());
+        }
+        Ok(())
+    }
+
+    fn decrypt(&self, index: u64, bytes: &[u8], found: &mut Verified) -> Result<(), RestoreError> {
+        match Envelope::of(bytes) {
+            Ok(envelope) if self.keys.current().is_none() => {
+                found.unopened = Some(envelope.seal.key)
+            }
+            Ok(_) => {
+                let refused = |error| RestoreError::Refused(format!("at entry {index}: {error}"));
+                self.keys.decrypt(index, bytes).map_err(refused)?;
+            }
+            Err(_) => {}
+        }
+        Ok(())
+    }
+}
