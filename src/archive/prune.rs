@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::facts::Floor;
 use crate::run::{BLOCKS, FLOOR, POINTS, SNAPSHOTS, numbered};
-use crate::{Archive, ArchiveError, Head, Moment, Point, Run};
+use crate::{Archive, ArchiveError, Head, Moment, Run};
 
 /// What was done to a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,22 +27,23 @@ impl Archive {
     /// # Errors
     /// When a run cannot be read: it might refer to others. Nothing is removed then.
     pub async fn prune(&self, before_ms: i64) -> Result<Vec<Pruned>, ArchiveError> {
-        let mut kept: Vec<(Head, Vec<u64>, Point)> = Vec::new();
+        let mut kept = Vec::new();
         for head in self.heads().await? {
-            let mut points = head.run.points().await?;
-            points.retain(|at| (head.first_position..=head.manifest.blocks_end).contains(at));
+            let (points, needs) = (head.points().await?, head.needs().await?);
             let last = head.run.last_point(&points, |moment| moment.stored_ms <= before_ms).await?;
             let point = match last {
                 Some(point) => point,
                 None => head.run.point(head.first_position).await?,
             };
-            kept.push((head, points, point));
+            kept.push((head, points, needs, point));
         }
         let mut pruned = Vec::new();
-        for (head, points, point) in &kept {
+        for (head, points, _, point) in &kept {
             let name = head.run.name();
-            // Another run may have come to refer to this one behind its point, so all runs count.
-            let referring = kept.iter().map(|(.., point)| &point.state);
+            let referring = kept
+                .iter()
+                .filter(|(other, _, needs, _)| needs.contains(name) || other.may_continue(head));
+            let referring = referring.map(|(.., point)| &point.state);
             let needed =
                 referring.map(|state| state.kept_from).fold(point.state.kept_from, u64::min);
             mistake!(PrunesKeptSegments => let needed = needed.max(point.position()));
@@ -59,6 +60,16 @@ impl Archive {
             pruned.push(Pruned { run: name.to_owned(), segments, whole_from });
         }
         Ok(pruned)
+    }
+}
+
+impl Head {
+    /// Whether this run may have entries from the time in which another run was written. Only those can name the other
+    /// run as a tier.
+    fn may_continue(&self, other: &Head) -> bool {
+        let descends =
+            self.history.id == other.history.id || self.history.succeeds(Some(&other.history));
+        descends && (self.last().index > other.began_index() || self.run.name() > other.run.name())
     }
 }
 

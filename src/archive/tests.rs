@@ -298,3 +298,12 @@ async fn no_damage_to_the_newest_run_leads_to_an_abandoned_one() {
         assert!(runs.choose(Target::Last, Some(runs.heads[0].run.name())).is_ok());
     }
 }
+
+#[tokio::test]
+async fn an_abandoned_run_does_not_keep_its_successor_from_being_pruned() {
+    let ((_, archive), log) = (in_memory(), log_of(0));
+    copy(&archive, &log, 20).await.unwrap();
+    copy_as(&restored_at(25), &archive, &log, ENTRIES).await.unwrap();
+    let pruned = archive.prune(i64::MAX).await.unwrap();
+    assert!(pruned[0].segments == 0 && pruned[1].segments > 0, "{pruned:?}");
+}

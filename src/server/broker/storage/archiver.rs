@@ -214,8 +214,11 @@ impl<D: Disk> Archiver<'_, D> {
 
 /// Has the leader give up the moments that are older than `archiveReservedTime`.
 pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
+    let hour = Duration::from_millis(reserved_ms(1).unsigned_abs());
+    // Members that are restarted often prune too.
+    let mut pause = hour / 12;
     loop {
-        sleep(Duration::from_millis(reserved_ms(1).unsigned_abs())).await;
+        sleep(std::mem::replace(&mut pause, hour)).await;
         let reserved_ms = reserved_ms(core.settings().archive_reserved_time_hours.unsigned_abs());
         mistake!(PrunesEarly => let reserved_ms = reserved_ms.min(1));
         if reserved_ms > 0
