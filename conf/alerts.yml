@@ -88,3 +88,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The archive of {{ $labels.node_id }} is more than five minutes behind."
+      - alert: RaftmqArchiveUnreported
+        expr: count by (cluster, node_id) (raftmq_archive_failures_total) unless on (cluster, node_id) raftmq_archive_behind_seconds
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No member of {{ $labels.node_id }} writes its archive."
+      - alert: RaftmqArchiveDamaged
+        expr: max by (cluster, node_id) (raftmq_archive_damaged_segments) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.node_id }} has lost objects."

@@ -73,6 +73,10 @@ tests:
         values: 0+1x60
       - series: 'raftmq_archive_behind_seconds{cluster="C",node_id="a"}'
         values: 0+60x60
+      - series: 'raftmq_archive_failures_total{cluster="C",node_id="b"}'
+        values: 0x60
+      - series: 'raftmq_archive_damaged_segments{cluster="C",node_id="a"}'
+        values: 1x60
     alert_rule_test:
       - alertname: RaftmqNoLeader
         eval_time: 30m
@@ -149,3 +153,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
             exp_annotations: {summary: "The archive of a is more than five minutes behind."}
+      - alertname: RaftmqArchiveUnreported
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "C", node_id: "b"}
+            exp_annotations: {summary: "No member of b writes its archive."}
+      - alertname: RaftmqArchiveDamaged
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: "C", node_id: "a"}
+            exp_annotations: {summary: "The archive of a has lost objects."}

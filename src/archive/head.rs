@@ -73,6 +73,14 @@ impl Head {
 }
 
 impl Run {
+    /// Objects below this position are pruned.
+    ///
+    /// # Errors
+    /// As [`Run::block`].
+    pub async fn pruned_below(&self) -> Result<u64, ArchiveError> {
+        Ok(self.floor().await?.position)
+    }
+
     async fn floor(&self) -> Result<Floor, ArchiveError> {
         match self.get(FLOOR).await {
             Err(ArchiveError::Missing(_)) => Ok(Floor::default()),

@@ -13,7 +13,9 @@ use raft_log::{Boundary, BoundarySnapshot, History, StoredEntry};
 
 use crate::facts::{Span, TailFacts};
 use crate::run::{POINTS, SNAPSHOTS, TAIL, block_name, numbered};
-use crate::{Archive, ArchiveError, Manifest, Mark, Moment, Point, Run, StateFacts, block_end};
+use crate::{
+    Archive, ArchiveError, Manifest, Mark, Moment, Point, Run, StateFacts, block_end, checked,
+};
 
 /// So many blocks are written at once.
 const UPLOADS_MAX: usize = 4;
@@ -73,14 +75,13 @@ impl Archive {
     ) -> Result<Option<Writer>, ArchiveError> {
         for run in self.runs().await?.into_iter().rev().filter(|run| run.is_of(history)) {
             let replaced = run.list(TAIL).await?;
-            let written = match run.newest_piece().await {
+            // Without an intact tail, the run goes on from its last point.
+            let written = match checked(run.newest_piece().await)? {
                 Ok(Some((facts, _))) => facts.manifest,
-                Ok(None) => continue,
-                Err(error @ ArchiveError::Damaged { .. }) => {
-                    tracing::error!(%error, "this run of the archive is not continued");
-                    continue;
-                }
-                Err(error) => return Err(error),
+                _ => match checked(run.head().await)? {
+                    Ok(Some(head)) => head.manifest,
+                    _ => continue,
+                },
             };
             let mut is_in_log = |mark: Mark| crc_at(mark.index) == Some(mark.crc);
             if is_in_log(written.in_blocks) && is_in_log(written.end) {
@@ -143,6 +144,11 @@ impl Writer {
         self.pushed.end.index + 1
     }
 
+    /// Whether full blocks or points wait to be written.
+    pub fn has_blocks(&self) -> bool {
+        !self.full.is_empty() || !self.points.is_empty()
+    }
+
     /// Whether enough blocks wait that they should be written before more entries are pushed.
     pub fn is_full(&self) -> bool {
         self.full.len() >= UPLOADS_MAX
@@ -164,10 +170,7 @@ impl Writer {
     pub fn push(&mut self, entry: &StoredEntry) {
         assert_eq!(entry.index.0, self.next_index(), "a run has no gap");
         self.close_blocks(entry.position.0);
-        let (header, crc) = entry.header(self.pushed.end.crc).encode();
-        self.open.extend_from_slice(&header);
-        self.open.extend_from_slice(&entry.payload);
-        self.pushed.end = Mark { index: entry.index.0, term: entry.term.0, crc };
+        self.pushed.end = append(&mut self.open, self.pushed.end, entry);
     }
 
     fn close_blocks(&mut self, position: u64) {
@@ -197,10 +200,7 @@ impl Writer {
         for (mut point, snapshot) in std::mem::take(&mut self.points) {
             point.manifest.members_version = present.members_version;
             point.manifest.former_keys.clone_from(&present.former_keys);
-            if let Some(snapshot) = snapshot {
-                run.put(&numbered(SNAPSHOTS, point.position()), &(), snapshot).await?;
-            }
-            run.put(&numbered(POINTS, point.position()), &point, Bytes::new()).await?;
+            run.put_point(&point, snapshot).await?;
         }
         Ok(())
     }
@@ -211,7 +211,9 @@ impl Writer {
     /// Of the store.
     pub async fn write(&mut self, present: &Present) -> Result<(), ArchiveError> {
         self.write_blocks(present).await?;
-        if self.pushed.end.index <= self.written.end.index {
+        // A new writer replaces the tail that it found, which may be damaged.
+        let least = self.written.end.index + u64::from(!self.pieces.is_empty());
+        if self.pushed.end.index < least || self.open.is_empty() {
             return Ok(());
         }
         let last = self.pushed.end;
@@ -235,10 +237,74 @@ impl Writer {
         let body = Bytes::copy_from_slice(&self.open[start..]);
         self.run.put(&format!("{TAIL}/{name}"), &facts, body).await?;
         self.written = facts.manifest;
-        for replaced in std::mem::take(&mut self.replaced).iter().filter(|it| **it < name) {
-            self.run.delete(&format!("{TAIL}/{replaced}")).await?;
+        for replaced in Vec::from_iter(self.replaced.extract_if(.., |it| *it <= name)) {
+            // A store may forbid deletions. A piece that stays does no harm, and the next writer finds it.
+            if replaced != name
+                && let Err(error) = self.run.delete(&format!("{TAIL}/{replaced}")).await
+            {
+                tracing::debug!(%error, "a replaced piece of the archive's tail stays");
+                break;
+            }
         }
         self.pieces.push(Piece { name, bytes: start..end, span: facts.span });
         Ok(())
+    }
+
+    /// Reads the tail back. The next write replaces a damaged one.
+    ///
+    /// # Errors
+    /// When the store fails, or a piece is missing: the store may have been set back, so the caller has to resume.
+    pub async fn check_tail(&mut self) -> Result<(), ArchiveError> {
+        for piece in &self.pieces {
+            match self.run.piece(&piece.name).await {
+                Err(error @ ArchiveError::Damaged { .. }) => {
+                    tracing::warn!(%error, "the archive's tail is written again");
+                    self.replaced.extend(self.pieces.drain(..).map(|piece| piece.name));
+                    break;
+                }
+                read => drop(read?),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds an entry to the body of a block that ends at `before`. Returns the new end.
+fn append(body: &mut Vec<u8>, before: Mark, entry: &StoredEntry) -> Mark {
+    let (header, crc) = entry.header(before.crc).encode();
+    body.extend_from_slice(&header);
+    body.extend_from_slice(&entry.payload);
+    Mark { index: entry.index.0, term: entry.term.0, crc }
+}
+
+impl Run {
+    /// Writes a block again, from its entries and the log before them.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn put_block(
+        &self,
+        (segment_bytes, start): (u64, u64),
+        before: Mark,
+        entries: &[StoredEntry],
+    ) -> Result<(), ArchiveError> {
+        let mut body = Vec::new();
+        let last = entries.iter().fold(before, |end, entry| append(&mut body, end, entry));
+        self.put(&block_name(segment_bytes, start), &Span { before, last }, body.into()).await
+    }
+
+    /// Writes a point, after its encoded snapshot.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn put_point(
+        &self,
+        point: &Point,
+        snapshot: Option<Bytes>,
+    ) -> Result<(), ArchiveError> {
+        if let Some(snapshot) = snapshot {
+            self.put(&numbered(SNAPSHOTS, point.position()), &(), snapshot).await?;
+        }
+        self.put(&numbered(POINTS, point.position()), point, Bytes::new()).await
     }
 }

@@ -347,6 +347,9 @@ settings_with_tls! {
         [Group] archive_reserved_time_hours: i64 = "archiveReservedTime", "0", "hours", Between(0, 876_000),
             "The leader prunes the archive each hour, so that moments of this age can still be \
              restored. With 0 only raftmq backup prune removes anything.";
+        [Equal] archive_scrub_bytes_per_second: u64 = "archiveScrubBytesPerSecond",
+            "1048576", "bytes", Between(0, i64::MAX),
+            "How fast the leader reads the archive to find lost and damaged objects; 0 for not at all.";
         [Equal] restore_quiet_ms: i64 = "restoreQuietMs", "45000", "ms", Between(0, 3_600_000),
             "A restored group takes no messages for so long, so that running consumers go back first.";
     }

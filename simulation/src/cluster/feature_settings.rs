@@ -59,9 +59,9 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
                 format!("encryptionKeyFile={KEY_FILE}\nencryptionCipher={cipher}-GCM")
             }
             Feature::Archive => format!(
-                "tieredStoreFilePath=/archive\narchiveIntervalMs={}\nrestoreQuietMs={}",
+                "tieredStoreFilePath=/archive\narchiveIntervalMs={}\nrestoreQuietMs={}\narchiveScrubBytesPerSecond={}",
                 dice.pick(&[200, 1_000]),
-                dice.pick(&[0, 2_000])
+                dice.pick(&[0, 2_000]), dice.pick(&[262_144, 1_048_576])
             ),
             Feature::Tiers if !is_forgotten => format!(
                 "tieredStorageLevel=NOT_IN_DISK\ntieredStoreFileReservedTime={TIERED_HOURS}\n\

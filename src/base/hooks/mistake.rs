@@ -128,7 +128,7 @@ mistakes! {
     FencesNobody = "fences-nobody",
     /// A member keeps its connection to a peer for as long as writes succeed.
     TrustsWrites = "trusts-writes",
-    /// A block counts as archived although its upload failed.
+    /// A block counts as archived although its upload failed, and nothing is read back.
     TrustsFailedUploads = "trusts-failed-uploads",
     /// Segments leave the disks before the archive has them.
     OffloadsUnarchived = "offloads-unarchived",
@@ -148,6 +148,10 @@ mistakes! {
     RehearsalWrites = "rehearsal-writes",
     /// A second restore does not fence the first one.
     RestoresWithoutTime = "restores-without-time",
+    /// Segments leave the disks because their upload succeeded once.
+    RemovesUnread = "removes-unread",
+    /// An empty mount point passes for the archive.
+    TakesEmptyForArchive = "takes-empty-for-archive",
     /// The snapshots of an encrypted log are plain.
     SavesPlainSnapshots = "saves-plain-snapshots",
     /// A leader encrypts with a key that other members may lack.

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::{Args, Subcommand, ValueEnum};
 use raft_log::{LogError, RealDisk};
-use raftmq_archive::{Archive, ArchiveError, Location};
+use raftmq_archive::{Archive, ArchiveError, Location, checked};
 use raftmq_base::{open_files, output};
 use raftmq_engine::host::ThisMachine;
 use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
@@ -54,6 +54,8 @@ enum BackupCommand {
     },
     /// Reads the whole archive and checks it; changes nothing.
     Verify(Source),
+    /// Lets the group write to its archive's location again, after the archive there was lost.
+    Init(Source),
     /// Removes what only the moments before a time need.
     Prune {
         #[command(flatten)]
@@ -185,6 +187,7 @@ pub fn run(arguments: &BackupArgs) -> ExitCode {
                 let (settings, archive) = source.open()?;
                 verify::verify(&Planner::new(RealDisk::new(), &settings, &archive).await?).await
             }
+            BackupCommand::Init(source) => init(&source.open()?.1).await,
             BackupCommand::Prune { source, before } => prune(&source.open()?.1, *before).await,
         }
     })
@@ -278,6 +281,16 @@ fn finish(command: impl Future<Output = Result<(), Error>>) -> ExitCode {
             }
         }
     }
+}
+
+async fn init(archive: &Archive) -> Result<(), Error> {
+    if checked(archive.identity().await)?.is_err() {
+        archive.set_identity(None).await?;
+    }
+    output::announce(format_args!(
+        "This location is the group's archive. The leader uploads what its log has."
+    ));
+    Ok(())
 }
 
 async fn prune(archive: &Archive, before_ms: i64) -> Result<(), Error> {

@@ -7,8 +7,8 @@
 //! and those of the followers with the most room that make a majority with it. A member with a smaller disk than
 //! the others costs the group no messages while a majority can do without it.
 //!
-//! With an archive, a segment stays until the archive has it, unless the disk is too full. With [`tiered`] storage,
-//! messages outlive their segments.
+//! With an archive, a segment stays until it was read back from there, unless the disk is too full. With [`tiered`]
+//! storage, messages outlive their segments.
 //!
 //! Invariants:
 //! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
@@ -19,6 +19,7 @@ mod removal;
 mod tiered;
 
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 
 use raft_log::{Disk, LogReader, Position};
@@ -30,6 +31,7 @@ use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
 use self::removal::Removal;
+pub use self::tiered::is_on as has_tiers;
 use crate::broker::core::Core;
 
 /// The most segments that one entry removes. The next entry follows soon.
@@ -97,11 +99,15 @@ pub async fn run<D: Disk>(
     let mut disks = core.replica.disks();
     let (mut asked, mut throttle) = (false, LogThrottle::default());
     let mut given_up: Option<Instant> = None;
-    loop {
+    let note_use = || {
         // If the log cannot write, the disk counts as full, whatever the file system reports.
         let used = if log.has_space() { own_use(&core, &used_percent) } else { 100 };
         core.replica.note_disk_use(used);
         core.disk.note_use(used, used >= core.config.disk_space_warning_level_ratio);
+        used
+    };
+    loop {
+        let used = note_use();
         log.set_ahead_at_rest_bytes(ahead_at_rest_bytes(disk_bytes, used));
         log.set_spare_segments_max(spare_segments_max(&core, disk_bytes));
         let needed = disks.borrow_and_update().needed_used_percent;
@@ -114,9 +120,19 @@ pub async fn run<D: Disk>(
         let first = core.view.min_position().min(log.first_position());
         core.disk.note_earliest(core.view.stored_ms_from(first, TIME_SEARCH_BYTES));
         let is_tiered = tiered::is_on(&core);
-        let has_removed = match is_tiered {
-            true => is_settled && tiered::poll(&core, &log, fullest, is_time).await,
-            false => is_settled && poll(&core, &log, fullest, is_time).await,
+        let mut removal = pin!(async {
+            match is_tiered {
+                true => is_settled && tiered::poll(&core, &log, fullest, is_time).await,
+                false => is_settled && poll(&core, &log, fullest, is_time).await,
+            }
+        });
+        // The disk goes on filling while segments are read back from a slow archive.
+        let has_removed = loop {
+            tokio::select! {
+            biased;
+            has_removed = &mut removal => break has_removed,
+            () = sleep(FULL_POLL_PERIOD), if core.storage.has_archive() => note_use(),
+            };
         };
         if has_removed {
             given_up = Some(Instant::now());

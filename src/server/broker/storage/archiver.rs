@@ -9,25 +9,24 @@ use raft_log::{
     BoundarySnapshot, Disk, History, LogIndex, LogReader, Position, SnapshotStore, StoredEntry,
     Term,
 };
-use raftmq_archive::{Archive, Moment, Present, StateFacts, Writer};
+use raftmq_archive::{Archive, Location, Moment, Present, StateFacts, Writer};
 use raftmq_engine::store_timestamp_ms;
 use raftmq_replication::ReplicaStatus;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{Written, note};
+use super::{Failure, Written, identity, note};
 use crate::broker::core::Core;
-use crate::broker::lead::retention::reserved_ms;
+use crate::broker::lead::retention::{has_tiers, reserved_ms};
 use crate::store::state_facts;
 
 /// Full blocks are written this often. Bursts of a whole interval would delay sends.
 const BLOCKS_PERIOD: Duration = Duration::from_millis(100);
 const READ_BYTES: usize = 1 << 20;
-/// A follower lists the runs once in so many intervals.
+/// Once in so many intervals, a follower lists the runs, and a leader reads the tail back.
+const INTERVALS_PER_CHECK: u32 = 30;
+/// A follower lists them this often after a failure, and while segments wait for its word.
 const INTERVALS_PER_LOOK: u32 = 5;
 const SEEN_RUNS_MAX: usize = 8;
-
-/// Whatever fails is shown to the operator, and tried again.
-type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 struct Archiver<'a, D: Disk> {
     core: &'a Core,
@@ -59,16 +58,22 @@ pub(super) async fn run<D: Disk>(
             },
         };
         let (serves, leads) = (core.serving(), core.writes_archive());
+        let is_urgent = outcome.is_err() || has_tiers(&core);
         {
             let mut status = core.storage.status.lock();
             status.failures += u64::from(outcome.is_err());
             let failure = outcome.err().map(|error| error.to_string());
             note(&mut status.archive_failure, failure, "the archive fails");
             if !leads {
-                (status.written, status.complete_at) = (None, None);
+                (status.written, status.complete_at, status.read_back_failure) = (None, None, None);
+                status.damage.clear();
             }
         }
-        let pause = if leads { interval } else { INTERVALS_PER_LOOK * interval };
+        let pause = match is_urgent {
+            _ if leads => interval,
+            true => INTERVALS_PER_LOOK * interval,
+            false => INTERVALS_PER_CHECK * interval,
+        };
         tokio::select! {
             biased;
             Ok(()) = async { role.wait_for(|now| now.serving).await.map(drop) }, if !serves => {}
@@ -79,9 +84,14 @@ pub(super) async fn run<D: Disk>(
 
 impl<D: Disk> Archiver<'_, D> {
     async fn look(&self) -> Result<(), Failure> {
-        let runs = self.archive.runs().await?;
-        let newest = runs.iter().rev().take(SEEN_RUNS_MAX).map(|run| run.name().to_owned());
+        let listed = self.archive.runs().await;
+        let newest =
+            listed.iter().flatten().rev().take(SEEN_RUNS_MAX).map(|run| run.name().to_owned());
         self.core.storage.status.lock().seen_runs = newest.collect();
+        if listed?.is_empty() && identity::is_expected(self.core) {
+            identity::check(self.archive).await?;
+        }
+        self.core.storage.status.lock().seen_at = Some(Instant::now());
         Ok(())
     }
 
@@ -89,7 +99,14 @@ impl<D: Disk> Archiver<'_, D> {
     async fn lead(&self, term: Term) -> Result<(), Failure> {
         let core = self.core;
         core.storage.status.lock().complete_at.get_or_insert_with(Instant::now);
-        let Some(mut writer) = self.writer(term).await? else { return Ok(()) };
+        let history: Option<History> = core.replica.lineage().watch().borrow().history.clone();
+        let history = history.ok_or(
+            "the group has no history id yet: upgrade all members, then run raftmq admin raiseFeatureLevel",
+        )?;
+        identity::attach(core, self.archive, &history).await?;
+        let is_directory = matches!(core.config.archive_location(), Some(Location::Directory(_)));
+        let mut check_due = Instant::now();
+        let Some(mut writer) = self.writer(&history, term).await? else { return Ok(()) };
         let mut present =
             Present { last_stored_ms: writer.written().last_stored_ms, ..Present::default() };
         let (mut end, mut due) = (Position(writer.written().blocks_end), Instant::now());
@@ -109,11 +126,23 @@ impl<D: Disk> Archiver<'_, D> {
                 end = entries.last().map_or(end, StoredEntry::end);
             }
             let is_complete = writer.next_index() > applied.0;
+            // A share can be unmounted at any time, and asking it costs little.
+            if is_directory && (began >= due || writer.has_blocks()) {
+                identity::check(self.archive).await?;
+            }
             if began < due {
                 writer.write_blocks(&present).await?;
             } else {
                 writer.write(&present).await?;
                 due = began + self.interval;
+                if began >= check_due {
+                    identity::attach(core, self.archive, &history).await?;
+                    writer.check_tail().await?;
+                    self.look().await?;
+                    // Retention reports it again if it still has segments to read.
+                    core.storage.status.lock().read_back_failure = None;
+                    check_due = began + INTERVALS_PER_CHECK * self.interval;
+                }
                 self.publish(&writer, end, is_complete.then_some(began));
             }
             if is_complete {
@@ -123,14 +152,10 @@ impl<D: Disk> Archiver<'_, D> {
     }
 
     /// None while a new group has nothing to archive.
-    async fn writer(&self, term: Term) -> Result<Option<Writer>, Failure> {
+    async fn writer(&self, history: &History, term: Term) -> Result<Option<Writer>, Failure> {
         let core = self.core;
-        let history: Option<History> = core.replica.lineage().watch().borrow().history.clone();
-        let history = history.ok_or(
-            "the group has no history id yet: upgrade all members, then run raftmq admin raiseFeatureLevel",
-        )?;
         let crc_at = |index| self.log.chain_crc_at(LogIndex(index));
-        if let Some(writer) = self.archive.resume(&history, term.0, crc_at).await? {
+        if let Some(writer) = self.archive.resume(history, term.0, crc_at).await? {
             return Ok(Some(writer));
         }
         // A deposed leader finds a run that is ahead of its log, and must not begin another one.
@@ -146,12 +171,8 @@ impl<D: Disk> Archiver<'_, D> {
         let Some((index, stored_ms)) = whole_from else { return Ok(None) };
         let log = (core.config.mapped_file_size_commit_log, start);
         let (whole_from, now_ms) = (Moment { index, stored_ms }, core.replica.now_ms());
-        let writer = self.archive.begin(
-            (&history, term.0),
-            log,
-            (whole_from, core.view.applied().0),
-            now_ms,
-        );
+        let writer =
+            self.archive.begin((history, term.0), log, (whole_from, core.view.applied().0), now_ms);
         tracing::info!(run = writer.run().name(), position = %start.position, "a run of the archive begins");
         Ok(Some(writer))
     }
@@ -206,7 +227,12 @@ impl<D: Disk> Archiver<'_, D> {
         let segments = Position(manifest.first_position)
             ..self.log.segment_start(Position(manifest.blocks_end));
         let mut status = self.core.storage.status.lock();
-        status.written = Some(Written { run: writer.run().name().to_owned(), segments, end });
+        status.written = Some(Written {
+            run: writer.run().name().to_owned(),
+            segments,
+            end,
+            manifest: manifest.clone(),
+        });
         status.complete_at = complete_at.or(status.complete_at);
         note(&mut status.archive_failure, None, "the archive fails");
     }

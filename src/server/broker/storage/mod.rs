@@ -4,17 +4,21 @@
 
 mod archiver;
 mod encryption;
+mod identity;
 mod members;
+mod read_back;
 mod reindex;
 pub mod report;
 mod restored;
+mod scrub;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use raft_log::{Disk, LogReader, Position, SnapshotStore, StoredEntry};
-use raftmq_archive::{Archive, BlockCache};
+use raftmq_archive::{Archive, ArchiveError, BlockCache, Manifest};
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
 use raftmq_engine::StorageOptions;
@@ -24,8 +28,12 @@ use tokio::time::Instant;
 
 pub use self::encryption::check_key;
 pub use self::members::doubt_of_members;
+pub use self::read_back::read_back;
 use super::core::Core;
 use crate::store::KeyFile;
+
+/// Whatever fails is shown to the operator, and tried again.
+type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// The parts that a broker's tasks share.
 pub struct Storage {
@@ -47,7 +55,19 @@ pub struct Status {
     complete_at: Option<Instant>,
     /// The newest runs that this member has seen in the archive.
     seen_runs: Vec<String>,
+    /// When this member last listed the runs or, as leader, read the tail back.
+    seen_at: Option<Instant>,
+    /// This process has seen the archive's identity.
+    is_attached: bool,
     archive_failure: Option<String>,
+    read_back_failure: Option<String>,
+    scrub_failure: Option<String>,
+    /// When this leader last finished a pass over the archive.
+    scrubbed_ms: Option<i64>,
+    /// A flaw that cannot be repaired, by run and segment.
+    pub damage: BTreeMap<(String, u64), ArchiveError>,
+    /// The objects that were uploaded again.
+    pub repairs: u64,
     pub failures: u64,
     reindex_failure: Option<String>,
     /// Why segments that are due to leave the disks stay.
@@ -65,6 +85,7 @@ pub struct Written {
     pub segments: std::ops::Range<Position>,
     /// Where its last entry ends.
     end: Position,
+    manifest: Manifest,
 }
 
 pub struct Cache(pub BlockCache);
@@ -119,6 +140,9 @@ pub fn start<D: Disk, K: Disk>(
 ) -> Vec<JoinHandle<()>> {
     let mut tasks = Vec::new();
     if let Some((archive, cache)) = core.storage.archive.clone() {
+        if core.config.archive_scrub_bytes_per_second > 0 {
+            tasks.push(tokio::spawn(scrub::run(core.clone(), archive.clone(), log.0.clone())));
+        }
         tasks.extend([
             tokio::spawn(archiver::run(core.clone(), archive.clone(), log)),
             tokio::spawn(archiver::prune_in_time(core.clone(), archive.clone())),

@@ -19,6 +19,12 @@ pub fn behind(core: &Core) -> Option<(u64, u64)> {
     Some((core.view.max_position().0.saturating_sub(end.0), seconds))
 }
 
+/// Seconds since this member last read from the archive, or since its start; none without an archive.
+pub fn unseen_seconds(core: &Core) -> Option<u64> {
+    let seen_at = core.storage.status.lock().seen_at.unwrap_or(core.identity.started_at);
+    core.storage.has_archive().then(|| seen_at.elapsed().as_secs())
+}
+
 /// The bytes of the kept log that only the archive has.
 pub fn tiered_bytes(core: &Core) -> u64 {
     core.view.with_state(|state| state.local_position().0 - state.min_position().0)
@@ -41,9 +47,12 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         Some((_, cache)) => cache.0.failure().map(|error| error.to_string()),
         None => (tiered > 0).then(|| "its file names no archive".to_owned()),
     };
-    let is_rehearsal = core.is_rehearsal();
+    let (is_rehearsal, unseen_s) = (core.is_rehearsal(), unseen_seconds(core));
     let (serving, status) = (core.serving(), storage.status.lock());
     let is_filling = core.disk.used_percent() >= core.config.disk_space_clean_forcibly_ratio;
+    let failures = [&status.archive_failure, &status.read_back_failure, &status.scrub_failure];
+    let manifest = status.written.as_ref().map(|written| &written.manifest);
+    let restorable = manifest.filter(|it| it.end.index >= it.whole_from.index);
     let facts = [
         (
             "unusedDirectories",
@@ -52,9 +61,13 @@ pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
         (SEEN_RUNS, joined(status.seen_runs.clone())),
         ("archiveBehindBytes", behind.map(|(bytes, _)| bytes.to_string())),
         ("archiveBehindSeconds", behind.map(|(_, seconds)| seconds.to_string())),
-        ("archiveIntervalMs", behind.map(|_| core.config.archive_interval_ms.to_string())),
+        ("archiveIntervalMs", unseen_s.map(|_| core.config.archive_interval_ms.to_string())),
         ("rehearsal", is_rehearsal.then(|| true.to_string())),
-        ("archiveFailure", status.archive_failure.clone()),
+        ("archiveUnseenSeconds", unseen_s.map(|seconds| seconds.to_string())),
+        ("archiveLastStoredMs", restorable.map(|manifest| manifest.last_stored_ms.to_string())),
+        ("archiveScrubbedMs", status.scrubbed_ms.map(|time_ms| time_ms.to_string())),
+        ("archiveDamage", status.damage.values().next().map(ToString::to_string)),
+        ("archiveFailure", failures.into_iter().find_map(Option::clone)),
         ("archiveReadFailure", status.reindex_failure.clone().or(read_failure)),
         ("retentionHeldBy", core.disk.held_by().filter(|_| is_filling).map(str::to_owned)),
         ("tieredBytes", positive(tiered)),

@@ -5,6 +5,8 @@ use super::examine::{Finding, Group, error, information, warning};
 /// An archive that is so many intervals and seconds behind does not keep up.
 const BEHIND_INTERVALS: u64 = 3;
 const BEHIND_SECONDS: u64 = 30;
+/// A member has missed two looks at the archive by then.
+const UNSEEN_INTERVALS: u64 = 60;
 
 impl Group<'_> {
     pub(super) fn storage(&self, findings: &mut Vec<Finding>) {
@@ -37,7 +39,9 @@ impl Group<'_> {
                     "for real use, restore again without --rehearse",
                 ));
             }
-            let usual_s = BEHIND_INTERVALS * number("archiveIntervalMs").unwrap_or(0) / 1_000;
+            let limit_s = |intervals: u64| {
+                intervals * number("archiveIntervalMs").unwrap_or(0) / 1_000 + BEHIND_SECONDS
+            };
             let behind_s = number("archiveBehindSeconds");
             if let Some(failure) = fact("archiveFailure") {
                 let advice = "mend the store or the keys objectStore* and tieredStoreFilePath: until then a restore \
@@ -48,12 +52,28 @@ impl Group<'_> {
                     advice,
                 ));
             }
-            if let Some(behind_s) = behind_s.filter(|behind_s| *behind_s > usual_s + BEHIND_SECONDS)
+            if let Some(behind_s) =
+                behind_s.filter(|behind_s| *behind_s > limit_s(BEHIND_INTERVALS))
             {
                 let behind_mib = number("archiveBehindBytes").unwrap_or(0) >> 20;
                 let what = format!("the archive is {behind_s} s and {behind_mib} MiB behind");
                 let advice = "see that the store takes data as fast as it is sent: segments stay on the disks meanwhile";
                 findings.push(warning(place(), what, advice));
+            }
+            if let Some(unseen_s) =
+                number("archiveUnseenSeconds").filter(|it| *it > limit_s(UNSEEN_INTERVALS))
+            {
+                let what = format!("it has not read from the archive for {unseen_s} s");
+                findings.push(warning(place(), what, "see whether the store or its mount hangs"));
+            }
+            if let Some(flaw) = fact("archiveDamage") {
+                let what =
+                    format!("an archived object is lost, and the log no longer has it: {flaw}");
+                findings.push(error(
+                    place(),
+                    what,
+                    "raftmq backup verify names all such objects and their messages",
+                ));
             }
             if let Some(failure) = fact("archiveReadFailure") {
                 let what = format!("it cannot read archived messages: {failure}");
@@ -116,6 +136,8 @@ mod tests {
             ("unusedDirectories", "/b/dledger-g-n0", Severity::Warning),
             ("archiveFailure", "connection refused", Severity::Warning),
             ("archiveBehindSeconds", "31", Severity::Warning),
+            ("archiveUnseenSeconds", "31", Severity::Warning),
+            ("archiveDamage", "the archive lacks a block", Severity::Error),
             ("archiveReadFailure", "connection refused", Severity::Error),
             ("tieredUnindexedBytes", "1", Severity::Information),
             ("tieredObstacle", "n1 does not see it", Severity::Warning),

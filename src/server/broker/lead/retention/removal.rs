@@ -2,16 +2,22 @@
 
 use raft_log::{Disk, LogReader, Position};
 use raftmq_engine::state::{Command, Kind, Tier};
+use tokio::sync::MutexGuard;
+use tokio::time::{Duration, sleep};
 
 use crate::broker::core::Core;
 use crate::broker::lead::inventory::{Holding, Needs};
+use crate::broker::storage::{Written, read_back};
+
+/// A disk that is too full waits so many seconds for segments to be read back.
+const FULL_WAIT_SECONDS: u32 = 5;
 
 /// What happens to the segments.
 pub(super) enum Removal {
     /// They leave the disks for good. If the disk forces that, pops get no more messages from them.
     Delete { is_forced: bool },
     /// They leave the disks, and stay in this run of the archive.
-    Offload { run: String },
+    Offload { written: Box<Written> },
     /// They are only in the archive, and are given up.
     Expire,
 }
@@ -48,7 +54,7 @@ impl Removal {
         core.disk.note_leaving_below(closed_below);
         let outcome = match pins.first() {
             Some((at, holding)) if *at <= self.begin(core) => Err(*holding),
-            first => self.release(core, &threatened, first.map_or(wanted, |(at, _)| *at)).await,
+            first => self.remove(core, log, &threatened, first.map_or(wanted, |(at, _)| *at)).await,
         };
         let obstacle = outcome.err();
         // Segments that stay for another reason are open to pops again.
@@ -71,22 +77,30 @@ impl Removal {
     }
 
     /// The error is the holding that could not be moved.
-    async fn release(
+    async fn remove<D: Disk>(
         &self,
         core: &Core,
+        log: &LogReader<D>,
         threatened: &[Holding],
         mut position: Position,
     ) -> Result<Option<Position>, Holding> {
-        let mut guards = Vec::new();
-        for holding in threatened {
-            let reached =
-                holding.release_below(core, position, &mut guards).await.ok_or(*holding)?;
-            assert!(reached <= position, "the holdings before it are released only so far");
-            position = reached;
+        let is_archived = match self {
+            Removal::Offload { .. } => true,
+            Removal::Delete { .. } => core.settings().has_archive && !core.is_rehearsal(),
+            Removal::Expire => false,
+        };
+        if is_archived {
+            // Segments that have to stay are not read, and no guard waits for the archive.
+            position = release(core, threatened, position).await?.0;
+            position = self.confirmed_by_archive(core, log, position).await;
+            if position <= self.begin(core) {
+                return Ok(None);
+            }
         }
+        let (position, _guards) = release(core, threatened, position).await?;
         let command = match self {
-            Removal::Offload { run } => {
-                Kind::Offload(Tier { until: position.0, run: run.clone() }).into()
+            Removal::Offload { written } => {
+                Kind::Offload(Tier { until: position.0, run: written.run.clone() }).into()
             }
             Removal::Delete { .. } | Removal::Expire => Command::retain(position),
         };
@@ -96,4 +110,59 @@ impl Removal {
             .ok()
             .map(|()| position))
     }
+
+    /// Lowers a position to what was read back just now. Without tiers, a disk that is too full goes before the backup.
+    async fn confirmed_by_archive<D: Disk>(
+        &self,
+        core: &Core,
+        log: &LogReader<D>,
+        wanted: Position,
+    ) -> Position {
+        if let Removal::Offload { written } = self {
+            return read_back(core, log, written, wanted).await;
+        }
+        let written = core.storage.status.lock().written.clone();
+        let confirmed = match &written {
+            Some(written) => tokio::select! {
+                biased;
+                () = disk_cannot_wait(core) => wanted,
+                confirmed = read_back(core, log, written, wanted) => confirmed,
+            },
+            None => Position(0),
+        };
+        let is_too_full = used_percent(core) >= core.config.disk_space_clean_forcibly_ratio;
+        if is_too_full && confirmed <= core.view.local_position() { wanted } else { confirmed }
+    }
+}
+
+/// Of the fullest disk that the group needs.
+fn used_percent(core: &Core) -> u8 {
+    core.disk.used_percent().max(core.disks.borrow().needed_used_percent)
+}
+
+/// Returns when sends are refused, or the disk has been too full for some seconds.
+async fn disk_cannot_wait(core: &Core) {
+    let mut full_seconds = 0;
+    while full_seconds < FULL_WAIT_SECONDS
+        && used_percent(core) < core.config.disk_space_warning_level_ratio
+    {
+        full_seconds +=
+            u32::from(used_percent(core) >= core.config.disk_space_clean_forcibly_ratio);
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// Moves the holdings out of the log below a position. Returns how far, which holds as long as the guards do.
+async fn release<'a>(
+    core: &'a Core,
+    threatened: &[Holding],
+    mut position: Position,
+) -> Result<(Position, Vec<MutexGuard<'a, ()>>), Holding> {
+    let mut guards = Vec::new();
+    for holding in threatened {
+        let reached = holding.release_below(core, position, &mut guards).await.ok_or(*holding)?;
+        assert!(reached <= position, "the holdings before it are released only so far");
+        position = reached;
+    }
+    Ok((position, guards))
 }

@@ -14,7 +14,7 @@ use crate::broker::core::Core;
 use crate::broker::storage::doubt_of_members;
 
 /// Whether this member, as leader, keeps messages in the archive.
-pub(super) fn is_on(core: &Core) -> bool {
+pub fn is_on(core: &Core) -> bool {
     match core.settings().tiered_storage_level {
         TieredStorageLevel::NotInDisk => true,
         TieredStorageLevel::Disable => false,
@@ -88,7 +88,7 @@ async fn offload<D: Disk>(core: &Core, log: &LogReader<D>, due: Position) -> Res
     if let Some(doubt) = doubt_of_members(core, &written.run).await {
         return Err(doubt);
     }
-    let removal = Removal::Offload { run: written.run };
+    let removal = Removal::Offload { written: Box::new(written) };
     let Some(position) = removal.below(core, log, until).await else { return Ok(false) };
     tracing::info!(%position, "messages below this position are now only in the archive");
     Ok(true)

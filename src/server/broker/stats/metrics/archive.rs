@@ -4,7 +4,7 @@ use raftmq_base::metrics::text::Kind::{Counter, Gauge, Histogram};
 use raftmq_base::metrics::text::{Labels, Page};
 
 use crate::broker::core::Core;
-use crate::broker::storage::report::{behind, tiered_bytes};
+use crate::broker::storage::report::{behind, tiered_bytes, unseen_seconds};
 
 pub(super) fn write(core: &Core, own: Labels<'_>, page: &mut Page) {
     let archive = core.storage.archive.as_ref();
@@ -20,8 +20,18 @@ pub(super) fn write(core: &Core, own: Labels<'_>, page: &mut Page) {
     let help = "Seconds since the archive last had the whole applied log (leader only).";
     single("raftmq_archive_behind_seconds", Gauge, help, behind.map(|(_, seconds)| seconds));
     let help = "Failed attempts to write, list or prune the archive.";
-    let failures = core.storage.status.lock().failures;
+    let (failures, repairs, damaged) = {
+        let status = core.storage.status.lock();
+        (status.failures, status.repairs, status.damage.len() as u64)
+    };
     single("raftmq_archive_failures_total", Counter, help, Some(failures));
+    let help = "Seconds since this member last read from the archive.";
+    single("raftmq_archive_unseen_seconds", Gauge, help, unseen_seconds(core));
+    let help = "Missing and damaged objects that were uploaded again.";
+    single("raftmq_archive_repairs_total", Counter, help, Some(repairs));
+    let help =
+        "Segments with a missing or damaged object that cannot be uploaded again (leader only).";
+    single("raftmq_archive_damaged_segments", Gauge, help, behind.and(Some(damaged)));
     let help = "Bytes of the kept log that only the archive has.";
     single("raftmq_tiered_bytes", Gauge, help, Some(tiered_bytes(core)));
     let help = "Bytes of that part of which this member has no index yet.";
