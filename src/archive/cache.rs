@@ -2,7 +2,8 @@
 //!
 //! A reader never waits here. It is told that its block is not there, and asks again.
 //!
-//! Invariant: memory holds at most the budget, or one block that is larger, and the blocks that are being fetched.
+//! Invariants: memory holds at most the budget, or one block that is larger, and the blocks that are being fetched. A
+//! block stays until the reader that asked for it has had time to come back.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -12,9 +13,9 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use raft_log::{Position, StoredEntry};
 use tokio::sync::Notify;
-use tokio::time::{Duration, sleep};
+use tokio::time::{Duration, Instant, sleep};
 
-use crate::{Archive, ArchiveError, Block, block_end, block_start};
+use crate::{Archive, ArchiveError, Block, block_end, block_start, checked};
 
 const DOWNLOADS_MAX: usize = 4;
 /// Readers ask again, so wishes beyond this are dropped.
@@ -23,6 +24,22 @@ const WANTED_MAX: usize = 64;
 const AHEAD_BLOCKS: usize = 4;
 /// A block that could not be fetched is not asked for during this time.
 const FAILURE_PAUSE: Duration = Duration::from_millis(200);
+/// A waiting request is repeated several times within this time.
+const AWAITED_FOR: Duration = Duration::from_millis(300);
+const ROOM_POLL_PERIOD: Duration = Duration::from_millis(10);
+/// A missing or damaged block is fetched again after this time. It may have been copied back, or given up.
+const FLAW_MEMORY: Duration = Duration::from_secs(1);
+/// The same for a block that was given up. A failure is reported for so long too.
+const LONG_MEMORY: Duration = Duration::from_secs(60);
+
+/// Why the cache has no entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Miss {
+    /// Its block is being fetched, or is missing or damaged.
+    NotNow,
+    /// An operator has given its block up.
+    GivenUp,
+}
 
 /// A run, and a block's first position.
 type Key = (Arc<str>, u64);
@@ -44,8 +61,12 @@ struct Content {
     uses: u64,
     wanted: VecDeque<Key>,
     fetching: BTreeSet<Key>,
+    /// Those of these two for which a reader waits. The others are read ahead.
+    awaited: BTreeSet<Key>,
+    /// The blocks that were not intact, and until when that is believed.
+    flawed: BTreeMap<Key, (Miss, Instant)>,
     /// The outcome of the last fetch, if it failed.
-    failure: Option<ArchiveError>,
+    failure: Option<(ArchiveError, Instant)>,
 }
 
 struct Kept {
@@ -54,6 +75,7 @@ struct Kept {
     last_use: u64,
     /// A reader has used it, and the blocks behind it were asked for.
     was_read: bool,
+    awaited_until: Option<Instant>,
 }
 
 impl Content {
@@ -61,16 +83,50 @@ impl Content {
         self.blocks.contains_key(key) || self.fetching.contains(key) || self.wanted.contains(key)
     }
 
-    fn keep(&mut self, key: Key, block: Block, bytes_max: usize) {
-        let bytes = block.bytes();
-        while self.bytes + bytes > bytes_max {
-            let oldest = self.blocks.iter().min_by_key(|(_, kept)| kept.last_use);
-            let Some(oldest) = oldest.map(|(key, _)| key.clone()) else { break };
+    /// Evicts blocks until so many bytes fit. False while readers wait for all that are left.
+    fn make_room(&mut self, bytes: usize, bytes_max: usize) -> bool {
+        let now = Instant::now();
+        while self.bytes + bytes > bytes_max && !self.blocks.is_empty() {
+            let free = self
+                .blocks
+                .iter()
+                .filter(|(_, kept)| kept.awaited_until.is_none_or(|until| until <= now));
+            let oldest = free.min_by_key(|(_, kept)| kept.last_use);
+            let Some(oldest) = oldest.map(|(key, _)| key.clone()) else { return false };
             self.bytes -= self.blocks.remove(&oldest).map_or(0, |kept| kept.bytes);
         }
+        true
+    }
+
+    fn keep(&mut self, key: Key, block: Block, bytes: usize) {
         self.bytes += bytes;
         self.uses += 1;
-        self.blocks.insert(key, Kept { block, bytes, last_use: self.uses, was_read: false });
+        let awaited_until = self.awaited.contains(&key).then(|| Instant::now() + AWAITED_FOR);
+        self.blocks.insert(
+            key,
+            Kept { block, bytes, last_use: self.uses, was_read: false, awaited_until },
+        );
+    }
+
+    fn wish(&mut self, key: Key) {
+        if !self.is_known(&key) {
+            self.wanted.push_front(key.clone());
+        }
+        self.awaited.insert(key);
+        if self.wanted.len() > WANTED_MAX
+            && let Some(dropped) = self.wanted.pop_back()
+        {
+            self.awaited.remove(&dropped);
+        }
+    }
+
+    /// The block in memory whose entry covers a position. A long entry then needs no block that it reaches into.
+    fn covering(&self, run: &Arc<str>, position: Position) -> Option<u64> {
+        let mut earlier =
+            self.blocks.range((Arc::clone(run), 0)..=(Arc::clone(run), position.0)).rev();
+        let (key, entry) = earlier
+            .find_map(|(key, kept)| Some((key, kept.block.entry_at_or_before(position)?)))?;
+        (position < entry.end()).then_some(key.1)
     }
 }
 
@@ -86,41 +142,52 @@ impl BlockCache {
         self.content.lock().bytes
     }
 
-    /// Why the last fetch failed, if it did.
+    /// Why the last fetch failed, if it did so lately.
     pub fn failure(&self) -> Option<ArchiveError> {
-        self.content.lock().failure.clone()
+        let (error, at) = self.content.lock().failure.clone()?;
+        (at.elapsed() < LONG_MEMORY).then_some(error)
     }
 
-    /// The last entry that begins at or before a position, in a run that has blocks up to `until`. None while its block
-    /// is not in memory.
+    /// The last entry that begins at or before a position, in a run that has blocks up to `until`.
+    ///
+    /// # Errors
+    /// While its block is not in memory.
     pub fn entry_at_or_before(
         &self,
         run: &Arc<str>,
         until: Position,
         position: Position,
-    ) -> Option<StoredEntry> {
+    ) -> Result<StoredEntry, Miss> {
         let content = &mut *self.content.lock();
-        let mut start = block_start(self.segment_bytes, position.0);
+        let mut start =
+            content.covering(run, position).unwrap_or(block_start(self.segment_bytes, position.0));
+        // An intact entry may reach into a flawed block, so the search goes on before that.
+        let mut flaw = None;
         loop {
             let key = (Arc::clone(run), start);
             content.uses += 1;
-            let Some(kept) = content.blocks.get_mut(&key) else {
-                if !content.is_known(&key) {
-                    content.wanted.push_front(key);
-                    content.wanted.truncate(WANTED_MAX);
-                    self.wished.notify_one();
+            if let Some(kept) = content.blocks.get_mut(&key) {
+                (kept.last_use, kept.awaited_until) = (content.uses, None);
+                if let Some(entry) = kept.block.entry_at_or_before(position).cloned() {
+                    if !std::mem::replace(&mut kept.was_read, true) {
+                        self.read_ahead(content, key, until);
+                    }
+                    return flaw.map_or(Ok(entry), Err);
                 }
-                return None;
-            };
-            kept.last_use = content.uses;
-            if let Some(entry) = kept.block.entry_at_or_before(position).cloned() {
-                if !std::mem::replace(&mut kept.was_read, true) {
-                    self.read_ahead(content, key, until);
-                }
-                return Some(entry);
+            } else if let Some((miss, _)) =
+                content.flawed.get(&key).filter(|(_, until)| Instant::now() < *until)
+            {
+                flaw = flaw.filter(|it| *it == Miss::NotNow).or(Some(*miss));
+            } else {
+                content.wish(key);
+                self.wished.notify_one();
+                return Err(Miss::NotNow);
             }
-            // A segment begins with an entry, so this ends within the segment.
-            start = block_start(self.segment_bytes, start.checked_sub(1)?);
+            // A segment begins with an entry.
+            if start.is_multiple_of(self.segment_bytes) {
+                return Err(flaw.unwrap_or(Miss::NotNow));
+            }
+            start = block_start(self.segment_bytes, start - 1);
         }
     }
 
@@ -164,19 +231,41 @@ impl BlockCache {
     }
 
     async fn fetch(&self, key: Key) {
-        let fetched = self.archive.run(&key.0).block(self.segment_bytes, key.1).await;
-        let failure = fetched.as_ref().err().cloned();
-        let former = std::mem::replace(&mut self.content.lock().failure, failure.clone());
-        if let Some(error) = failure {
-            if former.is_none() {
-                tracing::warn!(%error, "archived messages cannot be read now");
+        let run = self.archive.run(&key.0);
+        match checked(run.block(self.segment_bytes, key.1).await) {
+            Ok(Ok(block)) => {
+                self.note(None);
+                // Nothing is awaited between making room and taking it, and all downloads run in one task.
+                let bytes = block.bytes();
+                while !self.content.lock().make_room(bytes, self.bytes_max) {
+                    sleep(ROOM_POLL_PERIOD).await;
+                }
+                self.content.lock().keep(key.clone(), block, bytes);
             }
-            sleep(FAILURE_PAUSE).await;
+            Ok(Err(flaw)) => {
+                let (miss, memory, failure) = match run.is_given_up(&flaw).await {
+                    Ok(true) => (Miss::GivenUp, LONG_MEMORY, None),
+                    _ => (Miss::NotNow, FLAW_MEMORY, Some(flaw)),
+                };
+                self.note(failure);
+                let (now, flawed) = (Instant::now(), &mut self.content.lock().flawed);
+                flawed.retain(|_, (_, until)| now < *until);
+                flawed.insert(key.clone(), (miss, now + memory));
+            }
+            Err(error) => {
+                self.note(Some(error));
+                sleep(FAILURE_PAUSE).await;
+            }
         }
         let mut content = self.content.lock();
         content.fetching.remove(&key);
-        if let Ok(block) = fetched {
-            content.keep(key, block, self.bytes_max);
+        content.awaited.remove(&key);
+    }
+
+    fn note(&self, failure: Option<ArchiveError>) {
+        if let Some(error) = failure.as_ref().filter(|_| self.failure().is_none()) {
+            tracing::warn!(%error, "archived messages cannot be read now");
         }
+        self.content.lock().failure = failure.map(|error| (error, Instant::now()));
     }
 }

@@ -36,7 +36,7 @@ mod walk;
 mod writer;
 
 pub use self::block::{Block, block_end, block_start};
-pub use self::cache::BlockCache;
+pub use self::cache::{BlockCache, Miss};
 pub use self::choice::{Doubt, Runs, Target};
 pub use self::error::{ArchiveError, Checked, checked};
 pub use self::facts::{Manifest, Mark, Moment, Point, StateFacts};

@@ -15,6 +15,7 @@ pub(crate) const POINTS: &str = "points";
 pub(crate) const SNAPSHOTS: &str = "snapshots";
 pub(crate) const TAIL: &str = "tail";
 pub(crate) const FLOOR: &str = "floor";
+const TOMBSTONES: &str = "tombstones";
 
 const SIZE_BOUNDS: &[u64] = &[1 << 10, 10 << 10, 100 << 10, 1 << 20, 10 << 20, 32 << 20];
 
@@ -295,5 +296,27 @@ impl Run {
             }
             point => self.snapshot(position, Some(point?.manifest.end)).await.map(Some),
         }
+    }
+
+    fn tombstone_of(&self, flaw: &ArchiveError) -> Result<String, ArchiveError> {
+        let name = flaw.object().and_then(|path| path.strip_prefix(&self.path("")));
+        Ok(format!("{TOMBSTONES}/{}", name.ok_or_else(|| flaw.clone())?))
+    }
+
+    /// Writes a tombstone for a missing or damaged object, so that readers stop waiting for it. It has no effect on an
+    /// intact object, so a copy can still be put back.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn give_up(&self, flaw: &ArchiveError) -> Result<(), ArchiveError> {
+        self.put(&self.tombstone_of(flaw)?, &(), Bytes::new()).await
+    }
+
+    /// Whether a missing or damaged object has a tombstone.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn is_given_up(&self, flaw: &ArchiveError) -> Result<bool, ArchiveError> {
+        Ok(checked(self.get::<()>(&self.tombstone_of(flaw)?).await)?.is_ok())
     }
 }

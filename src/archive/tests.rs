@@ -218,28 +218,36 @@ async fn pruning_that_ends_at_any_call_keeps_what_the_group_kept_then() {
 }
 
 #[tokio::test]
-async fn the_cache_finds_the_entry_of_any_position_within_its_budget() {
-    let ((_, archive), log) = (in_memory(), log_of(0));
+async fn any_cache_finds_every_entry_but_those_of_a_block_that_was_given_up() {
+    let ((store, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, ENTRIES).await.unwrap();
     let head = archive.heads().await.unwrap().remove(0);
     let (run, until) = (Arc::from(head.run.name()), Position(head.manifest.blocks_end));
-    let budget = 3 * SEGMENT as usize;
-    let cache = BlockCache::new(archive, SEGMENT, budget);
-    let reading = async {
-        for entry in entries(&log).iter().filter(|entry| entry.end() <= until) {
-            let last_byte = Position(entry.end().0 - 1);
-            let found = loop {
-                match cache.entry_at_or_before(&run, until, last_byte) {
-                    Some(found) => break found,
-                    None => tokio::task::yield_now().await,
-                }
-            };
-            assert!(found == *entry && cache.bytes() <= budget, "entry {}", entry.index);
+    let lost = block_end(SEGMENT, 0);
+    store.0.lock().remove(&head.run.path(&run::block_name(SEGMENT, lost)));
+    head.run.give_up(&head.run.block(SEGMENT, lost).await.unwrap_err()).await.unwrap();
+    for budget in [SEGMENT as usize, 3 * SEGMENT as usize] {
+        let cache = BlockCache::new(archive.clone(), SEGMENT, budget);
+        let reading = async {
+            for entry in entries(&log).into_iter().filter(|entry| entry.end() <= until) {
+                let found = loop {
+                    match cache.entry_at_or_before(&run, until, Position(entry.end().0 - 1)) {
+                        Err(Miss::NotNow) => tokio::task::yield_now().await,
+                        found => break found.ok(),
+                    }
+                };
+                let is_lost = block_start(SEGMENT, entry.position.0) == lost;
+                assert!(
+                    found.as_ref() == (!is_lost).then_some(&entry) && cache.bytes() <= budget,
+                    "entry {}",
+                    entry.index
+                );
+            }
+        };
+        tokio::select! {
+            () = cache.serve() => unreachable!("it never returns"),
+            () = reading => assert!(until.0 > 2 * budget as u64),
         }
-    };
-    tokio::select! {
-        () = cache.serve() => unreachable!("it never returns"),
-        () = reading => assert!(until.0 > 2 * budget as u64),
     }
 }
 

@@ -10,13 +10,14 @@ use std::sync::atomic::Ordering;
 
 use raft_log::{Position, StoredEntry};
 
+use super::carried::Whereabouts;
 use super::dedup::WAITING_TOPICS;
+use super::losses::{Lost, decrypted};
 use super::shared::Shared;
 use super::state::{State, payload};
 use super::store::StoreError;
-use super::store::decrypting::{decrypt_payload, key_error};
 use super::store::extent::{ExtentBuilder, QueueKey};
-use super::store::log::{CommittedLog as _, LogEntry};
+use super::store::log::CommittedLog as _;
 use super::view::GroupView;
 
 /// The index of an archived extent, while it is made again.
@@ -107,7 +108,54 @@ impl GroupView {
 
     /// Begins to make the newest missing index, if the state names the run for it.
     pub fn reindex(&self) -> Option<Reindexing> {
-        let builder = self.shared.extents.newest_missing()?;
+        self.reindex_below(Position(u64::MAX))
+    }
+
+    /// Has the index of the archived extent at a position made again.
+    #[doc(hidden)]
+    pub fn drop_archived_index(&self, position: Position) {
+        self.shared.extents.mark_missing(position);
+    }
+
+    /// Whether only the archive has the entry at a position.
+    #[doc(hidden)]
+    pub fn is_archived(&self, position: Position) -> bool {
+        self.shared.tiered.is_archived(position)
+    }
+
+    /// Where a reader at `offset` goes on, if `error` says that its first wanted message was given up.
+    pub(super) fn behind_given_up(
+        &self,
+        queue: QueueKey<'_>,
+        offset: i64,
+        error: &StoreError,
+    ) -> Option<i64> {
+        let tiered = &self.shared.tiered;
+        let failed = match error {
+            StoreError::Damaged { position } if tiered.is_given_up(*position) => *position,
+            _ => return None,
+        };
+        let from = match self.whereabouts(queue, offset) {
+            Whereabouts::Carried(stretch) => {
+                return (stretch.position == failed.0).then_some(stretch.last_offset + 1);
+            }
+            Whereabouts::InPlace(next) => next,
+        };
+        let mut behind = None;
+        // A missing index ends the search, and the next read meets it.
+        let _ = self.shared.extents.scan(queue, from, i64::MAX, &mut |at, unit| {
+            let is_given_up =
+                unit.position == failed || (behind.is_some() && tiered.is_given_up(unit.position));
+            behind = is_given_up.then_some(at + 1).or(behind);
+            is_given_up || unit.position < failed
+        });
+        behind
+    }
+
+    /// As [`GroupView::reindex`], among the extents that begin below a position.
+    #[doc(hidden)]
+    pub fn reindex_below(&self, position: Position) -> Option<Reindexing> {
+        let builder = self.shared.extents.newest_missing_below(position)?;
         let stretch = builder.stretch();
         let (run, _) = self.shared.tiered.tier_of(stretch.start)?;
         Some(Reindexing { shared: Arc::clone(&self.shared), builder, run, stretch })
@@ -115,15 +163,17 @@ impl GroupView {
 }
 
 impl Reindexing {
+    /// See [`ExtentBuilder::leave_out`].
+    pub fn leave_out(&mut self, lost: Vec<Lost>) {
+        self.builder.leave_out(lost);
+    }
+
     /// Takes the next entry. The first one begins at or before the extent.
     ///
     /// # Errors
     /// When the entry cannot be decrypted, or a record of it does not parse.
     pub fn take(&mut self, entry: StoredEntry) -> Result<(), StoreError> {
-        let mut entry = LogEntry::from(entry);
-        let LogEntry { index, position, payload_position, payload, .. } = &mut entry;
-        decrypt_payload(&self.shared.keys, *index, payload_position, payload)
-            .map_err(|error| key_error(*position, error))?;
+        let mut entry = decrypted(&self.shared.keys, entry)?;
         if self.shared.state.read().void_entries().iter().any(|(void, _)| void == entry.index) {
             self.shared.log.leave_out(&entry);
             entry.payload.clear();

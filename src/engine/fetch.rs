@@ -196,16 +196,21 @@ impl GroupView {
         for _ in 0..2 {
             let found = match self.whereabouts(queue, offset) {
                 Whereabouts::Carried(stretch) => {
-                    self.fetch_carried((queue, stretch), offset, bounds, limits, wanted, may_read)?
+                    self.fetch_carried((queue, stretch), offset, bounds, limits, wanted, may_read)
                 }
                 Whereabouts::InPlace(next) if next >= max => {
-                    Some(empty(FetchStatus::NoMatchedMessage, max, bounds))
+                    Ok(Some(empty(FetchStatus::NoMatchedMessage, max, bounds)))
                 }
                 Whereabouts::InPlace(next) => {
-                    self.find(queue, next, bounds, limits, wanted, may_read)?
+                    self.find(queue, next, bounds, limits, wanted, may_read)
                 }
             };
-            match found {
+            if let Some(next) =
+                found.as_ref().err().and_then(|error| self.behind_given_up(queue, offset, error))
+            {
+                return Ok(empty(FetchStatus::NoMatchedMessage, next.min(max), bounds));
+            }
+            match found? {
                 Some(found) if queue.is_light() && !is_of_amqp() => {
                     return Ok(self.without_expired(found));
                 }
@@ -317,16 +322,21 @@ impl GroupView {
     ) -> Result<Taken, StoreError> {
         let mut taken = Taken { next_offset: offset, ..Taken::default() };
         let mut scanned = 0;
-        self.shared.extents.scan(queue, offset, max, &mut |at, unit| {
+        let scan = self.shared.extents.scan(queue, offset, max, &mut |at, unit| {
             scanned += 1;
-            if filter.is_none_or(|accepts| accepts(i64::from(unit.tag_hash)))
+            // The placeholder of a lost message has no tag.
+            if filter.is_none_or(|accepts| unit.size == 0 || accepts(i64::from(unit.tag_hash)))
                 && !taken.add(at, unit, limits)
             {
                 return false;
             }
             taken.next_offset = at + 1;
             taken.messages.len() < limits.messages && scanned < limits.scanned
-        })?;
+        });
+        // The messages before a missing index are served.
+        if taken.next_offset == offset {
+            scan?;
+        }
         Ok(taken)
     }
 
@@ -380,7 +390,8 @@ impl Taken {
         }
         self.spans.truncate(spans);
         let bytes: usize = self.spans.iter().map(|(_, bytes)| bytes).sum();
-        while self.bytes > bytes
+        // The placeholder of a lost message has no bytes.
+        while self.messages.last().is_some_and(|(_, size)| self.bytes > bytes || *size == 0)
             && let Some((offset, size)) = self.messages.pop()
         {
             self.bytes -= size;

@@ -176,10 +176,11 @@ impl GroupView {
         let visible = self.min_position()..self.max_position();
         let read = |bytes: u32| {
             let left = visible.end.0.saturating_sub(position.0);
-            if !visible.contains(&position) || u64::from(bytes) > left {
+            if !visible.contains(&position) || !(1..=left).contains(&u64::from(bytes)) {
                 return Ok(None);
             }
             match self.shared.log.read(position, bytes as usize) {
+                Err(_) if self.shared.tiered.is_given_up(position) => Ok(None),
                 Err(error @ StoreError::Damaged { .. }) => Err(error),
                 read => Ok(read.ok()),
             }
@@ -253,12 +254,33 @@ impl GroupView {
         {
             return Ok(Some(first_ms));
         }
-        // No message follows an offset at the end of its queue that was compacted away.
-        let is_past_last = || matches!(self.whereabouts(queue, offset), Whereabouts::InPlace(next) if next > offset);
+        let is_given_up = || {
+            let unit = self.shared.extents.unit(queue, offset).ok().flatten();
+            unit.is_some_and(|unit| self.shared.tiered.is_given_up(unit.position))
+        };
+        // No message follows an offset at the end of its queue that was compacted away or given up.
+        let is_past_last = || {
+            matches!(self.whereabouts(queue, offset), Whereabouts::InPlace(next) if next > offset)
+                || is_given_up()
+        };
         Ok(self.store_time_of(queue, offset)?.or_else(|| is_past_last().then_some(i64::MAX)))
     }
 
-    fn store_time_of(&self, queue: QueueKey<'_>, offset: i64) -> Result<Option<i64>, StoreError> {
+    /// A message that was given up has the time of the next one.
+    fn store_time_of(
+        &self,
+        queue: QueueKey<'_>,
+        mut offset: i64,
+    ) -> Result<Option<i64>, StoreError> {
+        loop {
+            match self.read_store_time(queue, offset) {
+                Err(error) => offset = self.behind_given_up(queue, offset, &error).ok_or(error)?,
+                found => return found,
+            }
+        }
+    }
+
+    fn read_store_time(&self, queue: QueueKey<'_>, offset: i64) -> Result<Option<i64>, StoreError> {
         let offset = match self.whereabouts(queue, offset) {
             Whereabouts::Carried(stretch) => {
                 let stored = self.read_stretch(queue, stretch)?;

@@ -24,6 +24,9 @@ pub trait ArchivedLog: Send + Sync {
         until: Position,
         position: Position,
     ) -> Option<StoredEntry>;
+
+    /// Whether that entry is known to be lost, and an operator has given it up.
+    fn is_given_up(&self, run: &Arc<str>, until: Position, position: Position) -> bool;
 }
 
 /// See the module.
@@ -66,7 +69,15 @@ impl TieredLog {
         Some((Arc::clone(run), *until))
     }
 
-    fn is_archived(&self, position: Position) -> bool {
+    /// See [`ArchivedLog::is_given_up`].
+    pub fn is_given_up(&self, position: Position) -> bool {
+        let tier = self.is_archived(position).then(|| self.tier_of(position)).flatten();
+        tier.zip(self.archive.as_ref())
+            .is_some_and(|((run, until), it)| it.is_given_up(&run, until, position))
+    }
+
+    /// Whether only the archive has a kept position.
+    pub fn is_archived(&self, position: Position) -> bool {
         self.reaches_below()
             && position >= self.kept.read().from
             && position < self.local.first_position()
@@ -107,6 +118,10 @@ pub(super) fn outside(position: Position) -> StoreError {
 impl CommittedLog for TieredLog {
     fn read(&self, position: Position, bytes: usize) -> Result<Bytes, StoreError> {
         self.or_archived(self.local.read(position, bytes), position, || {
+            // The placeholder of a lost message. If its block is back, the index is made again soon.
+            if bytes == 0 {
+                return Err(StoreError::Damaged { position });
+            }
             let entry = self.archived(position)?;
             let rest = &entry.payload[(position.0 - entry.payload_position.0) as usize..];
             // A slice would keep the whole block in memory for as long as a slow client takes.

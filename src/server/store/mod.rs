@@ -1,6 +1,7 @@
 //! A member's store as a whole, for its broker and for the commands that work on a stopped one.
 
 mod keys;
+mod loss;
 pub mod restore;
 
 use std::ops::Range;
@@ -12,6 +13,7 @@ use raftmq_engine::state::{State, Tier};
 use raftmq_engine::store::decrypting::decrypt_snapshot;
 
 pub use self::keys::{KeyFile, KeyFileError, read_key_file};
+pub use self::loss::Loss;
 use self::restore::RestoreError;
 
 /// The state in a snapshot, or that at the log's first position.

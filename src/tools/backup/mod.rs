@@ -56,6 +56,14 @@ enum BackupCommand {
     Verify(Source),
     /// Lets the group write to its archive's location again, after the archive there was lost.
     Init(Source),
+    /// Lets consumers skip the archived messages whose objects are missing or damaged.
+    GiveUp {
+        #[command(flatten)]
+        source: Source,
+        /// Without it, the messages are only named.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Removes what only the moments before a time need.
     Prune {
         #[command(flatten)]
@@ -186,6 +194,11 @@ pub fn run(arguments: &BackupArgs) -> ExitCode {
             BackupCommand::Verify(source) => {
                 let (settings, archive) = source.open()?;
                 verify::verify(&Planner::new(RealDisk::new(), &settings, &archive).await?).await
+            }
+            BackupCommand::GiveUp { source, yes } => {
+                let (settings, archive) = source.open()?;
+                verify::give_up(&Planner::new(RealDisk::new(), &settings, &archive).await?, *yes)
+                    .await
             }
             BackupCommand::Init(source) => init(&source.open()?.1).await,
             BackupCommand::Prune { source, before } => prune(&source.open()?.1, *before).await,

@@ -1,10 +1,11 @@
-//! Checks all runs of an archive, and prints what was found.
+//! Checks all runs of an archive, prints what was found, and gives up what is lost.
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raftmq_archive::{Head, Run};
 use raftmq_base::output;
+use raftmq_engine::Lost;
 use raftmq_server::store::restore::{Planner, RestoreError, Verified};
 
 use super::{Error, MIB};
@@ -16,7 +17,7 @@ pub(super) async fn verify(planner: &Planner<'_>) -> Result<(), Error> {
     let mut failed = runs.unreadable.len();
     for head in &runs.heads {
         let found = read(planner, head).await.inspect_err(|error| remark(&head.run, error));
-        let Some(Verified { entries, snapshots, unopened, .. }) =
+        let Some(Verified { entries, snapshots, unopened, given_up, .. }) =
             found.ok().filter(Verified::is_sound)
         else {
             failed += 1;
@@ -29,6 +30,11 @@ pub(super) async fn verify(planner: &Planner<'_>) -> Result<(), Error> {
         output::line(format_args!(
             "{run}: {entries} entries and {snapshots} snapshots are intact{note}"
         ))?;
+        if given_up > 0 {
+            output::line(format_args!(
+                "{run}: {given_up} objects are given up, with the earlier moments that need them"
+            ))?;
+        }
     }
     let count = runs.heads.len() + runs.unreadable.len();
     match failed {
@@ -54,8 +60,80 @@ async fn read(planner: &Planner<'_>, head: &Head) -> Result<Verified, RestoreErr
         .map(|(_, flaw)| flaw)
         .chain(&found.flawed_points)
         .for_each(|flaw| remark(run, flaw));
+    let mut named_below = 0;
+    for (block, _) in &found.flawed_blocks {
+        if *block >= named_below {
+            named_below = name_messages(planner, head, *block).await;
+        }
+    }
     found.refusal.iter().for_each(|refusal| remark(run, refusal));
     Ok(found)
+}
+
+/// Prints the messages that are lost in a block's segment, and returns up to which position they are named.
+async fn name_messages(planner: &Planner<'_>, head: &Head, block: u64) -> u64 {
+    match planner.loss_at(head, block).await {
+        Ok(loss) => {
+            for Lost { topic, queue_id, offsets, .. } in loss.messages {
+                remark(
+                    &head.run,
+                    format!(
+                        "unreadable: {topic}, queue {queue_id}, offsets {} to {}",
+                        offsets.start,
+                        offsets.end - 1
+                    ),
+                );
+            }
+            loss.end
+        }
+        Err(error) => {
+            remark(&head.run, format!("the messages at {block} cannot be named: {error}"));
+            (block + 1).next_multiple_of(head.manifest.segment_bytes)
+        }
+    }
+}
+
+/// Writes tombstones for the flawed objects. A restore replays the newest blocks of a run, so those are never given up.
+pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result<(), Error> {
+    let (mut lost, mut needed) = (Vec::new(), 0);
+    for head in &planner.runs.heads {
+        let found = read(planner, head).await?;
+        if let Some(key) = found.unopened {
+            return Err(Error::Refused(format!(
+                "naming the messages takes key {key}: set encryptionKeyFile"
+            )));
+        }
+        // Of a run that no restore can use any more, other runs may still read tiers.
+        let is_continued =
+            planner.runs.heads.last().is_some_and(|last| last.run.name() != head.run.name());
+        let below = found.restored_from.unwrap_or(if is_continued { u64::MAX } else { 0 });
+        let (old, new): (Vec<_>, Vec<_>) =
+            found.flawed_blocks.into_iter().partition(|(start, _)| *start < below);
+        lost.extend(
+            old.into_iter()
+                .map(|(_, flaw)| flaw)
+                .chain(found.flawed_points)
+                .map(|flaw| (&head.run, flaw)),
+        );
+        needed += new.len();
+    }
+    if !is_confirmed && !lost.is_empty() {
+        let count = lost.len();
+        return Err(Error::Refused(format!(
+            "consumers would skip these messages; add --yes to give up {count} objects"
+        )));
+    }
+    for (run, flaw) in &lost {
+        run.give_up(flaw).await?;
+    }
+    output::announce(format_args!("Objects given up: {}.", lost.len()));
+    match needed {
+        0 => Ok(()),
+        _ => Err(Error::Refused(format!(
+            "{needed} blocks are not given up, because the last moment of their run needs them; a leader that still has \
+             them uploads them again"
+        ))),
+    }
 }
 
 fn remark(run: &Run, what: impl Display) {

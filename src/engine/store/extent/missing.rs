@@ -10,6 +10,8 @@ use raft_log::Position;
 
 use super::open::OpenExtent;
 use super::set::{Extents, Place, mark_of, records_of};
+use super::unit::Unit;
+use crate::Lost;
 use crate::store::StoreError;
 use crate::store::log::LogEntry;
 
@@ -17,6 +19,10 @@ use crate::store::log::LogEntry;
 pub struct ExtentBuilder {
     pub(super) index: OpenExtent,
     stretch: Range<Position>,
+    /// Some entries could not be read.
+    is_partial: bool,
+    /// The messages that still need their placeholders, the next ones last.
+    lost: Vec<Lost>,
 }
 
 impl ExtentBuilder {
@@ -25,11 +31,29 @@ impl ExtentBuilder {
         self.stretch.clone()
     }
 
+    /// Says, before the first entry, that some will be left out. Their messages get units of size zero, so that queues
+    /// keep their offsets, and readers stop there.
+    pub fn leave_out(&mut self, mut lost: Vec<Lost>) {
+        lost.retain(|it| !it.is_carried && self.stretch.contains(&it.position));
+        lost.sort_by_key(|it| std::cmp::Reverse(it.position));
+        (self.is_partial, self.lost) = (true, lost);
+    }
+
+    fn add_placeholders_below(&mut self, position: Position) {
+        while let Some(lost) = self.lost.pop_if(|it| it.position < position) {
+            let unit = Unit { position: lost.position, size: 0, tag_hash: 0 };
+            for offset in lost.offsets {
+                self.index.append(&lost.topic, lost.queue_id, offset, unit);
+            }
+        }
+    }
+
     /// Takes the next entry, which may begin before the extent or end behind it.
     ///
     /// # Errors
     /// When a record does not parse.
     pub fn take(&mut self, entry: &LogEntry) -> Result<(), StoreError> {
+        self.add_placeholders_below(entry.position);
         if self.stretch.contains(&entry.position) {
             self.index.entry(mark_of(entry));
         }
@@ -43,7 +67,12 @@ impl ExtentBuilder {
 impl Extents {
     pub(super) fn builder(&self, number: u64) -> ExtentBuilder {
         let stretch = self.start_of(number)..self.start_of(number + 1);
-        ExtentBuilder { index: OpenExtent::new(number, self.extent_bytes), stretch }
+        ExtentBuilder {
+            index: OpenExtent::new(number, self.extent_bytes),
+            stretch,
+            is_partial: false,
+            lost: Vec::new(),
+        }
     }
 
     pub(super) fn start_of(&self, number: u64) -> Position {
@@ -79,13 +108,35 @@ impl Extents {
         Some(self.builder(self.complete_from.load(Ordering::Acquire).checked_sub(1)?))
     }
 
+    /// As [`Extents::newest_missing`], among the extents that begin below a position.
+    pub(crate) fn newest_missing_below(&self, position: Position) -> Option<ExtentBuilder> {
+        let position = position.min(self.start_of(self.complete_from.load(Ordering::Acquire)));
+        let closed = self.closed.read();
+        let below = &closed[..closed.partition_point(|it| self.start_of(it.number) < position)];
+        Some(self.builder(below.iter().rfind(|extent| extent.is_missing())?.number))
+    }
+
+    /// Drops the index of an archived extent, so that it is made again.
+    pub(crate) fn mark_missing(&self, position: Position) {
+        if let Some(extent) =
+            self.closed.read().iter().find(|it| it.number == self.number_of(position))
+        {
+            *extent.place.write() = Place::Missing;
+        }
+        self.note_missing();
+    }
+
     /// Takes an index that was missing, unless retention has removed its extent meanwhile.
-    pub fn fill(&self, builder: ExtentBuilder) {
+    pub fn fill(&self, mut builder: ExtentBuilder) {
+        builder.add_placeholders_below(Position(u64::MAX));
         let index = Arc::new(builder.index);
         let extent = self.closed.read().iter().find(|it| it.number == index.number).cloned();
         if let Some(extent) = extent.filter(|extent| extent.is_missing()) {
             *extent.place.write() = Place::Memory(Arc::clone(&index));
-            self.seal(extent, index);
+            // A file would outlive the repair of the archive.
+            if !builder.is_partial {
+                self.seal(extent, index);
+            }
         }
         self.note_missing();
     }

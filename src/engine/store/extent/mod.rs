@@ -26,5 +26,6 @@ pub use self::open::{EntryMark, OpenExtent};
 pub use self::record::{RecordFacts, key_hash, store_timestamp_ms, topic_seed};
 pub use self::recover::forget_files;
 pub use self::search::QueueKey;
+pub(crate) use self::set::records_of;
 pub use self::set::{Extents, ExtentsOptions, RecordSink};
 pub use self::unit::Unit;

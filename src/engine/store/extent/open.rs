@@ -111,7 +111,7 @@ impl OpenExtent {
     }
 
     /// Adds a record's unit to a queue. Returns the topic's number.
-    fn append(&mut self, topic: &str, queue_id: i32, offset: i64, unit: Unit) -> u32 {
+    pub(super) fn append(&mut self, topic: &str, queue_id: i32, offset: i64, unit: Unit) -> u32 {
         let id = self.queue(topic, queue_id, offset);
         let queue = &mut self.queues[id as usize];
         if queue.newest.next_offset() != offset {

@@ -204,7 +204,7 @@ impl Extents {
         Ok(())
     }
 
-    /// The closed extent that holds an offset of a queue. A reader of newer messages never meets a missing index.
+    /// The closed extent that holds an offset of a queue. A missing index fails only the readers of its own messages.
     fn find_closed<'a>(
         &self,
         closed: &'a [Arc<Extent>],
@@ -212,16 +212,12 @@ impl Extents {
         offset: i64,
     ) -> Result<Option<&'a Arc<Extent>>, StoreError> {
         let oldest = self.number_of(queue.created);
-        loop {
-            let complete_from = self.complete_from.load(Ordering::Acquire);
-            match self.find_from(closed, oldest.max(complete_from), queue, offset) {
-                // The search itself has found the index of an archived extent damaged.
-                Err(_) if self.complete_from.load(Ordering::Acquire) > complete_from => {}
-                Ok(None) if oldest < complete_from => {
-                    return self.find_from(closed, oldest, queue, offset);
-                }
-                found => return found,
+        let complete_from = self.complete_from.load(Ordering::Acquire);
+        match self.find_from(closed, oldest.max(complete_from), queue, offset) {
+            Ok(None) | Err(_) if oldest < complete_from => {
+                self.find_from(closed, oldest, queue, offset)
             }
+            found => found,
         }
     }
 
@@ -234,7 +230,7 @@ impl Extents {
         offset: i64,
     ) -> Result<Option<&'a Arc<Extent>>, StoreError> {
         let mut low = closed.partition_point(|extent| extent.number < oldest);
-        let mut high = closed.len();
+        let (mut high, mut missing) = (closed.len(), None);
         while low < high {
             let middle = low + (high - low) / 2;
             let mut at = middle;
@@ -242,7 +238,14 @@ impl Extents {
                 let offsets = self.look_up(&closed[at], |index| {
                     let run = index.run(queue.topic, queue.queue_id, queue.created)?;
                     Some(run.offsets_since(queue.created))
-                })?;
+                });
+                let offsets = match offsets {
+                    Err(error) if closed[at].is_missing() => {
+                        missing = Some(error);
+                        None
+                    }
+                    offsets => offsets?,
+                };
                 if let Some(offsets) = offsets {
                     if offsets.contains(&offset) {
                         return Ok(Some(&closed[at]));
@@ -261,7 +264,7 @@ impl Extents {
                 at -= 1;
             }
         }
-        Ok(None)
+        missing.map_or(Ok(None), Err)
     }
 }
 

@@ -480,7 +480,7 @@ pub(super) fn scan(
 }
 
 /// The records of an entry, in order.
-pub(super) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, StoreError> {
+pub(crate) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, StoreError> {
     if entry.payload.is_empty() {
         return Ok(Vec::new());
     }

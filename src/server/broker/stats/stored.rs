@@ -61,6 +61,19 @@ fn problem_of_newest(
     if kept.min >= kept.max {
         return Ok(None);
     }
+    // The scrub checks the archive. Reading here would fetch a block for each quiet topic.
+    match core
+        .view
+        .units(topic, queue_id, kept.max - 1, 1)
+        .map(|(_, units)| units.first().map(|it| it.position))
+    {
+        Ok(Some(position)) | Err(StoreError::Damaged { position })
+            if core.view.is_archived(position) =>
+        {
+            return Ok(None);
+        }
+        _ => {}
+    }
     let found = core.view.fetch(topic, queue_id, kept.max - 1, FetchLimits::of_pull(1, 1), None)?;
     Ok(match (found.status, RecordView::parse(&found.records)) {
         (FetchStatus::Found, Ok(record)) if record.body_is_intact() => None,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use raft_log::{Disk, LogReader, Position, SnapshotStore, StoredEntry};
-use raftmq_archive::{Archive, ArchiveError, BlockCache, Manifest};
+use raftmq_archive::{Archive, ArchiveError, BlockCache, Manifest, Miss};
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
 use raftmq_engine::StorageOptions;
@@ -97,7 +97,11 @@ impl ArchivedLog for Cache {
         until: Position,
         position: Position,
     ) -> Option<StoredEntry> {
-        self.0.entry_at_or_before(run, until, position)
+        self.0.entry_at_or_before(run, until, position).ok()
+    }
+
+    fn is_given_up(&self, run: &Arc<str>, until: Position, position: Position) -> bool {
+        self.0.entry_at_or_before(run, until, position) == Err(Miss::GivenUp)
     }
 }
 

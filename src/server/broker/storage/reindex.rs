@@ -1,64 +1,133 @@
 //! Makes the indexes again that this member lacks of archived messages. It reads their part of the log for that.
+//!
+//! Invariant: a missing or damaged block costs only its own messages, and only until it is back.
 
 use std::sync::Arc;
 
-use futures_util::{StreamExt as _, stream};
-use raftmq_archive::{Archive, Block, block_end, block_start};
+use raft_log::Position;
+use raftmq_archive::{Archive, Checked, Run, block_start, checked};
 use raftmq_engine::Reindexing;
-use tokio::time::{Duration, sleep};
+use tokio::time::{Duration, Instant, sleep};
 
-use super::note;
+use super::{Failure, note};
 use crate::broker::core::Core;
+use crate::store::Loss;
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
-const DOWNLOADS_MAX: usize = 4;
+/// The pause between looks for a flawed block doubles up to this.
+const PROBE_PAUSE_MAX: Duration = Duration::from_secs(20);
+
+/// An index that was made without some blocks.
+struct Partial {
+    extent: Position,
+    run: Run,
+    blocks: Vec<u64>,
+    made_at: Instant,
+    probe_at: Instant,
+}
 
 /// Runs as long as the broker does.
 pub(super) async fn run(core: Arc<Core>, archive: Archive) {
-    let segment_bytes = core.config.mapped_file_size_commit_log;
+    let mut partial = Vec::new();
+    let report = |failure| {
+        note(
+            &mut core.storage.status.lock().reindex_failure,
+            failure,
+            "archived messages cannot be indexed",
+        )
+    };
     loop {
-        let outcome = match core.view.reindex() {
-            Some(extent) => Some(index(&archive, segment_bytes, extent).await),
-            None => None,
-        };
-        let goes_on = matches!(outcome, Some(Ok(())));
-        let failure = outcome.and_then(Result::err).map(|error| error.to_string());
-        let what = "archived messages cannot be indexed";
-        note(&mut core.storage.status.lock().reindex_failure, failure, what);
-        if !goes_on {
-            sleep(POLL_PERIOD).await;
+        let (mut below, mut has_failed) = (Position(u64::MAX), false);
+        while let Some(extent) = core.view.reindex_below(below) {
+            below = extent.stretch.start;
+            match index(&core, archive.run(&extent.run), extent).await {
+                Ok(made) => partial.extend(made),
+                Err(error) => {
+                    report(Some(error.to_string()));
+                    has_failed = true;
+                    sleep(POLL_PERIOD).await;
+                }
+            }
         }
+        if !has_failed {
+            report(None);
+        }
+        for mut index in
+            std::mem::take(&mut partial).into_iter().filter(|it| core.view.is_archived(it.extent))
+        {
+            match index.has_block_again(&core).await {
+                true => core.view.drop_archived_index(index.extent),
+                false => partial.push(index),
+            }
+        }
+        sleep(POLL_PERIOD).await;
     }
 }
 
-async fn index(
-    archive: &Archive,
+impl Partial {
+    async fn has_block_again(&mut self, core: &Core) -> bool {
+        if Instant::now() < self.probe_at {
+            return false;
+        }
+        for start in &self.blocks {
+            if self.run.block(core.config.mapped_file_size_commit_log, *start).await.is_ok() {
+                return true;
+            }
+        }
+        self.probe_at = Instant::now() + self.made_at.elapsed().min(PROBE_PAUSE_MAX);
+        false
+    }
+}
+
+async fn index(core: &Core, run: Run, extent: Reindexing) -> Result<Option<Partial>, Failure> {
+    let (segment_bytes, stretch) =
+        (core.config.mapped_file_size_commit_log, extent.stretch.clone());
+    let Err(flaw) = index_without(&[], &run, segment_bytes, extent).await? else { return Ok(None) };
+    let loss =
+        Loss::around(&run, segment_bytes, stretch.start.0..stretch.end.0, &core.storage.keys).await;
+    let Loss { blocks, messages, .. } = loss.ok().filter(|it| !it.blocks.is_empty()).ok_or(flaw)?;
+    let Some(mut extent) = core.view.reindex_below(stretch.end).filter(|it| it.stretch == stretch)
+    else {
+        return Ok(None);
+    };
+    extent.leave_out(messages);
+    index_without(&blocks, &run, segment_bytes, extent).await??;
+    Ok(Some(Partial {
+        extent: stretch.start,
+        run,
+        blocks,
+        made_at: Instant::now(),
+        probe_at: Instant::now(),
+    }))
+}
+
+/// Makes an index and takes it into use, unless another block than those in `lost` has a flaw.
+async fn index_without(
+    lost: &[u64],
+    run: &Run,
     segment_bytes: u64,
     mut extent: Reindexing,
-) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let (run, stretch) = (archive.run(&extent.run), extent.stretch.clone());
-    let mut take = |block: Block| {
-        let overlaps = block.entries.into_iter();
-        let mut overlaps =
-            overlaps.filter(|it| it.position < stretch.end && it.end() > stretch.start);
-        overlaps.try_for_each(|entry| extent.take(entry))
-    };
+) -> Result<Checked<()>, Failure> {
+    let stretch = extent.stretch.clone();
     // The extent's first records may belong to an entry that begins some blocks earlier.
     let mut first = block_start(segment_bytes, stretch.start.0);
-    let mut block = run.block(segment_bytes, first).await?;
-    while block.entry_at_or_before(stretch.start).is_none() && !first.is_multiple_of(segment_bytes)
-    {
-        first = block_start(segment_bytes, first - 1);
-        block = run.block(segment_bytes, first).await?;
+    while !first.is_multiple_of(segment_bytes) {
+        match checked(run.block(segment_bytes, first).await)? {
+            Ok(block) if block.entry_at_or_before(stretch.start).is_some() => break,
+            _ => first = block_start(segment_bytes, first - 1),
+        }
     }
-    take(block)?;
-    let starts = std::iter::successors(Some(first), |start| Some(block_end(segment_bytes, *start)));
-    let starts = Vec::from_iter(starts.skip(1).take_while(|start| *start < stretch.end.0));
-    let mut blocks =
-        stream::iter(starts).map(|at| run.block(segment_bytes, at)).buffered(DOWNLOADS_MAX);
-    while let Some(block) = blocks.next().await {
-        take(block?)?;
+    let mut walk = run.walk(segment_bytes, first..stretch.end.0);
+    while let Some((start, block)) = walk.next().await? {
+        let entries = match block {
+            _ if lost.contains(&start) => continue,
+            Ok(block) => block.entries.into_iter(),
+            Err(flaw) => return Ok(Err(flaw)),
+        };
+        entries
+            .filter(|it| it.position < stretch.end && it.end() > stretch.start)
+            .try_for_each(|it| extent.take(it))?;
     }
     extent.finish();
-    Ok(())
+    Ok(Ok(()))
 }

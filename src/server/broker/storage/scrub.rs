@@ -111,7 +111,12 @@ impl<D: Disk> Scrubber<D> {
         let bytes_per_second = Some(core.config.archive_scrub_bytes_per_second);
         let checker =
             Checker { core, log, archive, written, run: archive.run(name), bytes_per_second };
-        let mut flaws = checker.check(positions.clone()).await?.flaws;
+        let mut flaws = Vec::new();
+        for flaw in checker.check(positions.clone()).await?.flaws {
+            if !checker.run.is_given_up(&flaw).await? {
+                flaws.push(flaw);
+            }
+        }
         if !flaws.is_empty() {
             identity::check(archive).await?;
             if positions.start < self.first_position(name).await? {

@@ -9,6 +9,7 @@ use raftmq_archive::{ArchiveError, Head, Target, checked};
 use raftmq_encryption::{Envelope, KeyId};
 
 use super::{Planner, RestoreError};
+use crate::store::Loss;
 
 /// What was found in a run.
 #[derive(Debug, Default)]
@@ -23,6 +24,8 @@ pub struct Verified {
     pub flawed_blocks: Vec<(u64, ArchiveError)>,
     /// The missing and damaged points and snapshots. They hold no messages.
     pub flawed_points: Vec<ArchiveError>,
+    /// The further flawed objects that an operator has given up.
+    pub given_up: u64,
     /// Where a restore of the last moment begins, if that is known.
     pub restored_from: Option<u64>,
     /// Why a restore would be refused.
@@ -69,7 +72,23 @@ impl Planner<'_> {
             position.store(start, Ordering::Relaxed);
         }
         found.refusal = self.verify_plan(head, &mut found).await.err();
+        for (start, flaw) in std::mem::take(&mut found.flawed_blocks) {
+            match found.restored_from.is_none_or(|from| start < from)
+                && head.run.is_given_up(&flaw).await?
+            {
+                true => found.given_up += 1,
+                false => found.flawed_blocks.push((start, flaw)),
+            }
+        }
         Ok(found)
+    }
+
+    /// The messages of a flawed block, and of the others in its segment.
+    ///
+    /// # Errors
+    /// As [`Loss::around`].
+    pub async fn loss_at(&self, head: &Head, block: u64) -> Result<Loss, RestoreError> {
+        Loss::around(&head.run, head.manifest.segment_bytes, block..block + 1, &self.keys).await
     }
 
     async fn verify_point(
@@ -91,6 +110,7 @@ impl Planner<'_> {
                 self.decrypt(snapshot.boundary.index.0, &snapshot.state, found)?;
                 found.snapshots += 1;
             }
+            Err(flaw) if head.run.is_given_up(&flaw).await? => found.given_up += 1,
             Err(flaw) => found.flawed_points.push(flaw),
         }
         Ok(())

@@ -1,0 +1,167 @@
+//! Names the messages in archived blocks that cannot be read.
+//!
+//! Queue offsets have no gaps. So the states at two snapshots say which offsets lie between them, and those that no
+//! intact entry has are lost.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use raft_log::{Position, StoredEntry};
+use raftmq_encryption::Keys;
+
+use crate::state::{LIGHT_QUEUE_ID, State};
+use crate::store::StoreError;
+use crate::store::decrypting::{decrypt_payload, key_error};
+use crate::store::extent::records_of;
+use crate::store::log::LogEntry;
+
+/// Messages of one queue that cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Lost {
+    /// The topic, or the name of a light queue.
+    pub topic: String,
+    /// The queue.
+    pub queue_id: i32,
+    /// Their offsets.
+    pub offsets: Range<i64>,
+    /// The last position of the first gap in the log that may have held them.
+    pub position: Position,
+    /// They had been carried there, so no index has them.
+    pub is_carried: bool,
+}
+
+/// Follows the log between two snapshots.
+pub struct Losses {
+    /// The state at the second snapshot.
+    after: State,
+    queues: BTreeMap<(String, i32), Expected>,
+    /// The stretches of the log without intact entries.
+    gaps: Vec<Range<Position>>,
+    /// The end of the last intact entry.
+    passed: Position,
+    is_in_gap: bool,
+    lost: Vec<Lost>,
+}
+
+/// The offsets of a queue that are still to come, from a position on.
+struct Expected {
+    offsets: Range<i64>,
+    from: Position,
+}
+
+impl Losses {
+    /// Begins at `start`, where the state was `before`.
+    pub fn new(start: Position, before: &State, after: State) -> Losses {
+        let mut queues = BTreeMap::new();
+        let mut expect =
+            |queue: (&str, i32), created: Position, all: Range<i64>, next_before: i64| {
+                let first = if created < start { next_before.max(all.start) } else { all.start };
+                queues.insert(
+                    (queue.0.to_owned(), queue.1),
+                    Expected { offsets: first..all.end, from: created },
+                );
+            };
+        for (name, topic) in after.topics().iter() {
+            for id in 0..topic.queues.as_slice().len() as i32 {
+                let all = topic.first_offset(id)..topic.queues.next(id);
+                expect(
+                    (name, id),
+                    topic.created_position,
+                    all,
+                    before.topics().next_offset(name, id),
+                );
+            }
+        }
+        for (name, queue) in after.light_queues().idle_below(Position(u64::MAX), usize::MAX) {
+            let next_before = before.light_queues().next_offset(name);
+            expect(
+                (name, LIGHT_QUEUE_ID),
+                queue.first_position,
+                queue.first..queue.next,
+                next_before,
+            );
+        }
+        Losses {
+            after,
+            queues,
+            gaps: Vec::new(),
+            passed: start,
+            is_in_gap: false,
+            lost: Vec::new(),
+        }
+    }
+
+    /// The next block cannot be read.
+    pub fn skip(&mut self) {
+        self.is_in_gap = true;
+    }
+
+    /// Takes the next intact entry.
+    ///
+    /// # Errors
+    /// When it cannot be decrypted, or a record of it does not parse.
+    pub fn take(&mut self, keys: &Keys, entry: StoredEntry) -> Result<(), StoreError> {
+        self.end_gap(entry.position);
+        self.passed = entry.end();
+        if self.after.void_entries().iter().any(|(void, _)| void == entry.index) {
+            return Ok(());
+        }
+        let entry = decrypted(keys, entry)?;
+        for record in records_of(&entry)?.iter().filter(|record| !record.is_carried()) {
+            let light = record.light_places().map(|(name, offset)| (name, LIGHT_QUEUE_ID, offset));
+            for (topic, id, offset) in
+                light.chain([(record.topic, record.queue_id, record.queue_offset)])
+            {
+                self.reach((topic.to_owned(), id), offset, record.position);
+            }
+        }
+        Ok(())
+    }
+
+    /// The lost messages. `end` is the position of the second snapshot.
+    pub fn finish(mut self, end: Position) -> Vec<Lost> {
+        self.end_gap(end);
+        for (queue, next) in
+            Vec::from_iter(self.queues.iter().map(|(queue, it)| (queue.clone(), it.offsets.end)))
+        {
+            let carried = self.after.kept_queues().get(&queue.0, queue.1);
+            for stretch in carried.iter().flat_map(|it| it.stretches_from(0)) {
+                let (position, offsets) =
+                    (Position(stretch.position), stretch.first_offset..stretch.last_offset + 1);
+                if self.gaps.iter().any(|gap| gap.contains(&position)) {
+                    let (topic, queue_id) = queue.clone();
+                    self.lost.push(Lost { topic, queue_id, offsets, position, is_carried: true });
+                }
+            }
+            self.reach(queue, next, end);
+        }
+        self.lost
+    }
+
+    fn end_gap(&mut self, position: Position) {
+        if std::mem::take(&mut self.is_in_gap) && self.passed < position {
+            self.gaps.push(self.passed..position);
+        }
+    }
+
+    /// A queue is at an offset, so the expected ones before it are lost. Records of a topic's former life do not count.
+    fn reach(&mut self, queue: (String, i32), offset: i64, at: Position) {
+        let Some(expected) = self.queues.get_mut(&queue).filter(|it| it.from <= at) else { return };
+        let offsets = expected.offsets.start..offset;
+        if !offsets.is_empty()
+            && let Some(gap) = self.gaps.iter().find(|gap| gap.end > expected.from)
+        {
+            let ((topic, queue_id), position) = (queue, Position(gap.end.0 - 1));
+            self.lost.push(Lost { topic, queue_id, offsets, position, is_carried: false });
+        }
+        (expected.offsets.start, expected.from) = (offset + 1, at);
+    }
+}
+
+pub(super) fn decrypted(keys: &Keys, entry: StoredEntry) -> Result<LogEntry, StoreError> {
+    let mut entry = LogEntry::from(entry);
+    let LogEntry { index, position, payload_position, payload, .. } = &mut entry;
+    decrypt_payload(keys, *index, payload_position, payload)
+        .map_err(|error| key_error(*position, error))?;
+    Ok(entry)
+}
