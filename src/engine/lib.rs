@@ -38,6 +38,7 @@ mod lease_clock;
 mod light_overlay;
 mod light_queues;
 mod lookup;
+mod lookup_cache;
 mod losses;
 mod machine;
 mod marks;

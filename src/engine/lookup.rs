@@ -179,7 +179,7 @@ impl GroupView {
             if !visible.contains(&position) || !(1..=left).contains(&u64::from(bytes)) {
                 return Ok(None);
             }
-            match self.shared.log.read(position, bytes as usize) {
+            match self.shared.look_up(position, bytes as usize) {
                 Err(_) if self.shared.tiered.is_given_up(position) => Ok(None),
                 Err(error @ StoreError::Damaged { .. }) => Err(error),
                 read => Ok(read.ok()),
@@ -212,9 +212,10 @@ impl GroupView {
         let range = (query.begin_ms, if is_carried { i64::MAX } else { query.end_ms });
         let mut places = BTreeSet::new();
         let mut is_new = |bytes: &Bytes| !is_carried || places.insert(place_of(bytes));
-        let mut damage = None;
+        // The search goes on after a miss, so that the archive is asked for all blocks at once.
+        let (mut damage, mut missed) = (None, 0);
         self.shared.extents.find_key(query.topic, query.key, range, &mut |position| {
-            if result.records.len() >= query.messages {
+            if result.records.len() + missed >= query.messages {
                 return false;
             }
             if position < topic.created_position {
@@ -224,9 +225,9 @@ impl GroupView {
                 Ok(found) => result
                     .records
                     .extend(found.filter(|bytes| matches(bytes, &query) && is_new(bytes))),
-                Err(error) => damage = Some(error),
+                Err(error) => (damage, missed) = (Some(error), missed + 1),
             }
-            damage.is_none()
+            true
         })?;
         damage.map_or(Ok(result), Err)
     }
@@ -290,14 +291,13 @@ impl GroupView {
             }
             Whereabouts::InPlace(next) => next,
         };
-        let head_of = |unit: Unit| {
-            self.shared.log.read(unit.position, STORE_TIME_END.min(unit.size as usize))
-        };
+        let head_of =
+            |unit: Unit| self.shared.look_up(unit.position, STORE_TIME_END.min(unit.size as usize));
         for _ in 0..2 {
             let Some(unit) = self.shared.extents.unit(queue, offset)? else { return Ok(None) };
             if queue.is_light() {
                 // Its place is in its properties.
-                let record = self.shared.log.read(unit.position, unit.size as usize)?;
+                let record = self.shared.look_up(unit.position, unit.size as usize)?;
                 match RecordView::parse(&record) {
                     Ok(record) if is_at(&Outline::from(&record), queue, offset) => {
                         return Ok(Some(record.store_timestamp_ms));

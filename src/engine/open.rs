@@ -222,6 +222,7 @@ pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<G
         extents,
         log,
         tiered,
+        lookups: Mutex::default(),
         reads_archive: AtomicBool::new(false),
         keys,
         configured_seal: seal,

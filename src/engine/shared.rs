@@ -19,6 +19,7 @@ use super::lease_clock::LeaseClock;
 use super::marks::Marks;
 use super::new_timers::NewTimers;
 use super::verdicts::Verdicts;
+use crate::lookup_cache::LookupCache;
 use crate::state::{State, TopicRules};
 use crate::store::extent::Extents;
 use crate::store::tiered::TieredLog;
@@ -49,6 +50,7 @@ pub(super) struct Shared {
     pub(super) log: Arc<VoidingLog>,
     /// The layer of that log that knows the archive.
     pub(super) tiered: Arc<TieredLog>,
+    pub(super) lookups: Mutex<LookupCache>,
     /// False while the group is being opened: a start never waits for the archive.
     pub(super) reads_archive: AtomicBool,
     pub(super) keys: Arc<Keys>,

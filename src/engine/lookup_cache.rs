@@ -1,0 +1,61 @@
+//! Keeps the bytes that searches have read from the archive.
+//!
+//! A request that misses a block is repeated from its start. A search by key, or by time in many queues, may need more
+//! blocks than the cache of blocks holds, and would never end. It needs only a few bytes of each.
+//!
+//! Invariant: the bytes at an archived position never change.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use raft_log::Position;
+
+use crate::shared::Shared;
+use crate::store::StoreError;
+use crate::store::log::CommittedLog as _;
+
+/// Twice the usual limit of a frame, and so of an answer.
+const BYTES_MAX: usize = 32 << 20;
+/// About what a part takes beside its bytes.
+const OVERHEAD_BYTES: usize = 128;
+
+/// A position and a length.
+type Part = (Position, usize);
+
+/// See the module. The oldest part is evicted first.
+#[derive(Default)]
+pub(super) struct LookupCache {
+    parts: BTreeMap<Part, Bytes>,
+    order: VecDeque<Part>,
+    bytes: usize,
+}
+
+impl LookupCache {
+    fn keep(&mut self, part: Part, bytes: Bytes) {
+        if self.parts.insert(part, bytes).is_none() {
+            self.order.push_back(part);
+            self.bytes += part.1 + OVERHEAD_BYTES;
+        }
+        while self.bytes > BYTES_MAX
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.parts.remove(&oldest);
+            self.bytes -= oldest.1 + OVERHEAD_BYTES;
+        }
+    }
+}
+
+impl Shared {
+    /// Reads from the log for a search.
+    pub(super) fn look_up(&self, position: Position, bytes: usize) -> Result<Bytes, StoreError> {
+        if !self.tiered.is_archived(position) {
+            return self.log.read(position, bytes);
+        }
+        if let Some(known) = self.lookups.lock().parts.get(&(position, bytes)) {
+            return Ok(known.clone());
+        }
+        self.log
+            .read(position, bytes)
+            .inspect(|read| self.lookups.lock().keep((position, bytes), read.clone()))
+    }
+}
