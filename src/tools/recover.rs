@@ -7,18 +7,23 @@ use std::fmt::Write as _;
 use std::io::{BufRead as _, Read as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
 use raft_log::RealDisk;
+use raftmq_archive::Head;
 use raftmq_base::{open_files, output};
 use raftmq_engine::host::ThisMachine;
 use raftmq_replication::MemberName;
 use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
+use raftmq_server::store::restore::time_text;
 use raftmq_server::survivor::{RecoverError, Survivor, declare_new};
 
 const EXIT_CONFIGURATION: u8 = 78;
 /// The longest answer that is read from the operator.
 const ANSWER_BYTES_MAX: u64 = 1024;
+/// The store may be lost with the other members, and must not hold up a recovery.
+const ARCHIVE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The command line of `raftmq recover`.
 #[derive(Debug, Args)]
@@ -63,7 +68,12 @@ type Member = (BrokerConfig, Survivor<RealDisk>);
 pub fn run(arguments: &RecoverArgs) -> ExitCode {
     open_files::raise_limit();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    finish(runtime.map_err(Error::from).and_then(|runtime| runtime.block_on(recover(arguments))))
+    finish(runtime.map_err(Error::from).and_then(|runtime| {
+        let outcome = runtime.block_on(recover(arguments));
+        // A read from a share that hangs never ends.
+        runtime.shutdown_background();
+        outcome
+    }))
 }
 
 /// Creates the stores of a new group's first members.
@@ -111,6 +121,9 @@ async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
     });
     output::answer(table(&members))?;
     refuse_mixed(&members)?;
+    if let Some(advice) = compare_with_archive(&members[0]).await {
+        output::line(format_args!("\n{}", output::escaped(&advice)))?;
+    }
     if arguments.check {
         return Ok(());
     }
@@ -162,6 +175,39 @@ fn table(members: &[Member]) -> String {
         ]);
     }
     text
+}
+
+/// What the operator should know of the archive; none if the file names none.
+async fn compare_with_archive((config, survivor): &Member) -> Option<String> {
+    let archive = config.archive_at(&config.archive_location()?);
+    let unknown = |why: String| {
+        Some(format!("The archive may have more than this log, and cannot be read: {why}."))
+    };
+    let runs = match tokio::time::timeout(ARCHIVE_LIMIT, archive.survey()).await {
+        Ok(Ok(runs)) => runs,
+        Ok(Err(error)) => return unknown(error.to_string()),
+        Err(_) => return unknown("it does not answer".to_owned()),
+    };
+    let (history, (term, index)) = (survivor.history(), survivor.end());
+    let has_more = |head: &&Head| {
+        let is_further = (head.manifest.end.term, head.manifest.end.index) > (term.0, index.0);
+        head.history.succeeds(history)
+            || (history.is_none_or(|it| it.id == head.history.id) && is_further)
+    };
+    if let Some(head) = runs.heads.iter().rfind(has_more) {
+        let (run, last) = (head.run.name(), head.last());
+        return Some(format!(
+            "The archive has more: run {run} reaches entry {} of {}. To keep those messages, use raftmq restore instead.",
+            last.index,
+            time_text(last.stored_ms)
+        ));
+    }
+    let flaws = runs.heads.iter().filter_map(|head| head.flaw.as_ref());
+    match flaws.chain(runs.unreadable.iter().map(|(_, flaw)| flaw)).next() {
+        Some(flaw) => unknown(flaw.to_string()),
+        None if runs.heads.is_empty() => unknown("it is empty, or not mounted".to_owned()),
+        None => Some("The archive has no more than this log.".to_owned()),
+    }
 }
 
 /// Logs of two groups, or of two unrelated histories, cannot be compared.
