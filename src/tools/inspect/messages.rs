@@ -25,6 +25,12 @@ pub fn list(
     let (mut left, mut has_messages) = (limit, false);
     while left > 0 {
         let Some(replayed) = replay.next_entry()? else {
+            for (run, positions) in replay.tiers() {
+                let (run, end) = (raftmq_base::output::escaped(&run), positions.end);
+                raftmq_base::output::remark(format_args!(
+                    "raftmq: messages below position {end} are kept in run {run} of the archive"
+                ));
+            }
             let is_unknown = !has_messages && replay.lacks_topic(&kept);
             return if is_unknown { Err(InspectError::NoTopic(topic.to_owned())) } else { Ok(()) };
         };

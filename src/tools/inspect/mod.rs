@@ -152,7 +152,9 @@ fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError>
         let depth = if arguments.check { Depth::All } else { Depth::End };
         let (found, checked) = overview::read(&log, &keys, depth)?;
         *flaws = found.flaw_count;
-        let shown = overview::Shown { directory: &directory, is_in_use, found: &found, checked };
+        let tiers = overview::tiers(&log, &keys, &found).unwrap_or_default();
+        let shown =
+            overview::Shown { directory: &directory, is_in_use, found: &found, checked, tiers };
         Ok(terminal.print(|| shown.text(), || shown.json())?)
     };
     // What was read before an error is printed too.

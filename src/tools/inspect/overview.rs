@@ -3,6 +3,7 @@
 //! Invariant: the verdict says how much was read. Only a check calls a store undamaged.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::Path;
 
 use raft_log::{
@@ -14,6 +15,8 @@ use raftmq_engine::state::payload;
 use raftmq_engine::store::decrypting::decrypt_payload;
 use raftmq_protocol::record::records;
 use serde_json::{Value, json};
+
+use super::replay::Replay;
 
 /// How much a check has found intact.
 #[derive(Debug, Clone, Copy, Default)]
@@ -63,12 +66,22 @@ fn check_bodies(entry: &StoredEntry, checked: &mut Checked) -> Option<(Position,
     None
 }
 
+/// The parts of the log that only the archive has, from a replay of the last segment. That needs its keys.
+pub fn tiers(log: &super::Log, keys: &Keys, found: &Overview) -> Option<Vec<(String, Range<u64>)>> {
+    found.start.filter(|start| start.position > Position(0) && found.flaw_count == 0)?;
+    let mut flaws = 0;
+    let mut replay = Replay::new(log, keys, found.end.index, &mut flaws).ok()?;
+    replay.next_entry().ok()?;
+    Some(replay.tiers())
+}
+
 /// An overview that is about to be printed.
 pub struct Shown<'a> {
     pub directory: &'a Path,
     pub is_in_use: bool,
     pub found: &'a Overview,
     pub checked: Option<Checked>,
+    pub tiers: Vec<(String, Range<u64>)>,
 }
 
 impl Shown<'_> {
@@ -108,6 +121,9 @@ impl Shown<'_> {
             ),
             ("last stored", self.last_stored_ms().map_or_else(unknown, time)),
         ];
+        for (run, Range { start, end }) in &self.tiers {
+            rows.push(("archived", format!("positions {start} to {end}, in run {run}")));
+        }
         if found.is_unsynced {
             rows.push(("note", "entries were acknowledged before they were synced".to_owned()));
         }
@@ -164,6 +180,9 @@ impl Shown<'_> {
             "lastTerm": found.end.term.0,
             "lastPosition": found.end.position.0,
             "lastStoreTimestamp": self.last_stored_ms(),
+            "archived": Vec::from_iter(self.tiers.iter().map(|(run, positions)| json!({
+                "run": run, "firstPosition": positions.start, "endPosition": positions.end,
+            }))),
             "unsynced": found.is_unsynced,
             "torn": found.is_torn,
             "whole": found.is_whole,

@@ -3,6 +3,7 @@
 //! Invariant: an entry is called void only if the state before it is known. After damage the state is unknown until
 //! the next snapshot.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use raft_log::{EntryKind, Found, LogIndex, Position, RealDisk, SpreadDisk, StoredEntry, Walk};
@@ -12,6 +13,7 @@ use raftmq_engine::state::payload::{self, Payload};
 use raftmq_engine::state::{Kind, LEVEL, LIGHT_QUEUE_ID, QueueRun, State};
 use raftmq_engine::store::decrypting::{decrypt_payload, decrypt_snapshot};
 use raftmq_engine::store::extent::RecordFacts;
+use raftmq_server::store::tier_ranges;
 
 use super::{InspectError, Log};
 
@@ -81,6 +83,14 @@ impl<'a> Replay<'a> {
     /// Whether the state after the last entry is known and has no such topic.
     pub fn lacks_topic(&self, topic: &str) -> bool {
         self.state.as_ref().is_some_and(|state| state.topics().get(topic).is_none())
+    }
+
+    /// The runs of the archive that hold kept messages after the last entry, with their positions.
+    pub fn tiers(&self) -> Vec<(String, Range<u64>)> {
+        self.state
+            .as_ref()
+            .map(|state| tier_ranges(state.min_position().0, state.tiers()))
+            .unwrap_or_default()
     }
 
     pub fn next_entry(&mut self) -> Result<Option<Replayed>, InspectError> {
