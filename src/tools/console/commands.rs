@@ -22,6 +22,7 @@ const READ_COMMANDS: &[(&str, &str)] = &[
     ("status", "language"),
     ("doctor", "language"),
     ("getBrokerConfig", "brokerAddr"),
+    ("brokerStatus", "brokerAddr"),
     ("raftStatus", ""),
     ("topicStatus", "topic"),
     ("queryMsgByOffset", "topic brokerName queueId offset"),

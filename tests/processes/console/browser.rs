@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::shop::Shop;
 use super::{LIMIT, console};
 use crate::doctor::hold_queue;
+use crate::storage::Vault;
 use crate::support::certificates::{self, Authority};
 use crate::support::cluster::{Cluster, GATEWAYS, GRPC_PORT};
 use crate::support::gateways::{amqp_at, mqtt_at};
@@ -72,11 +73,15 @@ fn admin(cluster: &Cluster, words: &[String]) -> Value {
 #[test]
 fn an_operator_uses_every_page_and_sees_a_failover() {
     let Some(browser) = Browser::prepared() else { return };
-    let (mut cluster, held) =
-        (Cluster::start_with(&format!("{GATEWAYS}stuckQueueAfterMs=100")), HeldPorts::new(1));
+    let vault = Vault::new();
+    let storage = vault.archive_line() + &vault.key_line();
+    let (mut cluster, held) = (
+        Cluster::start_with(&format!("{GATEWAYS}{storage}stuckQueueAfterMs=100")),
+        HeldPorts::new(1),
+    );
     let (shop, port) = (Shop::open(&cluster, false), held.numbers()[0]);
     let mut server = console(&cluster, port, &[]);
-    browser.play("operate", 22, &format!("http://127.0.0.1:{port}/"), |what, words| {
+    browser.play("operate", 23, &format!("http://127.0.0.1:{port}/"), |what, words| {
         match what {
             "ADMIN" => return admin(&cluster, words),
             "REDELIVERED" => return shop.redelivered().into(),

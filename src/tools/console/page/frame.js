@@ -14,6 +14,7 @@ const SECTIONS = [
   ["clients", t("Clients"), "M3 4h14v9H3zM7 17h6M10 13v4"],
   ["gateways", t("MQTT and AMQP"), "M3 7h13l-3-3M17 13H4l3 3"],
   ["messages", t("Messages"), "M3 4h14v12H3zM3 6l7 5 7-5"],
+  ["archive", t("Archive"), "M3 4h14v4H3zM4 8v8h12V8M8 11h4"],
   ["accounts", t("Accounts"), "M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3"],
   ["audit", t("Audit log"), "M4 3h12v14H4zM7 7h6M7 10h6M7 13h3"],
 ];

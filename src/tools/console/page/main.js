@@ -7,6 +7,7 @@ import { needsSignIn, resume, session } from "./api.js";
 import { h, patch } from "./dom.js";
 import { frame, signInForm } from "./frame.js";
 import accounts from "./pages/accounts.js";
+import archive from "./pages/archive.js";
 import audit from "./pages/audit.js";
 import broker from "./pages/broker.js";
 import clients from "./pages/clients.js";
@@ -23,6 +24,7 @@ import { language } from "./words.js";
 
 const PAGES = {
   accounts,
+  archive,
   audit,
   broker,
   clients,
