@@ -68,6 +68,8 @@ features! {
     KeyChange = "key-change", Needs(2, |it| it.has(Encryption));
     /// Its object store is slow, fails, and loses answers.
     Archive = "archive", Drawn(2);
+    /// The store also loses, damages and hides objects, and is unmounted.
+    LostObjects = "lost-objects", Needs(1, |it| it.has(Archive));
     Tiers = "tiers", Needs(2, |it| it.has(Archive) && it.may_lose_the_beginning());
     /// An operator prunes the archive, and with [`Feature::Turnover`] the leader too.
     Pruning = "pruning", Needs(1, |it| it.has(Archive) && (it.has(Turnover) || it.has(Tiers) || it.lean));
@@ -105,7 +107,7 @@ features! {
     Grpc = "grpc", Drawn(3);
     /// A quiet client with its own topic.
     Bystander = "bystander", Drawn(1);
-    /// The epilogue loses all machines, and restores the group.
+    /// The epilogue loses all machines, and restores the group, up to three times.
     Restore = "restore", Needs(3, |it| it.has(Archive) && it.epilogue.is_some());
     /// The epilogue deletes everything.
     Cleanup = "cleanup", Needs(4, |it| !it.has(Restore) && it.epilogue.is_some());

@@ -24,13 +24,20 @@ pub enum Health {
     Flaky,
     /// Every call fails.
     Down,
+    /// It confirms some new objects and loses or damages them, and now and then denies having a block.
+    Lossy,
+    /// An empty directory stands in its place.
+    Unmounted,
 }
 
 /// A store in memory that delays every call.
 pub struct SimStore {
     /// The objects, for the checks.
     pub objects: Arc<MemoryStore>,
-    /// The names of all objects that it has ever had.
+    /// The objects that it has lost or damaged. None is hit twice, so one that was read back intact stays so.
+    pub spoiled: Mutex<BTreeSet<String>>,
+    mount_point: Arc<MemoryStore>,
+    /// The names of all objects that it has ever had intact.
     pub names: Arc<Mutex<BTreeSet<String>>>,
     /// How it answers now.
     pub health: Mutex<Health>,
@@ -41,10 +48,22 @@ impl SimStore {
     /// Makes an empty store the one that all members use.
     pub fn attach(seed: u64) -> Arc<SimStore> {
         let (health, dice) = (Mutex::new(Health::Well), Mutex::new(Dice::of(seed, "store")));
-        let (objects, names) = Default::default();
-        let store = Arc::new(SimStore { objects, names, health, dice });
+        let (objects, names, spoiled, mount_point) = Default::default();
+        let store = Arc::new(SimStore { objects, spoiled, mount_point, names, health, dice });
         raftmq_archive::memory::simulate(store.clone());
         store
+    }
+
+    fn mounted(&self) -> Arc<MemoryStore> {
+        Arc::clone(if *self.health.lock() == Health::Unmounted {
+            &self.mount_point
+        } else {
+            &self.objects
+        })
+    }
+
+    fn is_lossy_now(&self, odds: u64) -> bool {
+        *self.health.lock() == Health::Lossy && self.dice.lock().one_in(odds)
     }
 
     fn call<T: Send + 'static>(&self, call: Answer<'static, T>) -> Answer<'_, T> {
@@ -67,10 +86,30 @@ impl SimStore {
     }
 }
 
+/// An object with one wrong bit.
+pub fn flipped(object: &[u8], dice: &mut Dice) -> Bytes {
+    let mut bytes = object.to_vec();
+    bytes[dice.below(object.len())] ^= 1 << dice.below(8);
+    bytes.into()
+}
+
 impl ObjectStore for SimStore {
     fn put<'a>(&'a self, name: &'a str, content: Vec<Bytes>) -> Answer<'a, ()> {
-        let (objects, name) = (Arc::clone(&self.objects), name.to_owned());
-        let names = Arc::clone(&self.names);
+        let (objects, name) = (self.mounted(), name.to_owned());
+        let is_new =
+            name.ends_with(|it: char| it.is_ascii_digit()) && !self.names.lock().contains(&name);
+        if is_new && self.is_lossy_now(4) && self.spoiled.lock().insert(name.clone()) {
+            let mut dice = self.dice.lock();
+            if dice.one_in(2) {
+                objects.0.lock().insert(name, flipped(&content.concat(), &mut dice));
+            }
+            return Box::pin(async { Ok(()) });
+        }
+        let names = if Arc::ptr_eq(&objects, &self.objects) {
+            Arc::clone(&self.names)
+        } else {
+            Arc::default()
+        };
         self.call(Box::pin(async move {
             names.lock().insert(name.clone());
             objects.put(&name, content).await
@@ -78,17 +117,18 @@ impl ObjectStore for SimStore {
     }
 
     fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Option<Bytes>> {
-        let (objects, name) = (Arc::clone(&self.objects), name.to_owned());
-        self.call(Box::pin(async move { objects.get(&name).await }))
+        let (objects, name) = (self.mounted(), name.to_owned());
+        let is_hidden = name.contains("/blocks/") && self.is_lossy_now(8);
+        self.call(Box::pin(async move { Ok(objects.get(&name).await?.filter(|_| !is_hidden)) }))
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> Answer<'a, Vec<String>> {
-        let (objects, folder) = (Arc::clone(&self.objects), folder.to_owned());
+        let (objects, folder) = (self.mounted(), folder.to_owned());
         self.call(Box::pin(async move { objects.list(&folder).await }))
     }
 
     fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
-        let (objects, name) = (Arc::clone(&self.objects), name.to_owned());
+        let (objects, name) = (self.mounted(), name.to_owned());
         self.call(Box::pin(async move { objects.delete(&name).await }))
     }
 }

@@ -1,10 +1,9 @@
 //! What happens to archive, keys and directories beside the other faults.
 //!
-//! Invariant: the operator does as the manual says.
+//! Invariant: the operator does as the manual says, but an outdated key file may come back for a while.
 
 use raft_log::Disk as _;
 use raftmq_archive::Archive;
-use raftmq_encryption::Keys;
 
 use super::Kind;
 use super::nemesis::Nemesis;
@@ -65,16 +64,39 @@ impl Cluster {
         true
     }
 
-    /// Whether all members encrypt with a key and have stored the former ones. `doctor` has no finding then.
-    fn has_changed_to(&self, key: u64) -> bool {
-        let id = keys::ring(key..=key).current();
-        let has_changed = |member: &Member, group: usize| {
-            let seal = member.live(group).and_then(|live| live.view.with_state(|it| it.seal()));
-            let former = member.log_dirs[group].join("former-keys");
-            let bytes = member.machine.disk.durable(&former, 0..u64::MAX, <[u8]>::len);
-            seal.map(|it| it.key) == id && bytes >= Some((key as usize - 1) * Keys::WRAP_BYTES)
+    fn holds_everywhere(&self, holds: impl Fn(&Member, usize) -> bool) -> bool {
+        self.members.iter().all(|member| (0..self.groups()).all(|group| holds(member, group)))
+    }
+
+    /// Whether every group has noted where its archive is. Before, an empty directory is a new archive.
+    fn knows_archive(&self) -> bool {
+        let knows = |member: &Member, group| {
+            member.live(group).is_some_and(|live| {
+                live.view.with_state(|it| it.settings().contains_key("archiveSeenAt"))
+            })
         };
-        self.members.iter().all(|member| (0..self.groups()).all(|group| has_changed(member, group)))
+        (0..self.groups()).all(|group| self.members.iter().any(|member| knows(member, group)))
+    }
+}
+
+impl Member {
+    /// The wrapped keys on its disk.
+    pub fn former_keys(&self, group: usize) -> Vec<u8> {
+        self.machine
+            .disk
+            .durable(&self.log_dirs[group].join("former-keys"), 0..u64::MAX, <[u8]>::to_vec)
+            .unwrap_or_default()
+    }
+
+    /// Whether it encrypts with a key and has stored the replaced ones. `raftmq key retire` waits for that.
+    pub fn has_changed_to(&self, group: usize, key: u64) -> bool {
+        let Some(live) = self.live(group) else { return false };
+        if live.view.with_state(|state| state.seal()).map(|it| it.key) != Some(keys::id(key)) {
+            return false;
+        }
+        let (all, stored) = (keys::ring(1..=key), keys::opened_by(key, &self.former_keys(group)));
+        live.view.with_state(|state| state.order_keys(&all));
+        keys::opened_by(key, &all.wrapped()).iter().all(|replaced| stored.contains(replaced))
     }
 }
 
@@ -83,7 +105,12 @@ impl Nemesis {
     pub(super) async fn trouble_archive(mut self) {
         let mut dice = Dice::of(self.parameters.seed, "archive");
         while self.parameters.has(Feature::Archive) && !self.is_stopped() {
-            let health = dice.pick(&[Health::Well, Health::Flaky, Health::Flaky, Health::Down]);
+            let mut healths = vec![Health::Well, Health::Flaky, Health::Flaky, Health::Down];
+            if self.parameters.has(Feature::LostObjects) {
+                healths.extend([Health::Lossy; 2]);
+                healths.extend(self.cluster.knows_archive().then_some(Health::Unmounted));
+            }
+            let health = dice.pick(&healths);
             self.cluster.trace.tell(format_args!("the object store is {health:?}"));
             *self.cluster.object_store.health.lock() = health;
             self.wait_ms(dice.between(500, 6_000)).await;
@@ -98,7 +125,7 @@ impl Nemesis {
     pub(super) async fn change_keys(mut self) {
         let (cluster, mut oldest) = (self.cluster.clone(), 1);
         let mut dice = Dice::of(self.parameters.seed, "keys");
-        for key in (2..=LAST_KEY).filter(|_| cluster.parameters.has(Feature::KeyChange)) {
+        for key in (2..LAST_KEY).filter(|_| cluster.parameters.has(Feature::KeyChange)) {
             self.wait_ms(dice.between(500, 8_000)).await;
             let first = self.leader_or_any(&mut dice);
             for member in cluster.members.iter().cycle().skip(first).take(cluster.members.len()) {
@@ -109,11 +136,23 @@ impl Nemesis {
                     self.wait_ms(dice.between(0, 2_000)).await;
                 }
             }
-            while !cluster.has_changed_to(key) {
+            while !cluster.holds_everywhere(|member, group| member.has_changed_to(group, key)) {
                 if self.is_stopped() {
                     return;
                 }
                 self.wait_ms(200).await;
+            }
+            let has_replaced = |it: &Member, group| {
+                keys::opened_by(key, &it.former_keys(group)).contains(&(key - 1))
+            };
+            if dice.one_in(2) && cluster.holds_everywhere(has_replaced) {
+                let machine = &cluster.members[self.leader_or_any(&mut dice)].machine;
+                cluster
+                    .trace
+                    .tell(format_args!("{}'s file begins with the retired key", machine.name));
+                machine.write_keys((oldest..=key).chain([key - 1]));
+                self.wait_ms(3_000).await;
+                machine.write_keys(oldest..=key);
             }
             // An older copy of a disk needs the key of its time.
             if !self.parameters.faults.contains(&Kind::OlderCopy) {

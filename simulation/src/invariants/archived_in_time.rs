@@ -1,5 +1,5 @@
-//! The archive has a segment before retention removes it, unless a disk is too full. Pruning keeps every moment that is
-//! younger than `archiveReservedTime`, unless the operator has asked for more.
+//! The archive has a segment intact before it leaves the disks, unless one is too full. Pruning keeps every moment that
+//! is younger than `archiveReservedTime`, unless the operator has asked for more.
 
 use futures_util::FutureExt as _;
 use raftmq_archive::Archive;
@@ -12,20 +12,28 @@ use crate::features::Feature;
 
 const WAITS: &str = "retention waits for the archive";
 const KEEPS: &str = "pruning keeps the moments of archiveReservedTime";
+/// Of a segment as small as those of a run.
+const BLOCKS_IN_SEGMENT: usize = 4;
 
 /// Checks an entry that a group has just committed.
 pub fn seen(cluster: &Cluster, group: &str, entry: &LogEntry) {
     let parameters = &cluster.parameters;
-    if !parameters.has(Feature::Archive) || parameters.fills_disks() {
+    if !parameters.has(Feature::Archive) {
         return;
     }
     let commands = payload::parse(&entry.payload).into_iter().flat_map(|it| it.batch.commands);
     for command in commands {
-        let Some(Kind::Retain(retain)) = command.kind else { continue };
-        let Some(segment) = retain.position.checked_sub(parameters.segment_bytes) else { continue };
+        let position = match command.kind {
+            Some(Kind::Retain(retain)) if !parameters.fills_disks() => retain.position,
+            Some(Kind::Offload(tier)) => tier.until,
+            _ => continue,
+        };
+        let Some(segment) = position.checked_sub(parameters.segment_bytes) else { continue };
         let (folder, blocks) = (format!("/{group}/"), format!("/blocks/{segment:020}/"));
         let names = cluster.object_store.names.lock();
-        if !names.iter().any(|name| name.contains(&folder) && name.contains(&blocks)) {
+        if names.iter().filter(|name| name.contains(&folder) && name.contains(&blocks)).count()
+            < BLOCKS_IN_SEGMENT
+        {
             let what = format!("entry {} of {group} removes the segment at {segment}", entry.index);
             cluster.findings.report(WAITS, what);
         }
@@ -41,9 +49,9 @@ pub fn judge_pruning(cluster: &Cluster, group: usize) {
     // The objects themselves answer at once, and never fail.
     let (objects, name) = (cluster.object_store.objects.clone(), group_name(group));
     let config = cluster.members[0].config(group);
-    let heads = Archive::new(objects, &config.broker_cluster_name, name).heads().now_or_never();
+    let heads = Archive::new(objects, &config.broker_cluster_name, name).survey().now_or_never();
     let heads = match heads.expect("objects in memory are there at once") {
-        Ok(heads) => heads,
+        Ok(runs) => runs.heads,
         Err(error) => return cluster.findings.report(KEEPS, error.to_string()),
     };
     let latest_ms = cluster.prunes_before_ms().saturating_add(TOLERANCE_MS);

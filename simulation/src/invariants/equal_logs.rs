@@ -4,14 +4,13 @@
 //! The first member that applies an entry defines it. Every other member's entry is compared with it when it is
 //! applied, and so are the logs on all disks at the end. Entries that retention removed stay known here.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_log::fault::SimDisk;
 use raft_log::{Log, LogIndex, LogOptions, SpreadDisk};
-use raftmq_encryption::{Envelope, Seal};
+use raftmq_encryption::{Envelope, KeyId, Seal};
 use raftmq_engine::state::{LIGHT_QUEUE_ID, QueueRun, State, payload};
 use raftmq_engine::store::decrypting::decrypt_payload;
 use raftmq_engine::store::log::{CommittedLog, LogEntry};
@@ -147,9 +146,11 @@ impl EqualLogs {
         &self.entries
     }
 
-    /// The number of master keys with which entries were encrypted.
-    pub fn keys_used(&self) -> usize {
-        BTreeSet::from_iter(self.seals.iter().flatten().map(|seal| seal.key)).len()
+    /// The master keys with which entries were encrypted, one for each change.
+    pub fn keys_used(&self) -> Vec<KeyId> {
+        let mut keys = Vec::from_iter(self.seals.iter().flatten().map(|seal| seal.key));
+        keys.dedup();
+        keys
     }
 
     /// The index of the last entry that was seen as committed.

@@ -32,6 +32,7 @@ pub mod one_outcome;
 pub mod ordered_time;
 pub mod quorum_durable;
 pub mod readable;
+pub mod retired_keys;
 pub mod right_time;
 pub mod sent_bytes;
 pub mod stored_once;

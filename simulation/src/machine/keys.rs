@@ -5,18 +5,18 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use raft_log::{Disk as _, DiskFile as _};
-use raftmq_encryption::{Cipher, Keys};
+use raftmq_encryption::{Cipher, KeyId, Keys};
 
 use super::Machine;
 
 /// The value of `encryptionKeyFile`.
 pub const KEY_FILE: &str = "/master.key";
-/// Keys are numbered from one up to this.
-pub const LAST_KEY: u64 = 4;
+/// Keys are numbered from one up to this, which is kept for an epilogue.
+pub const LAST_KEY: u64 = 5;
 /// All keys, for the checks.
 pub static ALL: LazyLock<Keys> = LazyLock::new(|| ring(1..=LAST_KEY));
 
-fn file_text(numbers: RangeInclusive<u64>) -> String {
+fn file_text(numbers: impl DoubleEndedIterator<Item = u64>) -> String {
     numbers.rev().map(|number| format!("{number:064x}\n")).collect()
 }
 
@@ -27,9 +27,21 @@ pub fn ring(numbers: RangeInclusive<u64>) -> Keys {
     keys
 }
 
+/// The numbers of the keys that one key opens with some wraps, ascending.
+pub fn opened_by(key: u64, wrapped: &[u8]) -> Vec<u64> {
+    let keys = ring(key..=key);
+    keys.hear(wrapped);
+    (1..=LAST_KEY).filter(|number| keys.known().contains(&id(*number))).collect()
+}
+
+/// The fingerprint of a key.
+pub fn id(key: u64) -> KeyId {
+    ring(key..=key).current().expect("the ring has a key")
+}
+
 impl Machine {
-    /// Replaces the key file by one with these keys, the newest first.
-    pub fn write_keys(&self, numbers: RangeInclusive<u64>) {
+    /// Replaces the key file by one with these keys, the last one first.
+    pub fn write_keys(&self, numbers: impl DoubleEndedIterator<Item = u64>) {
         let (disk, new) = (&self.system_disk, Path::new("/new.key"));
         let write = || {
             disk.create_dir_all(Path::new("/"))?;

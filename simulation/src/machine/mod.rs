@@ -40,7 +40,7 @@ pub struct Machine {
     /// The disk without delays, for the checks.
     pub disk: SimDisk,
     /// The disk with the key file.
-    system_disk: SimDisk,
+    pub system_disk: SimDisk,
     /// The speed of the disk.
     pub pace: Pacemaker,
     /// By the checkpoint's directory.

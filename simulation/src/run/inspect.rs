@@ -32,6 +32,7 @@ use crate::invariants::not_mistaken;
 use crate::invariants::one_leader::OneLeader;
 use crate::invariants::one_outcome::in_topic;
 use crate::invariants::readable::{self, Unread};
+use crate::invariants::retired_keys;
 use crate::invariants::right_time;
 use crate::invariants::sent_bytes;
 use crate::invariants::taken_back::TakenBack;
@@ -258,13 +259,14 @@ impl Inspector {
 impl Inspector {
     /// Counts the features that have left their marks on disks and in the archive, and searches for plain bytes.
     fn examine_storage(&self, world: &World) {
-        let (cluster, keys) = (&world.cluster, self.seen().groups[0].equal_logs.keys_used());
+        let (cluster, keys) = (&world.cluster, self.seen().groups[0].equal_logs.keys_used().len());
         let objects = Vec::from_iter(cluster.object_store.objects.0.lock().keys().cloned());
         let is_spread = |it: &Member| segments::is_spread(&it.machine.disk, &it.log_dirs[0]);
         let marks = [
             (Feature::Encryption, keys > 0),
             (Feature::KeyChange, keys > 1),
             (Feature::Archive, !objects.is_empty()),
+            (Feature::LostObjects, !cluster.object_store.spoiled.lock().is_empty()),
             (Feature::Pruning, objects.iter().any(|name| name.ends_with("/floor"))),
             (Feature::Disks, cluster.members.iter().any(is_spread)),
             (
@@ -279,7 +281,10 @@ impl Inspector {
         if world.parameters.has(Feature::Encryption) {
             nothing_plain::check(cluster);
         }
-        (0..cluster.groups()).for_each(|group| archived_in_time::judge_pruning(cluster, group));
+        for (number, group) in self.seen().groups.iter().enumerate() {
+            archived_in_time::judge_pruning(cluster, number);
+            retired_keys::check(cluster, number, &group.equal_logs.keys_used());
+        }
     }
 
     /// Compares the logs of the stopped members with the committed entries.

@@ -7,6 +7,7 @@
 //! Invariant: an epilogue ends with all machines as members of one group, whose log has everything that the witness was
 //! told.
 
+mod between_restores;
 mod cleanup;
 mod founding;
 mod recovery;

@@ -55,7 +55,7 @@ impl Epilogue<'_> {
     }
 
     /// Recovers the one of these machines whose log reaches furthest, and returns it.
-    async fn force(&self, left: &Machines) -> Option<usize> {
+    pub(super) async fn force(&self, left: &Machines) -> Option<usize> {
         let mut opened = Vec::new();
         for number in left {
             let member = &self.cluster.members[*number];

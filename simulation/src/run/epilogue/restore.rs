@@ -1,17 +1,21 @@
-//! All machines are lost. One is restored from the archive, through a loss of power, and the others join it.
+//! All machines are lost, up to three times. One is restored from the archive, through a loss of power, a failing store
+//! and damaged objects. In the end the others join it.
 //!
-//! Invariant: the restored log is the group's, up to the chosen moment.
+//! Invariant: the restored log is that of the last history up to the chosen moment, or the restore is refused. Then
+//! `backup verify` has a finding too.
 
 use std::sync::atomic::AtomicU64;
 
 use raftmq_engine::host::Host as _;
+use raftmq_engine::state::payload;
 use raftmq_protocol::code::response;
 use raftmq_server::store::restore::{Planner, Purpose, RestoreError, Target, restore};
 use tokio::time::{Instant, sleep};
 
-use super::{ASK_AGAIN, Epilogue, GROUP, Machines, QUIET, STEP_LIMIT};
+use super::{ASK_AGAIN, CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET};
 use crate::cluster::Listing;
 use crate::features::Feature;
+use crate::object_store::{Health, flipped};
 use crate::workload::{TESTIMONY, message};
 
 const GOES_BACK: &str = "a consumer that ran through a restore goes back to its committed offset";
@@ -19,26 +23,10 @@ const CONSUMERS: &str = "witnesses";
 
 impl Epilogue<'_> {
     pub(super) async fn restore(&mut self) -> Option<()> {
-        let (all, number) = (self.all(), self.dice.below(self.cluster.members.len()));
+        let all = self.all();
         self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, TESTIMONY, 0), 0).await)
             .await?;
-        if self.world.parameters.has(Feature::Pruning) {
-            self.cluster.prune(GROUP, i64::MAX).await;
-        }
-        let moment = self.archived_moment().await?;
-        let target = self.dice.pick(&[Target::Index(moment), Target::Last]);
-        self.wipe(&all);
-        sleep(QUIET).await;
-        let last = match self.restore_twice(number, target).await {
-            Ok(last) if last >= moment => last,
-            other => return self.fail(&format!("entry {moment} is not restored: {other:?}")),
-        };
-        self.world.trace.tell(format_args!("n{number} is restored with entry {last}"));
-        self.give_up_behind(last);
-        let restored = Machines::from([number]);
-        self.start(&restored);
-        self.acknowledges(&restored).await?;
-        sleep(QUIET).await;
+        let mut number = self.lose_and_restore(self.acknowledges(&all).await?).await?;
         let pull = message::pull(CONSUMERS, TESTIMONY, 0, 1);
         let codes = [response::PULL_OFFSET_MOVED, response::PULL_NOT_FOUND];
         let answer =
@@ -47,39 +35,189 @@ impl Epilogue<'_> {
         if told != (response::PULL_OFFSET_MOVED, Some("0")) {
             self.world.findings.report(GOES_BACK, format!("its pull gets {told:?}"));
         }
+        for _ in 0..self.dice.below(3) {
+            self.operate_restored(number).await?;
+            number = self.lose_and_restore(number).await?;
+        }
         let listing = Listing { peers: all.clone(), joins: true };
-        (&all - &restored).iter().for_each(|other| self.cluster.rewrite_file(*other, &listing));
+        all.iter()
+            .filter(|other| **other != number)
+            .for_each(|other| self.cluster.rewrite_file(*other, &listing));
         self.start(&all);
         Some(())
     }
 
-    /// Waits until the archive has an entry that is committed now or later, and returns its index.
-    async fn archived_moment(&self) -> Option<u64> {
-        let (archive, began) = (self.cluster.archive(GROUP), Instant::now());
+    /// Returns the restored machine, which serves.
+    async fn lose_and_restore(&mut self, member: usize) -> Option<usize> {
+        if self.world.parameters.has(Feature::Pruning) {
+            self.cluster.prune(GROUP, i64::MAX).await;
+        }
+        let (moment, run) = self.archived_moment(member).await?;
+        self.wipe(&self.all());
+        sleep(QUIET).await;
+        let (count, has_right_clocks) =
+            (self.cluster.members.len(), !self.world.parameters.has_wrong_clocks());
+        let number = self.dice.below(count);
+        // The archive does not learn of this restore, because its member is started too late.
+        let earlier = (has_right_clocks && self.dice.one_in(3)).then_some((number + 1) % count);
+        if let Some(earlier) = earlier {
+            self.restore_moment(earlier, moment, &run).await?;
+        }
+        let despite_damage =
+            if self.dice.one_in(2) { self.restore_damaged(number, &run).await? } else { None };
+        let last = match despite_damage {
+            Some(last) => last,
+            None => self.restore_moment(number, moment, &run).await?,
+        };
+        if last < moment {
+            return self.fail(&format!("entry {moment} is not restored, only {last}"));
+        }
+        self.give_up_behind(last);
+        let restored = Machines::from([number]);
+        self.start(&restored);
+        self.acknowledges(&restored).await?;
+        sleep(QUIET).await;
+        if let Some(earlier) = earlier {
+            self.is_fenced_at_start(earlier).await?;
+        }
+        Some(number)
+    }
+
+    /// Restores to an entry, to its time, or to the end. Returns the last entry.
+    async fn restore_moment(&mut self, number: usize, moment: u64, run: &str) -> Option<u64> {
+        let has_right_clocks = !self.world.parameters.has_wrong_clocks();
+        let mut targets = vec![(Target::Last, None), (Target::Index(moment), Some(moment))];
+        targets.extend(
+            self.time_of(moment)
+                .filter(|_| has_right_clocks)
+                .map(|(ms, last)| (Target::Time(ms), Some(last))),
+        );
+        let (target, expected) = self.dice.pick(&targets);
+        let mut outcome = self.restore_through_faults(number, target, None, Purpose::Replace).await;
+        // An abandoned history may have another entry of that index, wrong clocks let histories overlap, and the store
+        // may have spoiled the tail of a run that nobody continues.
+        let runs = self.cluster.archive(GROUP).survey().await.expect("the store is well");
+        let is_spoiled =
+            !runs.unreadable.is_empty() || runs.heads.iter().any(|head| head.flaw.is_some());
+        let may_ask = matches!(target, Target::Index(_)) || !has_right_clocks || is_spoiled;
+        if may_ask && outcome.as_ref().is_err_and(|error| error.to_string().contains("--run")) {
+            outcome =
+                self.restore_through_faults(number, target, Some(run), Purpose::Replace).await;
+        }
+        match outcome {
+            Ok(last) if expected.is_none_or(|it| it == last) => Some(last),
+            other => self.fail(&format!("{target:?} gives {other:?}, not {expected:?}")),
+        }
+    }
+
+    /// The store timestamp of an entry, and the last entry before a later one.
+    fn time_of(&self, index: u64) -> Option<(i64, u64)> {
+        let seen = self.inspector.seen();
+        let entries = seen.groups[GROUP].equal_logs.entries().iter().skip(index as usize - 1);
+        let mut times = entries.map(|it| {
+            (it.index.0, payload::parse(&it.payload).ok().map(|it| it.batch.store_timestamp_ms))
+        });
+        let time_ms = times.next()?.1?;
+        times.find(|(_, later)| *later > Some(time_ms)).map(|(index, _)| (time_ms, index - 1))
+    }
+
+    /// Restores to the end while objects of the last run are lost or damaged. They are copied back afterwards. Returns
+    /// the last entry, unless the restore was refused.
+    async fn restore_damaged(&mut self, number: usize, run: &str) -> Option<Option<u64>> {
+        let objects = &self.cluster.object_store.objects.0;
+        let whole = objects.lock().clone();
+        let folder = self.dice.pick(&["tail", "tail", "blocks", "points", "snapshots", "floor"]);
+        let mut hit = Vec::from_iter(
+            whole.iter().filter(|(name, _)| name.contains(&format!("{run}/{folder}"))),
+        );
+        let is_lost = self.dice.one_in(2);
+        // A tail that has lost only its newest piece is one that was written less far.
+        if !(hit.is_empty() || (is_lost && folder == "tail")) {
+            hit = vec![self.dice.pick(&hit)];
+        }
+        for (name, object) in hit {
+            self.world
+                .trace
+                .tell(format_args!("{name} is {}", if is_lost { "lost" } else { "damaged" }));
+            match is_lost {
+                true => objects.lock().remove(name),
+                false => objects.lock().insert(name.clone(), flipped(object, &mut self.dice)),
+            };
+        }
+        let outcome =
+            self.restore_through_faults(number, Target::Last, None, Purpose::Replace).await;
+        if outcome.is_err() && self.is_verified().await.is_ok_and(|it| it) {
+            return self.fail(&format!("verify passes what restore refuses: {outcome:?}"));
+        }
+        *objects.lock() = whole;
+        Some(outcome.ok())
+    }
+
+    /// Whether `backup verify` exits with 0.
+    async fn is_verified(&self) -> Result<bool, RestoreError> {
+        let member = &self.cluster.members[0];
+        let config = member.config(GROUP);
+        let planner =
+            Planner::new(member.machine.system_disk.clone(), &config, &self.cluster.archive(GROUP))
+                .await?;
+        let mut is_sound = planner.runs.unreadable.is_empty() && planner.verify_choice().is_ok();
+        for head in &planner.runs.heads {
+            is_sound = is_sound && planner.verify(head, &AtomicU64::new(0)).await?.is_sound();
+        }
+        Ok(is_sound)
+    }
+
+    /// Waits until an entry that is committed now or later can be restored. The leader may have to upload lost objects
+    /// again for that. Returns the entry's index and its run.
+    pub(super) async fn archived_moment(&self, member: usize) -> Option<(u64, String)> {
+        let (history, began) = (self.history_on(member)?.history, Instant::now());
+        let member = &self.cluster.members[member];
+        let (config, archive) = (member.config(GROUP), self.cluster.archive(GROUP));
+        let run_with = async |moment| {
+            let planner =
+                Planner::new(member.machine.system_disk.clone(), &config, &archive).await?;
+            let own = planner.runs.heads.iter().filter(|head| head.history.id == history.id);
+            let run = own.max_by_key(|head| head.last().index).map_or("", |head| head.run.name());
+            let plan = planner.plan(Target::Index(moment), Some(run)).await?;
+            plan.head.flaw.clone().map_or(Ok(()), Err)?;
+            let mut walk = plan.head.walk(plan.start(), None);
+            while walk.next().await?.map(|(_, block)| block).transpose()?.is_some() {}
+            Ok::<_, RestoreError>(run.to_owned())
+        };
         loop {
             self.inspector.seen().look(self.cluster, &self.world.findings);
             let moment = self.inspector.seen().groups[GROUP].equal_logs.committed();
             sleep(QUIET + ASK_AGAIN).await;
-            match archive.survey().await.ok()?.choose(Target::Index(moment), None) {
-                Ok(_) => return Some(moment),
-                Err(error) if began.elapsed() > STEP_LIMIT => return self.fail(&error.to_string()),
+            match run_with(moment).await {
+                Ok(run) => return Some((moment, run)),
+                Err(error) if began.elapsed() > CHANGE_LIMIT => {
+                    return self.fail(&error.to_string());
+                }
                 Err(_) => {}
             }
         }
     }
 
-    /// Power goes at some call of the first attempt. Returns the last entry that was restored.
-    async fn restore_twice(&mut self, number: usize, target: Target) -> Result<u64, RestoreError> {
+    /// In the first attempt, power goes at some call or the store fails. Returns the last entry that was restored.
+    pub(super) async fn restore_through_faults(
+        &mut self,
+        number: usize,
+        target: Target,
+        run: Option<&str>,
+        purpose: Purpose,
+    ) -> Result<u64, RestoreError> {
         let (machine, config) =
             (&self.cluster.members[number].machine, self.cluster.members[number].config(GROUP));
         let planner =
             Planner::new(machine.boot().disk(), &config, &self.cluster.archive(GROUP)).await?;
-        let plan = planner.plan(target, None).await?;
-        let attempt =
-            async || restore(&machine.boot(), &plan, Purpose::Replace, &AtomicU64::new(0)).await;
+        let plan = planner.plan(target, run).await?;
+        let attempt = async || restore(&machine.boot(), &plan, purpose, &AtomicU64::new(0)).await;
+        let health = &self.cluster.object_store.health;
+        *health.lock() = self.dice.pick(&[Health::Well, Health::Flaky]);
         machine.disk.power_off_at_call(self.dice.between(1, 300));
         let mut outcome = attempt().await;
         machine.disk.keep_power();
+        *health.lock() = Health::Well;
         // Work that the attempt has left to the disk ends with its process.
         sleep(ASK_AGAIN).await;
         machine.lose_power();
@@ -93,6 +231,10 @@ impl Epilogue<'_> {
         }
         sleep(ASK_AGAIN).await;
         machine.process_ended();
-        outcome.map(|_| plan.cut.moment().index)
+        let (history, last, run) = (outcome?, plan.cut.moment().index, plan.head.run.name());
+        self.world.trace.tell(format_args!(
+            "n{number} is restored as {history} with entry {last} of run {run}"
+        ));
+        Ok(last)
     }
 }
