@@ -26,7 +26,7 @@ const MEMBERS: usize = 3;
 const PRODUCERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(60);
 /// Releases, as `tests/released/prepare` names them.
-const LAST: &str = "last";
+pub const LAST: &str = "last";
 const EARLIER: &str = "level-6";
 /// The highest feature level of the earlier release.
 const EARLIER_LEVEL: u64 = 6;
@@ -40,7 +40,7 @@ const SETTINGS: &str = "mappedFileSizeCommitLog=1048576\nregisterNameServerPerio
                         raftSlowSyncMs=0\n";
 
 /// The path of a release's program.
-fn released(release: &str) -> PathBuf {
+pub fn released(release: &str) -> PathBuf {
     let prepare = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/prepare");
     let output = Command::new(prepare).arg(release).output().unwrap();
     let problem = String::from_utf8_lossy(&output.stderr);

@@ -4,8 +4,6 @@ use serde_json::Value;
 
 use super::*;
 
-const FILE: &str = "broker-n0.conf";
-
 fn runs(cluster: &Cluster, from: &str) -> Vec<Value> {
     let listed = raftmq(cluster, &["backup", "list", "-c", FILE, "--from", from, "-o", "json"]);
     serde_json::from_str(&listed.printed).unwrap_or_else(|_| panic!("{listed:?}"))

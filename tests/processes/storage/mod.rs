@@ -2,7 +2,9 @@
 
 mod admission;
 mod backup;
+mod damage;
 mod encryption;
+mod histories;
 mod restore;
 mod tiered;
 
@@ -14,6 +16,7 @@ use crate::support::admin::Answer;
 use crate::support::cluster::{BROKER_NAME, Cluster, built};
 use crate::support::load::{Acknowledged, Load};
 use crate::support::poll;
+use crate::support::steady::STEADY;
 
 const LIMIT: Duration = Duration::from_secs(120);
 const TOPIC: &str = "Ledger";
@@ -21,6 +24,9 @@ const QUEUES: i32 = 4;
 /// A few seconds of sends fill many segments.
 pub const SMALL_SEGMENTS: &str = "mappedFileSizeCommitLog=1048576\nextentBytes=262144\n\
                                   archiveIntervalMs=100\ncleanResourceInterval=200\n";
+
+const FILE: &str = "broker-n0.conf";
+const TIERS: &str = "tieredStorageLevel=NOT_IN_DISK\ntieredStoreLocalBytesMax=3145728\n";
 
 /// A directory for an archive and a key file. It outlives the machines of a test.
 pub struct Vault(tempfile::TempDir);
@@ -35,6 +41,13 @@ impl Vault {
 
     fn archive(&self) -> PathBuf {
         self.0.path().join("archive")
+    }
+
+    fn objects(&self, folder: &str) -> Vec<PathBuf> {
+        files_below(&self.archive())
+            .into_iter()
+            .filter(|it| it.to_str().unwrap().contains(folder))
+            .collect()
     }
 
     fn write_key(&self, number: u8) {
@@ -88,6 +101,42 @@ fn send(cluster: &Cluster, round: usize, count: u64, all: &mut Acknowledged) {
 fn await_archived(cluster: &Cluster) {
     poll::until("the archive has the whole log", LIMIT, || {
         (fact(cluster, leader(cluster), "archiveBehindBytes")? == "0").then_some(())
+    });
+}
+
+/// A group of three with an archive and the topic.
+fn archived_group(program: &Path, vault: &Vault, settings: &str) -> Cluster {
+    let cluster = Cluster::start_of(
+        program,
+        &format!("{STEADY}{SMALL_SEGMENTS}{}restoreQuietMs=0\n{settings}", vault.archive_line()),
+    );
+    cluster.connect(leader(&cluster)).create_topic(TOPIC, QUEUES).unwrap();
+    cluster
+}
+
+/// Waits until no member has the log's first bytes on its disk.
+fn await_tiered(cluster: &Cluster, bytes: u64) {
+    poll::until("segments leave the disks", LIMIT, || {
+        cluster
+            .raft_status()?
+            .iter()
+            .all(|status| status["firstPosition"].as_u64() >= Some(bytes))
+            .then_some(())
+    });
+}
+
+/// Runs a command with the first member's file, and checks its exit code and a part of its output.
+fn expect(cluster: &Cluster, line: &str, code: i32, part: &str) -> String {
+    let said = raftmq(cluster, &Vec::from_iter(line.split(' ').chain(["-c", FILE])));
+    let text = format!("{}{}", said.printed, said.problem);
+    assert!(said.code == code && text.contains(part), "{line}: {said:?}");
+    text
+}
+
+fn await_indexes(cluster: &Cluster) {
+    poll::until("the first member has its indexes", LIMIT, || {
+        fact(cluster, 0, "tieredBytes")
+            .filter(|_| fact(cluster, 0, "tieredUnindexedBytes").is_none())
     });
 }
 

@@ -1,0 +1,78 @@
+//! Archives with several histories, or of the last release, and restores that are interrupted.
+
+use super::*;
+use crate::rolling_upgrade::{LAST, released};
+
+#[test]
+fn verify_list_and_restore_agree_that_a_restored_group_needs_its_former_run() {
+    let vault = Vault::new();
+    let mut cluster = archived_group(built(), &vault, TIERS);
+    send(&cluster, 0, 5_000, &mut Acknowledged::default());
+    await_tiered(&cluster, 1 << 20);
+    await_archived(&cluster);
+    let former = fact(&cluster, leader(&cluster), "archiveRuns").unwrap();
+    destroy(&mut cluster);
+    expect(&cluster, "restore --to last --check", 0, &former);
+    assert!(!store(&cluster, 0).exists());
+    expect(&cluster, "restore --to last", 0, "generation 1");
+    start_restored(&mut cluster);
+    await_archived(&cluster);
+    destroy(&mut cluster);
+    expect(&cluster, "backup list", 0, &format!("(needs {former})"));
+    expect(&cluster, "backup verify", 0, "are intact");
+    vault.objects(&former).iter().for_each(|object| std::fs::remove_file(object).unwrap());
+    expect(&cluster, "backup list", 0, "is not here");
+    for command in ["backup verify", "restore --to last"] {
+        expect(&cluster, command, 1, &format!("only in run {former}"));
+    }
+}
+
+#[test]
+fn recover_points_to_the_archive_and_a_restore_resumes_after_a_failure_of_the_store() {
+    let (vault, mut all) = (Vault::new(), Acknowledged::default());
+    let mut cluster = archived_group(built(), &vault, "");
+    cluster.await_equal_logs(LIMIT);
+    cluster.kill(0);
+    cluster.await_leader(Some(0));
+    send(&cluster, 0, 4_000, &mut all);
+    await_archived(&cluster);
+    cluster.kill_all();
+    expect(&cluster, "recover --check", 0, "The archive has more");
+    destroy(&mut cluster);
+
+    // A link to itself cannot be opened, and is not missing.
+    let blocks = vault.objects("/blocks/");
+    let aside = vault.archive().with_file_name("aside");
+    std::fs::rename(&blocks[6], &aside).unwrap();
+    std::os::unix::fs::symlink(&blocks[6], &blocks[6]).unwrap();
+    expect(&cluster, "restore --to last", 1, "it resumes");
+    std::fs::rename(aside, &blocks[6]).unwrap();
+    // A restore that began anew would need it.
+    std::fs::remove_file(&blocks[0]).unwrap();
+    expect(&cluster, "restore --to last", 0, "Restored entry");
+    start_restored(&mut cluster);
+    all.assert_stored(&mut cluster.connect(0), TOPIC, QUEUES);
+}
+
+#[test]
+fn an_archive_of_the_last_release_is_restored_with_its_tiers_and_its_replaced_key() {
+    let (vault, mut all) = (Vault::new(), Acknowledged::default());
+    let mut cluster =
+        archived_group(&released(LAST), &vault, &format!("{TIERS}{}", vault.key_line()));
+    send(&cluster, 0, 3_000, &mut all);
+    let former = fact(&cluster, 0, "encryptionKey");
+    vault.write_key(2);
+    poll::until("the key changes", LIMIT, || {
+        (fact(&cluster, 0, "encryptionKey") != former).then_some(())
+    });
+    send(&cluster, 1, 3_000, &mut all);
+    await_tiered(&cluster, 1 << 20);
+    await_archived(&cluster);
+    destroy(&mut cluster);
+    expect(&cluster, "backup verify", 0, "are intact");
+    expect(&cluster, "restore --to last", 0, "MiB stay in run");
+    start_restored(&mut cluster);
+    await_indexes(&cluster);
+    all.assert_stored(&mut cluster.connect(0), TOPIC, QUEUES);
+    await_archived(&cluster);
+}
