@@ -5,9 +5,10 @@ use std::time::Duration;
 use super::page::blocks;
 use super::site::{BROKER_FILES, Site};
 use crate::storage::{SMALL_SEGMENTS, files_below};
-use crate::support::cluster::built;
+use crate::support::cluster::{built, raftmq};
 use crate::support::load::{Acknowledged, Load};
 use crate::support::poll;
+use crate::support::wire::Wire;
 
 const LIMIT: Duration = Duration::from_secs(120);
 const TOPIC: &str = "Bulk";
@@ -100,14 +101,17 @@ fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
     let mut all = Acknowledged::default();
     under_load(&mut site, &mut all, |_| {});
     let [make_key, key_line] = blocks("encryption.md", "Turn it on");
-    let [directory, _] = blocks("backup.md", "Turn the archive on");
+    let [directory, bucket] = blocks("backup.md", "Turn the archive on");
+    // A store for this test alone, with the manual's bucket and credentials.
+    let location = std::env::var("RAFTMQ_S3")
+        .map_or(directory, |url| bucket.replace("https://s3.example.com", &url));
     let [tiers] = blocks("backup.md", "Tiered storage");
     site.run(&format!("{make_key}mkdir /mnt/archive"));
     for (member, file) in BROKER_FILES.iter().enumerate() {
         site.run(&format!("mkdir keys-{member}; cp /etc/raftmq/master.key keys-{member}"));
         site.add(file, &key_line.replace("master.key", &format!("keys-{member}/master.key")));
     }
-    site.round_of_brokers(&format!("{directory}{tiers}"));
+    site.round_of_brokers(&format!("{location}{tiers}"));
     let key = |site: &Site| {
         let keys =
             site.run("raftmq admin brokerStatus -c RaftCluster | grep ' encryptionKey ' || true");
@@ -143,6 +147,9 @@ fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
         site.try_run(behind).0.then_some(())
     });
     assert!(site.run(&format!("{look}{by_hand}")).contains("are intact"));
+    let [give_up, init] = blocks("backup.md", "Damage");
+    assert!(site.run(&format!("{give_up}{init}")).contains("given up: 0"));
+    rehearse(&mut site, &all);
     site.cluster.kill_all();
     site.run("rm -r store-n0 store-n1 store-n2");
     let [restore, add] = blocks("backup.md", "# Restore");
@@ -164,4 +171,31 @@ fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
     });
     site.clients.ask("start");
     site.finish("restore");
+}
+
+/// The rehearsal has all messages, takes one more, and leaves no run.
+fn rehearse(site: &mut Site, all: &Acknowledged) {
+    let [restore] = blocks("backup.md", "Rehearse a restore");
+    let (address, peer, store) = (site.free_address(), site.free_address(), site.path("drill"));
+    let (port, store) = (address.split_once(':').unwrap().1, store.display());
+    site.run(&format!("cp {} drill.conf", BROKER_FILES[0]));
+    let own =
+        format!("listenPort={port}\ndLegerPeers=n0-{peer}\nnamesrvAddr={}\n", site.free_address());
+    site.add(
+        "drill.conf",
+        &format!("{own}storePathRootDir={store}\nstorePathCommitLog={store}/commitlog\n"),
+    );
+    site.run(&restore);
+    let _broker = raftmq(site.cluster.directory(), "broker", &["drill.conf".to_owned()]);
+    let mut wire = poll::until("the rehearsal serves, and has its indexes", LIMIT, || {
+        let mut wire = Wire::connect(address.parse().unwrap()).ok()?;
+        wire.request_send("Orders", 0, b"a test").ok()?;
+        wire.receive().ok()?.succeeded().ok()?;
+        (!site
+            .run(&format!("raftmq admin brokerStatus -b {address}"))
+            .contains("tieredUnindexedBytes"))
+        .then_some(wire)
+    });
+    all.assert_stored(&mut wire, TOPIC, QUEUES);
+    assert!(!site.run("raftmq backup list -c n0.conf").contains("replaced"));
 }
