@@ -185,3 +185,17 @@ fn whichever_disk_is_replaced_a_peer_fills_it_and_the_member_counts_as_lost() {
         });
     }
 }
+
+#[test]
+fn an_unreadable_page_on_a_further_disk_ends_only_one_process() {
+    let (disk, position) = (filled(), Position(20_000));
+    // This writes the index files, so that later starts do not read the segment.
+    drop(open(&disk, &three()).unwrap());
+    disk.end_by_maps(true);
+    assert!(disk.lose_page(&Path::new("/a").join(format!("{:020}", 0)), position.0));
+    for is_first in [true, false] {
+        drop(open(&disk, &three()).unwrap().reader().read(position, 10));
+        assert_eq!(disk.take_bus_error().is_some(), is_first);
+        disk.restart(Loss::All);
+    }
+}

@@ -138,6 +138,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "aliases,tuning,differing-files,group-settings,dedup-keys,amqp,grpc,bystander",
         "an index that was damaged while its file was closed passed as verified",
     ),
+    (
+        5_000_169,
+        "encryption,disks,accounts,aliases,tuning,group-settings,raised-level,long-time,bystander",
+        "the note of an unreadable page on a further disk was never read",
+    ),
 ];
 
 #[test]

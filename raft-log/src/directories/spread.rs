@@ -174,6 +174,13 @@ impl<D: Disk> Disk for SpreadDisk<D> {
         if self.spread.is_some() { Ok(None) } else { self.disk.room_for_reuse(path) }
     }
 
+    fn further_directories(&self, dir: &Path) -> Vec<PathBuf> {
+        let Some(spread) = self.spread.as_ref().filter(|spread| spread.first == dir) else {
+            return Vec::new();
+        };
+        BTreeSet::from_iter(spread.places().files.values()).into_iter().cloned().collect()
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (Some((spread, old, _)), Some((_, new, start))) =
             (self.segment(from), self.segment(to))

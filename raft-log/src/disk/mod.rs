@@ -20,7 +20,7 @@ mod watched;
 use std::future::Future;
 use std::io;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use rustix::io::Errno;
@@ -104,6 +104,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// free while the answer lives.
     fn room_for_reuse(&self, _path: &Path) -> io::Result<Option<SpareRoom>> {
         Ok(None)
+    }
+
+    /// The other directories whose files appear in `dir`.
+    fn further_directories(&self, _dir: &Path) -> Vec<PathBuf> {
+        Vec::new()
     }
 
     /// Renames within a directory, replacing `to` when it exists.

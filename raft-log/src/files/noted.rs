@@ -48,8 +48,18 @@ fn note_path(dir: &Path) -> std::path::PathBuf {
     dir.join(NOTE.to_string_lossy().as_ref())
 }
 
-/// What is noted in a directory; none where there is no note.
+/// What is noted of a directory's files, on whichever disk they lie; none where there is no note.
 pub(crate) fn load<D: Disk>(disk: &D, dir: &Path) -> Result<Option<BTreeSet<NotedPage>>, LogError> {
+    let mut noted = load_one(disk, dir)?;
+    for further in disk.further_directories(dir) {
+        if let Some(pages) = load_one(disk, &further)? {
+            noted.get_or_insert_default().extend(pages);
+        }
+    }
+    Ok(noted)
+}
+
+fn load_one<D: Disk>(disk: &D, dir: &Path) -> Result<Option<BTreeSet<NotedPage>>, LogError> {
     let path = note_path(dir);
     if !files::exists(disk, &path)? {
         return Ok(None);
@@ -65,6 +75,9 @@ pub(crate) fn load<D: Disk>(disk: &D, dir: &Path) -> Result<Option<BTreeSet<Note
 }
 
 pub(crate) fn forget<D: Disk>(disk: &D, dir: &Path) -> Result<(), LogError> {
+    for further in disk.further_directories(dir) {
+        files::remove_durably(disk, &further, &note_path(&further))?;
+    }
     files::remove_durably(disk, dir, &note_path(dir))
 }
 
