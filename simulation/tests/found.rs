@@ -143,6 +143,12 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "encryption,disks,accounts,aliases,tuning,group-settings,raised-level,long-time,bystander",
         "the note of an unreadable page on a further disk was never read",
     ),
+    (
+        5_000_264,
+        "encryption,archive,lost-objects,tiers,pruning,disks,accounts,aliases,group-settings,compaction,short-time,\
+         dedup-keys,outputs,mqtt,amqp,bystander",
+        "a quiet queue came from the archive one message at a time",
+    ),
 ];
 
 #[test]

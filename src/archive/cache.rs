@@ -22,6 +22,8 @@ const DOWNLOADS_MAX: usize = 4;
 const WANTED_MAX: usize = 64;
 /// So many blocks are fetched ahead of a reader that comes from the block before.
 const AHEAD_BLOCKS: usize = 4;
+/// The blocks that one request prefetches take at most the budget divided by this, so that other readers keep theirs.
+const PREFETCH_SHARE: usize = 8;
 /// A block that could not be fetched is not asked for during this time.
 const FAILURE_PAUSE: Duration = Duration::from_millis(200);
 /// A waiting request is repeated several times within this time.
@@ -198,11 +200,32 @@ impl BlockCache {
         }
         for _ in 0..AHEAD_BLOCKS {
             start = block_end(self.segment_bytes, start);
-            let key = (Arc::clone(&run), start);
-            if start < until.0 && content.wanted.len() < WANTED_MAX && !content.is_known(&key) {
-                content.wanted.push_back(key);
-                self.wished.notify_one();
+            if start < until.0 {
+                self.queue_behind_readers(content, (Arc::clone(&run), start));
             }
+        }
+    }
+
+    /// Fetches the blocks with these ascending positions of a run, as many as one request may.
+    pub fn prefetch(&self, run: &Arc<str>, positions: &[Position]) {
+        let mut starts =
+            Vec::from_iter(positions.iter().map(|it| block_start(self.segment_bytes, it.0)));
+        starts.dedup();
+        starts
+            .truncate(self.bytes_max / PREFETCH_SHARE / block_end(self.segment_bytes, 0) as usize);
+        let content = &mut *self.content.lock();
+        starts
+            .into_iter()
+            .for_each(|start| self.queue_behind_readers(content, (Arc::clone(run), start)));
+    }
+
+    fn queue_behind_readers(&self, content: &mut Content, key: Key) {
+        if content.wanted.len() < WANTED_MAX
+            && !content.is_known(&key)
+            && !content.flawed.contains_key(&key)
+        {
+            content.wanted.push_back(key);
+            self.wished.notify_one();
         }
     }
 

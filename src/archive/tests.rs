@@ -218,7 +218,7 @@ async fn pruning_that_ends_at_any_call_keeps_what_the_group_kept_then() {
 }
 
 #[tokio::test]
-async fn any_cache_finds_every_entry_but_those_of_a_block_that_was_given_up() {
+async fn a_small_cache_finds_every_entry_but_those_of_a_block_that_was_given_up() {
     let ((store, archive), log) = (in_memory(), log_of(0));
     copy(&archive, &log, ENTRIES).await.unwrap();
     let head = archive.heads().await.unwrap().remove(0);
@@ -249,6 +249,26 @@ async fn any_cache_finds_every_entry_but_those_of_a_block_that_was_given_up() {
             () = reading => assert!(until.0 > 2 * budget as u64),
         }
     }
+}
+
+#[tokio::test]
+async fn a_request_prefetches_as_many_blocks_as_its_share_of_the_cache_holds() {
+    let ((_, archive), log) = (in_memory(), log_of(0));
+    copy(&archive, &log, ENTRIES).await.unwrap();
+    let head = archive.heads().await.unwrap().remove(0);
+    let (run, until) = (Arc::from(head.run.name()), Position(head.manifest.blocks_end));
+    let cache = BlockCache::new(archive.clone(), SEGMENT, 8 * 3 * block_end(SEGMENT, 0) as usize);
+    let positions = [0, 1, SEGMENT, 2 * SEGMENT, 3 * SEGMENT].map(Position);
+    cache.prefetch(&run, &positions);
+    tokio::select! {
+        () = cache.serve() => unreachable!("it never returns"),
+        // Objects in memory need no waiting, only turns.
+        () = async { for _ in 0..100 { tokio::task::yield_now().await } } => {}
+    }
+    assert_eq!(
+        positions.map(|it| cache.entry_at_or_before(&run, until, it).is_ok()),
+        [true, true, true, true, false]
+    );
 }
 
 fn restored_at(time_ms: i64) -> History {

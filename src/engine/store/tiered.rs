@@ -27,6 +27,9 @@ pub trait ArchivedLog: Send + Sync {
 
     /// Whether that entry is known to be lost, and an operator has given it up.
     fn is_given_up(&self, run: &Arc<str>, until: Position, position: Position) -> bool;
+
+    /// Begins to fetch the entries at these ascending positions.
+    fn prefetch(&self, run: &Arc<str>, positions: &[Position]);
 }
 
 /// See the module.
@@ -93,6 +96,15 @@ impl TieredLog {
         if payload_of(&entry).contains(&position) { Ok(entry) } else { Err(outside(position)) }
     }
 
+    /// The messages of a quiet queue each lie in another block. Without this, a pull would get one of them at a time.
+    fn prefetch(&self, parts: &[(Position, usize)]) {
+        let tier = parts.first().and_then(|(first, _)| self.tier_of(*first));
+        let Some(((run, until), archive)) = tier.zip(self.archive.as_ref()) else { return };
+        let until = until.min(self.local.first_position());
+        let positions = parts.iter().map(|(position, _)| *position).filter(|it| *it < until);
+        archive.prefetch(&run, &Vec::from_iter(positions));
+    }
+
     /// The local log comes first, so that its readers pay nothing for the archive.
     fn or_archived<T>(
         &self,
@@ -133,8 +145,10 @@ impl CommittedLog for TieredLog {
         let first = parts.first().map_or(Position(u64::MAX), |(position, _)| *position);
         self.or_archived(self.local.read_parts(parts), first, || {
             let mut all = BytesMut::new();
-            for (position, bytes) in parts {
-                all.extend_from_slice(&self.read(*position, *bytes)?);
+            for (at, (position, bytes)) in parts.iter().enumerate() {
+                all.extend_from_slice(
+                    &self.read(*position, *bytes).inspect_err(|_| self.prefetch(&parts[at..]))?,
+                );
             }
             Ok(all.freeze())
         })

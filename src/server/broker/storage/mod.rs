@@ -100,6 +100,10 @@ impl ArchivedLog for Cache {
         self.0.entry_at_or_before(run, until, position).ok()
     }
 
+    fn prefetch(&self, run: &Arc<str>, positions: &[Position]) {
+        self.0.prefetch(run, positions);
+    }
+
     fn is_given_up(&self, run: &Arc<str>, until: Position, position: Position) -> bool {
         self.0.entry_at_or_before(run, until, position) == Err(Miss::GivenUp)
     }
