@@ -123,6 +123,29 @@ impl GroupView {
         self.shared.tiered.is_archived(position)
     }
 
+    /// Checks that a search by key has seen all messages of a topic. No index has the keys of lost messages.
+    ///
+    /// # Errors
+    /// While such a message is not given up.
+    #[doc(hidden)]
+    pub fn check_keys_are_indexed(&self, topic: &str) -> Result<(), StoreError> {
+        let Some(created) = self.topic(topic).map(|it| it.created_position) else { return Ok(()) };
+        let awaited = self.not_given_up(topic, created);
+        awaited.first().map_or(Ok(()), |it| Err(StoreError::Damaged { position: it.position }))
+    }
+
+    /// The lost messages that may lie in a block which nobody has given up.
+    fn not_given_up(&self, topic: &str, created: Position) -> Vec<Lost> {
+        let mut lost = self.shared.extents.lost_of(topic, created.max(self.min_position()));
+        lost.retain(|it| {
+            !it.later_gaps
+                .iter()
+                .chain([&it.position])
+                .all(|gap| self.shared.tiered.is_given_up(*gap))
+        });
+        lost
+    }
+
     /// Where a reader at `offset` goes on, if `error` says that its first wanted message was given up.
     pub(super) fn behind_given_up(
         &self,
@@ -141,9 +164,16 @@ impl GroupView {
             }
             Whereabouts::InPlace(next) => next,
         };
+        let awaited = self.not_given_up(queue.topic, queue.created).into_iter();
+        let awaited = awaited
+            .filter(|it| !it.is_carried && it.queue_id == queue.queue_id && it.offsets.end > from);
+        let until = awaited.map(|it| it.offsets.start).min().unwrap_or(i64::MAX);
+        if until <= from {
+            return None;
+        }
         let mut behind = None;
         // A missing index ends the search, and the next read meets it.
-        let _ = self.shared.extents.scan(queue, from, i64::MAX, &mut |at, unit| {
+        let _ = self.shared.extents.scan(queue, from, until, &mut |at, unit| {
             let is_given_up =
                 unit.position == failed || (behind.is_some() && tiered.is_given_up(unit.position));
             behind = is_given_up.then_some(at + 1).or(behind);

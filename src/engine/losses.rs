@@ -26,6 +26,8 @@ pub struct Lost {
     pub offsets: Range<i64>,
     /// The last position of the first gap in the log that may have held them.
     pub position: Position,
+    /// The last positions of the later gaps that may have held some of them.
+    pub later_gaps: Vec<Position>,
     /// They had been carried there, so no index has them.
     pub is_carried: bool,
 }
@@ -130,7 +132,14 @@ impl Losses {
                     (Position(stretch.position), stretch.first_offset..stretch.last_offset + 1);
                 if self.gaps.iter().any(|gap| gap.contains(&position)) {
                     let (topic, queue_id) = queue.clone();
-                    self.lost.push(Lost { topic, queue_id, offsets, position, is_carried: true });
+                    self.lost.push(Lost {
+                        topic,
+                        queue_id,
+                        offsets,
+                        position,
+                        later_gaps: Vec::new(),
+                        is_carried: true,
+                    });
                 }
             }
             self.reach(queue, next, end);
@@ -148,11 +157,23 @@ impl Losses {
     fn reach(&mut self, queue: (String, i32), offset: i64, at: Position) {
         let Some(expected) = self.queues.get_mut(&queue).filter(|it| it.from <= at) else { return };
         let offsets = expected.offsets.start..offset;
+        let mut gaps = self
+            .gaps
+            .iter()
+            .filter(|gap| gap.end > expected.from)
+            .map(|gap| Position(gap.end.0 - 1));
         if !offsets.is_empty()
-            && let Some(gap) = self.gaps.iter().find(|gap| gap.end > expected.from)
+            && let Some(position) = gaps.next()
         {
-            let ((topic, queue_id), position) = (queue, Position(gap.end.0 - 1));
-            self.lost.push(Lost { topic, queue_id, offsets, position, is_carried: false });
+            let ((topic, queue_id), later_gaps) = (queue, gaps.collect());
+            self.lost.push(Lost {
+                topic,
+                queue_id,
+                offsets,
+                position,
+                later_gaps,
+                is_carried: false,
+            });
         }
         (expected.offsets.start, expected.from) = (offset + 1, at);
     }

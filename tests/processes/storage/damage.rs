@@ -5,7 +5,13 @@ use serde_json::json;
 use super::*;
 
 const QUERY_MESSAGE: i32 = 12;
+const SYSTEM_ERROR: i32 = 1;
+const QUERY_NOT_FOUND: i32 = 22;
 const PULL_RETRY_IMMEDIATELY: i32 = 20;
+
+fn query_of(topic: &str, key: &str) -> serde_json::Value {
+    json!({ "topic": topic, "key": key, "maxNum": "32", "beginTimestamp": "0", "endTimestamp": i64::MAX.to_string() })
+}
 
 fn await_finding(cluster: &Cluster, part: &str) {
     poll::until(part, LIMIT, || {
@@ -124,6 +130,46 @@ fn a_lost_block_of_a_tier_costs_only_its_named_messages_until_it_is_back() {
 }
 
 #[test]
+fn no_message_is_skipped_or_denied_while_a_block_that_may_hold_it_is_not_given_up() {
+    let vault = Vault::new();
+    let mut cluster = archived_group(built(), &vault, &format!("{TIERS}extentBytes=1048576\n"));
+    // Two neighbours of a queue lie in one segment, with an intact block between them.
+    for (blocks, body) in [(5, "first-payment"), (2, "second-payment")] {
+        fill(&cluster, "Other", blocks);
+        let mut wire = cluster.connect(leader(&cluster));
+        wire.request_send_with(TOPIC, 0, &[("KEYS", body)], body.as_bytes()).unwrap();
+        wire.receive().unwrap().succeeded().unwrap();
+    }
+    fill(&cluster, "Other", 22);
+    await_tiered(&cluster, 3 << 20);
+    await_archived(&cluster);
+    destroy(&mut cluster);
+    let [first, second] = ["first-payment", "second-payment"].map(|body| {
+        let has_it =
+            |it: &PathBuf| String::from_utf8_lossy(&std::fs::read(it).unwrap()).contains(body);
+        vault.objects("/blocks/").into_iter().find(has_it).unwrap()
+    });
+    assert_eq!(first.parent(), second.parent());
+    std::fs::remove_file(first).unwrap();
+    expect(&cluster, "backup give-up --yes", 0, "given up: 1");
+    std::fs::remove_file(second).unwrap();
+    expect(&cluster, "restore --to last", 0, "MiB stay in run");
+    start_restored(&mut cluster);
+    await_indexes(&cluster);
+    let codes = || {
+        let mut wire = cluster.connect(0);
+        wire.request_pull(TOPIC, 0, 1, 32).unwrap();
+        [wire.receive(), wire.call(QUERY_MESSAGE, query_of(TOPIC, "second-payment"), b"")]
+            .map(|it| it.unwrap().code)
+    };
+    assert_eq!(codes(), [SYSTEM_ERROR; 2]);
+    expect(&cluster, "backup give-up --yes", 0, "given up: 1");
+    poll::until("both are given up", LIMIT, || {
+        (codes() == [PULL_RETRY_IMMEDIATELY, QUERY_NOT_FOUND]).then_some(())
+    });
+}
+
+#[test]
 fn a_search_ends_although_its_blocks_exceed_the_cache_and_doctor_takes_no_miss_for_damage() {
     const FOUND: usize = 12;
     let vault = Vault::new();
@@ -140,9 +186,8 @@ fn a_search_ends_although_its_blocks_exceed_the_cache_and_doctor_takes_no_miss_f
     await_tiered(&cluster, 48 << 20);
     let said = cluster.ask_admin(&["doctor"]).printed;
     assert!(!said.contains("cannot read"), "{said}");
-    let query = json!({ "topic": TOPIC, "key": "k", "maxNum": "32", "beginTimestamp": "0", "endTimestamp": i64::MAX.to_string() });
     let found = poll::until("the search ends", LIMIT, || {
-        cluster.connect(0).call(QUERY_MESSAGE, query.clone(), b"").ok()?.succeeded().ok()
+        cluster.connect(0).call(QUERY_MESSAGE, query_of(TOPIC, "k"), b"").ok()?.succeeded().ok()
     });
     assert_eq!(found.body.len() / 260_000, FOUND);
 }

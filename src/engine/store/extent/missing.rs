@@ -34,7 +34,9 @@ impl ExtentBuilder {
     /// Says, before the first entry, that some will be left out. Their messages get units of size zero, so that queues
     /// keep their offsets, and readers stop there.
     pub fn leave_out(&mut self, mut lost: Vec<Lost>) {
-        lost.retain(|it| !it.is_carried && self.stretch.contains(&it.position));
+        lost.retain(|it| self.stretch.contains(&it.position));
+        self.index.lost.clone_from(&lost);
+        lost.retain(|it| !it.is_carried);
         lost.sort_by_key(|it| std::cmp::Reverse(it.position));
         (self.is_partial, self.lost) = (true, lost);
     }
@@ -139,6 +141,23 @@ impl Extents {
             }
         }
         self.note_missing();
+    }
+
+    /// The messages of a topic or light queue that the indexes lack, from a position on.
+    pub(crate) fn lost_of(&self, topic: &str, from: Position) -> Vec<Lost> {
+        let (closed, mut lost) = (Arc::clone(&self.closed.read()), Vec::new());
+        for extent in closed.iter() {
+            if let Place::Memory(index) = &*extent.place.read() {
+                lost.extend(
+                    index
+                        .lost
+                        .iter()
+                        .filter(|it| it.topic == topic && it.position >= from)
+                        .cloned(),
+                );
+            }
+        }
+        lost
     }
 
     /// The store time of the first message in the closed extents that begin in a stretch.

@@ -13,6 +13,7 @@ use raftmq_base::hash::FastMap;
 use super::chain::{Chain, ChainedRun};
 use super::record::{RecordFacts, key_hash, topic_seed};
 use super::unit::{Run, Unit, Units};
+use crate::Lost;
 use crate::state::LIGHT_QUEUE_ID;
 
 /// The last entry whose header lies in an extent. It ties the extent's file to the log from which
@@ -44,6 +45,8 @@ pub struct OpenExtent {
     pub(super) last_entry: EntryMark,
     /// The earliest and the latest store timestamp.
     pub(super) store_times_ms: Option<(i64, i64)>,
+    /// The messages that it lacks, because the archive has lost them. Such an index gets no file.
+    pub(super) lost: Vec<Lost>,
     topic_ids: FastMap<Arc<str>, u32>,
     queue_ids: FastMap<u64, u32>,
     /// Queue of the last inserted record, because consecutive records are mostly of the same queue.

@@ -57,6 +57,9 @@ pub fn by_key(core: &Core, asked: &QueryMessageHeader, asker: &Asker) -> Outcome
         core.check_reads(asker, stored, Reading::LooksUp).map_err(|it| denial = Some(it)).is_ok()
     });
     if found.records.is_empty() {
+        if denial.is_none() {
+            core.view.check_keys_are_indexed(topic)?;
+        }
         let remark = "can not find message, maybe time range not correct";
         return Err(denial.unwrap_or_else(|| Failure::new(response::QUERY_NOT_FOUND, remark)));
     }
