@@ -95,6 +95,8 @@ async fn name_messages(planner: &Planner<'_>, head: &Head, block: u64) -> u64 {
 
 /// Writes tombstones for the flawed objects. A restore replays the newest blocks of a run, so those are never given up.
 pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result<(), Error> {
+    let unreadable = &planner.runs.unreadable;
+    unreadable.iter().for_each(|(run, flaw)| remark(run, flaw));
     let (mut lost, mut needed) = (Vec::new(), 0);
     for head in &planner.runs.heads {
         let found = read(planner, head).await?;
@@ -128,7 +130,11 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
     }
     output::announce(format_args!("Objects given up: {}.", lost.len()));
     match needed {
-        0 => Ok(()),
+        0 if unreadable.is_empty() => Ok(()),
+        0 => Err(Error::Refused(format!(
+            "{} runs cannot be read, so nothing of them is given up; copy their objects back",
+            unreadable.len()
+        ))),
         _ => Err(Error::Refused(format!(
             "{needed} blocks are not given up, because the last moment of their run needs them; a leader that still has \
              them uploads them again"

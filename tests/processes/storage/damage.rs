@@ -64,6 +64,10 @@ fn the_scrub_repairs_a_quiet_archive_and_an_empty_directory_does_not_pass_for_it
     await_verified(&cluster);
 
     cluster.kill_all();
+    for object in [vault.objects("/points/"), vault.objects("/tail/")].concat() {
+        std::fs::write(object, "damaged").unwrap();
+    }
+    expect(&cluster, "backup give-up --yes", 1, "1 runs cannot be read");
     std::fs::remove_dir_all(vault.archive()).unwrap();
     std::fs::create_dir(vault.archive()).unwrap();
     cluster.restart_all(&[0, 1, 2]);
