@@ -53,6 +53,7 @@ mod overlay;
 mod plan;
 mod postpone;
 pub mod released;
+mod replay;
 mod retention;
 mod select;
 mod sequencer;
@@ -88,6 +89,7 @@ pub use self::old_timers::OldTimers;
 pub use self::open::{
     Group, GroupOptions, StateSnapshot, StorageOptions, newest_snapshot, open, open_with,
 };
+pub use self::replay::{EntryParser, ParsedEntry};
 pub use self::retention::{DiskUse, RetentionSettings, SegmentAge, retain_position};
 pub use self::sequencer::GroupSequencer;
 pub use self::shared::TopicRef;

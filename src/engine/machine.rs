@@ -74,7 +74,7 @@ enum NoEffect {
 }
 
 /// Groups an entry's records into runs of one queue.
-struct RunCollector {
+pub(super) struct RunCollector {
     /// The runs of topics, and behind them those of light queues.
     runs: Vec<QueueRun>,
     /// The messages that enter light queues, before they are gathered into runs.
@@ -428,7 +428,7 @@ impl RecordSink for RunCollector {
 }
 
 impl RunCollector {
-    fn new(traffic: Arc<Traffic>) -> RunCollector {
+    pub(super) fn new(traffic: Arc<Traffic>) -> RunCollector {
         let names = FastMap::default();
         RunCollector {
             runs: Vec::new(),
@@ -445,6 +445,14 @@ impl RunCollector {
         self.light.clear();
         self.gathered.clear();
         self.timers.clear();
+    }
+
+    /// The runs of the records so far. The next record is of another entry.
+    pub(super) fn take_runs(&mut self) -> Vec<QueueRun> {
+        self.gather_light_queues();
+        let runs = std::mem::take(&mut self.runs);
+        self.clear();
+        runs
     }
 
     fn timer(&mut self, record: &RecordFacts<'_>) {

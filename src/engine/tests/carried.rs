@@ -106,6 +106,25 @@ fn carried_messages_keep_their_offsets_times_and_keys_through_rounds_and_restart
 }
 
 #[test]
+fn a_replay_without_a_broker_takes_carried_messages_as_the_members_do() {
+    use crate::store::log::CommittedLog as _;
+    let mut node = node_with(RESERVE_TIME, "1000");
+    put(&mut node, "key", "kept");
+    let (below, view) = (next_segment(&mut node), node.group.view.clone());
+    assert!(is_carried(
+        &mut node,
+        view.next_carried(QUEUE, 0, below, Keeps::All).unwrap().unwrap()
+    ));
+    let (mut parser, mut state) = (crate::EntryParser::default(), crate::state::State::default());
+    let entries = view.shared.log.entries_from(Position(0), usize::MAX).unwrap();
+    for entry in entries.iter().filter(|entry| !entry.payload.is_empty()) {
+        parser.parse(entry).unwrap().apply_to(&mut state).unwrap();
+    }
+    assert!(state.kept_queues().carried_bytes("t") > 0);
+    assert_eq!(state.digest(), view.with_state(|it| it.digest()));
+}
+
+#[test]
 fn the_newest_message_of_each_key_stays_and_a_deletion_goes_after_its_time() {
     let mut node = node_with(CLEANUP_POLICY, "COMPACTION");
     let cold = put(&mut node, "cold", "only");

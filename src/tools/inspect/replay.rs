@@ -4,15 +4,14 @@
 //! the next snapshot.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use raft_log::{EntryKind, Found, LogIndex, Position, RealDisk, SpreadDisk, StoredEntry, Walk};
 use raftmq_base::output;
 use raftmq_encryption::{KeyError, Keys};
+use raftmq_engine::EntryParser;
 use raftmq_engine::state::payload::{self, Payload};
-use raftmq_engine::state::{Kind, LEVEL, LIGHT_QUEUE_ID, QueueRun, State};
+use raftmq_engine::state::{LEVEL, QueueRun, State};
 use raftmq_engine::store::decrypting::{decrypt_payload, decrypt_snapshot};
-use raftmq_engine::store::extent::RecordFacts;
 use raftmq_server::store::tier_ranges;
 
 use super::{InspectError, Log};
@@ -67,6 +66,7 @@ pub struct Replay<'a> {
     walk: Walk<'a, SpreadDisk<RealDisk>>,
     from: LogIndex,
     state: Option<State>,
+    parser: EntryParser,
     flaws: &'a mut u64,
 }
 
@@ -77,7 +77,15 @@ impl<'a> Replay<'a> {
         from: LogIndex,
         flaws: &'a mut u64,
     ) -> Result<Replay<'a>, InspectError> {
-        Ok(Replay { log, keys, walk: log.walk(from)?, from, state: None, flaws })
+        Ok(Replay {
+            log,
+            keys,
+            walk: log.walk(from)?,
+            from,
+            state: None,
+            parser: EntryParser::default(),
+            flaws,
+        })
     }
 
     /// Whether the state after the last entry is known and has no such topic.
@@ -141,23 +149,15 @@ impl<'a> Replay<'a> {
         if level > LEVEL {
             return Err(InspectError::Newer(entry.index, level));
         }
-        let parsed = payload::parse(&entry.payload).map_err(|error| error.to_string());
-        let parsed = parsed.and_then(|payload| Ok((runs_of(entry, &payload)?, payload)));
-        let (runs, payload) = match parsed {
+        let parsed = match self.parser.parse(&entry.clone().into()) {
             Ok(parsed) => parsed,
             Err(reason) => return Ok(Replayed { effect: Effect::Void(reason), ..replayed }),
         };
         replayed.effect = match &mut self.state {
             None => Effect::Unknown,
-            Some(state) => match state.check_entry(entry.position, &payload.batch, &runs) {
-                Err(misfit) => Effect::Void(misfit.to_string()),
-                Ok(()) => {
-                    state.apply_entry(entry.position, &payload.batch, &runs);
-                    Effect::Fits
-                }
-            },
+            Some(state) => parsed.apply_to(state).map_or_else(Effect::Void, |()| Effect::Fits),
         };
-        Ok(Replayed { payload: Some(payload), runs, ..replayed })
+        Ok(Replayed { payload: Some(parsed.payload), runs: parsed.runs, ..replayed })
     }
 
     fn state_before(&self, position: Position) -> Result<Option<State>, InspectError> {
@@ -168,46 +168,4 @@ impl<'a> Replay<'a> {
         let plain = decrypt_snapshot(self.keys, snapshot.boundary.index, snapshot.state);
         Ok(plain.ok().and_then(|plain| State::restore(&plain).ok()))
     }
-}
-
-/// The runs of an entry as a broker gathers them: those of topics in their order, then those of light queues.
-fn runs_of(entry: &StoredEntry, payload: &Payload) -> Result<Vec<QueueRun>, String> {
-    let mut records = Vec::new();
-    let mut at = payload.records_start;
-    for _ in 0..payload.record_count {
-        let position = Position(entry.payload_position.0 + at as u64);
-        let record = RecordFacts::parse(&entry.payload[at..], position);
-        let record = record.map_err(|error| error.to_string())?;
-        at += record.size as usize;
-        records.push(record);
-    }
-    if at != entry.payload.len() {
-        return Err("it has bytes after its last record".to_owned());
-    }
-    for command in &payload.batch.commands {
-        if let Some(Kind::EnterLightQueues(enter)) = &command.kind {
-            for number in &enter.records {
-                if let Some(record) = records.get_mut(*number as usize) {
-                    record.enters_light_queues = true;
-                }
-            }
-        }
-    }
-    let mut light: Vec<_> = records.iter().flat_map(RecordFacts::light_places).collect();
-    light.sort_unstable();
-    let light = light.into_iter().map(|(queue, offset)| (queue, LIGHT_QUEUE_ID, offset));
-    let places = records.iter().map(|record| (record.topic, record.queue_id, record.queue_offset));
-    let mut runs: Vec<QueueRun> = Vec::new();
-    for (topic, queue_id, first_offset) in places.chain(light) {
-        match runs.last_mut() {
-            Some(run)
-                if (&*run.topic, run.queue_id) == (topic, queue_id)
-                    && run.first_offset + i64::from(run.count) == first_offset =>
-            {
-                run.count += 1;
-            }
-            _ => runs.push(QueueRun { topic: Arc::from(topic), queue_id, first_offset, count: 1 }),
-        }
-    }
-    Ok(runs)
 }
