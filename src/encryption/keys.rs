@@ -101,10 +101,7 @@ impl Keys {
         let mut ring = Ring { current: Some(Seal { key: current, cipher }), ..guard.clone() };
         ring.known.extend(keys.iter().map(|key| (id_of(key), Arc::clone(key))));
         // The stored wraps include the pending one, which is not the group's.
-        let is_new = |wrap: &&[u8]| {
-            Envelope::of(wrap).is_ok_and(|it| !guard.known.contains_key(&it.seal.key))
-        };
-        ring.hear(&Vec::from_iter(wrapped.chunks_exact(WRAP_BYTES).filter(is_new)).concat());
+        ring.hear(&guard.closed_among(wrapped));
         ring.wrap();
         if ring.pending.is_some() && ring.wraps.len() >= WRAPS_MAX {
             return Err(KeyError::TooMany);
@@ -152,6 +149,14 @@ impl Keys {
         self.0.read().known.keys().copied().collect()
     }
 
+    /// Checks that a text is plain or that its key is known, without decrypting it.
+    ///
+    /// # Errors
+    /// [`KeyError::Unknown`].
+    pub fn check_known(&self, text: &[u8]) -> Result<(), KeyError> {
+        Envelope::of(text).map_or(Ok(()), |it| self.0.read().key(it.seal.key).map(drop))
+    }
+
     /// The former keys, each encrypted with a later one.
     pub fn wrapped(&self) -> Vec<u8> {
         self.0.read().wraps.values().flatten().copied().collect()
@@ -160,14 +165,8 @@ impl Keys {
     /// What a member stores in place of `stored`. Wraps that no known key opens stay, for the right key.
     pub fn to_store(&self, stored: &[u8]) -> Vec<u8> {
         let ring = self.0.read();
-        let is_closed = |wrap: &&[u8]| {
-            Envelope::of(wrap).is_ok_and(|it| !ring.known.contains_key(&it.seal.key))
-        };
         let own = ring.wraps.values().chain(ring.pending.iter().map(|(_, wrap)| wrap));
-        own.flatten()
-            .chain(stored.chunks_exact(WRAP_BYTES).filter(is_closed).flatten())
-            .copied()
-            .collect()
+        own.flatten().copied().chain(ring.closed_among(stored)).collect()
     }
 
     /// Takes those of another member's [`Keys::wrapped`] that a known key opens.
@@ -241,6 +240,14 @@ impl Keys {
 impl Ring {
     fn key(&self, id: KeyId) -> Result<Master, KeyError> {
         self.known.get(&id).cloned().ok_or(KeyError::Unknown(id))
+    }
+
+    /// The wraps that no known key opens.
+    fn closed_among(&self, wrapped: &[u8]) -> Vec<u8> {
+        let is_closed = |wrap: &&[u8]| {
+            Envelope::of(wrap).is_ok_and(|it| !self.known.contains_key(&it.seal.key))
+        };
+        wrapped.chunks_exact(WRAP_BYTES).filter(is_closed).flatten().copied().collect()
     }
 
     fn hear(&mut self, wrapped: &[u8]) {

@@ -12,10 +12,11 @@ use raft_log::{Position, StoredEntry};
 
 use super::carried::Whereabouts;
 use super::dedup::WAITING_TOPICS;
-use super::losses::{Lost, decrypted};
+use super::losses::Lost;
 use super::shared::Shared;
 use super::state::{State, payload};
 use super::store::StoreError;
+use super::store::decrypting::decrypted;
 use super::store::extent::{ExtentBuilder, QueueKey};
 use super::store::log::CommittedLog as _;
 use super::view::GroupView;
@@ -203,7 +204,7 @@ impl Reindexing {
     /// # Errors
     /// When the entry cannot be decrypted, or a record of it does not parse.
     pub fn take(&mut self, entry: StoredEntry) -> Result<(), StoreError> {
-        let mut entry = decrypted(&self.shared.keys, entry)?;
+        let mut entry = decrypted(&self.shared.keys, entry.into())?;
         if self.shared.state.read().void_entries().iter().any(|(void, _)| void == entry.index) {
             self.shared.log.leave_out(&entry);
             entry.payload.clear();

@@ -11,9 +11,8 @@ use raftmq_encryption::Keys;
 
 use crate::state::{LIGHT_QUEUE_ID, State};
 use crate::store::StoreError;
-use crate::store::decrypting::{decrypt_payload, key_error};
+use crate::store::decrypting::decrypted;
 use crate::store::extent::records_of;
-use crate::store::log::LogEntry;
 
 /// Messages of one queue that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,7 +107,7 @@ impl Losses {
         if self.after.void_entries().iter().any(|(void, _)| void == entry.index) {
             return Ok(());
         }
-        let entry = decrypted(keys, entry)?;
+        let entry = decrypted(keys, entry.into())?;
         for record in records_of(&entry)?.iter().filter(|record| !record.is_carried()) {
             let light = record.light_places().map(|(name, offset)| (name, LIGHT_QUEUE_ID, offset));
             for (topic, id, offset) in
@@ -177,12 +176,4 @@ impl Losses {
         }
         (expected.offsets.start, expected.from) = (offset + 1, at);
     }
-}
-
-pub(super) fn decrypted(keys: &Keys, entry: StoredEntry) -> Result<LogEntry, StoreError> {
-    let mut entry = LogEntry::from(entry);
-    let LogEntry { index, position, payload_position, payload, .. } = &mut entry;
-    decrypt_payload(keys, *index, payload_position, payload)
-        .map_err(|error| key_error(*position, error))?;
-    Ok(entry)
 }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use raft_log::{LogIndex, Position};
 use raftmq_base::hash::FastMap;
 use raftmq_base::read_lock::RwLock;
-use raftmq_encryption::{Envelope, KeyError, Seal, is_encrypted};
+use raftmq_encryption::{Envelope, Seal, is_encrypted};
 use raftmq_protocol::light_queue;
 use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::properties::{self, REAL_TOPIC};
@@ -224,8 +224,7 @@ impl Machine for GroupMachine {
     }
 
     fn lacks_key_for(&self, snapshot: &[u8]) -> Option<String> {
-        let key = Envelope::of(snapshot).ok()?.seal.key;
-        (!self.shared.keys.known().contains(&key)).then(|| KeyError::Unknown(key).to_string())
+        self.shared.keys.check_known(snapshot).err().map(|error| error.to_string())
     }
 
     fn apply(&mut self, entry: Committed, pending: Option<GroupPending>) -> ApplyOutcome {

@@ -57,6 +57,14 @@ pub(crate) fn key_error(position: Position, error: KeyError) -> StoreError {
     StoreError::Log { position, message: error.to_string() }
 }
 
+/// An entry with its plain payload.
+pub(crate) fn decrypted(keys: &Keys, mut entry: LogEntry) -> Result<LogEntry, StoreError> {
+    let LogEntry { index, position, payload_position, payload, .. } = &mut entry;
+    decrypt_payload(keys, *index, payload_position, payload)
+        .map_err(|error| key_error(*position, error))?;
+    Ok(entry)
+}
+
 impl DecryptingLog {
     /// Decrypts what `log` returns.
     pub fn new(log: Arc<dyn CommittedLog>, keys: Arc<Keys>) -> DecryptingLog {
@@ -112,12 +120,8 @@ impl CommittedLog for DecryptingLog {
         position: Position,
         limit_bytes: usize,
     ) -> Result<Vec<LogEntry>, StoreError> {
-        let mut entries = self.log.entries_from(position, limit_bytes)?;
-        for LogEntry { index, position, payload_position, payload, .. } in &mut entries {
-            decrypt_payload(&self.keys, *index, payload_position, payload)
-                .map_err(|error| key_error(*position, error))?;
-        }
-        Ok(entries)
+        let entries = self.log.entries_from(position, limit_bytes)?;
+        entries.into_iter().map(|entry| decrypted(&self.keys, entry)).collect()
     }
 
     fn position_of(&self, index: LogIndex) -> Option<Position> {

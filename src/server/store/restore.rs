@@ -19,7 +19,7 @@ use raft_log::{
 pub use raftmq_archive::Target;
 use raftmq_archive::{ArchiveError, Head, Mark, block_start, checked};
 use raftmq_config::BrokerConfig;
-use raftmq_encryption::{Envelope, KeyError, Keys};
+use raftmq_encryption::{KeyError, Keys};
 use raftmq_engine::host::Host;
 use raftmq_engine::state::{Command, CommandBatch, Kind, LEVEL, MarkRestored, payload};
 use raftmq_replication::{Listen, StartError, forced};
@@ -283,7 +283,8 @@ async fn copy<D: Disk>(
         if block.entries.is_empty() {
             continue;
         }
-        block.entries.iter().try_for_each(|entry| check_key(&plan.planner.keys, &entry.payload))?;
+        // A store is of no use without its keys, so a missing one is named now.
+        block.entries.iter().try_for_each(|entry| plan.planner.keys.check_known(&entry.payload))?;
         log.append(&Vec::from_iter(block.entries.into_iter().map(Entry::from)))?;
         // One block is synced while the next one is appended.
         if let Some(earlier) = syncing.replace(log.begin_sync()) {
@@ -300,16 +301,6 @@ fn check_chain<D: Disk>(log: &Log<D>, Mark { index, crc, .. }: Mark) -> Result<(
         false => {
             Err(RestoreError::Refused(format!("the archive's objects disagree at entry {index}")))
         }
-    }
-}
-
-/// A store is of no use without its keys, so a missing one is named now.
-fn check_key(keys: &Keys, bytes: &[u8]) -> Result<(), KeyError> {
-    match Envelope::of(bytes) {
-        Ok(Envelope { seal, .. }) if !keys.known().contains(&seal.key) => {
-            Err(KeyError::Unknown(seal.key))
-        }
-        _ => Ok(()),
     }
 }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use raft_log::{Disk, EntryKind, LogIndex, LogReader};
-use raftmq_encryption::{Envelope, KeyError, Keys, Seal};
+use raftmq_encryption::{KeyError, Keys, Seal};
 use raftmq_engine::state::{Command, level};
 use tokio::time::{Duration, sleep};
 
@@ -28,10 +28,7 @@ pub fn check_key<D: Disk>(log: &LogReader<D>, keys: &Keys) -> Result<(), KeyErro
         newest_first.map_while(|index| log.entries_between(index, index, 0).ok()?.pop());
     let mut entries = entries.by_ref().take(SEARCHED_ENTRIES_MAX);
     let last = entries.find(|entry| entry.kind == EntryKind::Normal && !entry.payload.is_empty());
-    match last.and_then(|entry| Envelope::of(&entry.payload).ok()).map(|it| it.seal.key) {
-        Some(key) if !keys.known().contains(&key) => Err(KeyError::Unknown(key)),
-        _ => Ok(()),
-    }
+    last.map_or(Ok(()), |entry| keys.check_known(&entry.payload))
 }
 
 /// Runs as long as the broker does.

@@ -9,7 +9,7 @@ use raftmq_archive::{Archive, Doubt, Head, Runs, Target, checked};
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
 
-use super::{Cut, RestoreError, check_key, start_of};
+use super::{Cut, RestoreError, start_of};
 use crate::store::KeyFile;
 
 /// An empty archive is more likely a wrong name than a group without a log.
@@ -101,14 +101,14 @@ impl<'a> Planner<'a> {
             block
                 .iter()
                 .flat_map(|block| &block.entries)
-                .try_for_each(|it| check_key(&self.keys, &it.payload))?;
+                .try_for_each(|it| self.keys.check_known(&it.payload))?;
         }
         // The log of a leader that was given a snapshot may begin later than the group's.
         let snapshot = head
             .run
             .snapshot_at_or_before(cut.local_from().max(head.manifest.first_position))
             .await?;
-        snapshot.iter().try_for_each(|snapshot| check_key(&self.keys, &snapshot.state))?;
+        snapshot.iter().try_for_each(|snapshot| self.keys.check_known(&snapshot.state))?;
         Ok(Plan { planner: self, head, snapshot, cut })
     }
 
