@@ -2,11 +2,13 @@
 
 use std::ops::Range;
 
-use raft_log::{EntryKind, StoredEntry};
+use raft_log::StoredEntry;
 use raftmq_archive::{Head, Mark, Moment, Target};
 use raftmq_encryption::{Envelope, Keys, Seal};
-use raftmq_engine::state::{Kind, LEVEL, Tier, payload};
+use raftmq_engine::EntryParser;
+use raftmq_engine::state::{LEVEL, State, payload};
 use raftmq_engine::store::decrypting::decrypt_payload;
+use raftmq_engine::store::log::LogEntry;
 
 use super::{RestoreError, ends_at, start_of};
 use crate::store::state_in;
@@ -19,8 +21,7 @@ pub struct Cut {
     /// How the group encrypted there.
     pub seal: Option<Seal>,
     stored_ms: i64,
-    kept_from: u64,
-    tiers: Vec<Tier>,
+    state: Box<State>,
 }
 
 impl Cut {
@@ -40,15 +41,16 @@ impl Cut {
             end,
             seal: state.seal(),
             stored_ms: state.last_store_timestamp_ms(),
-            kept_from: state.min_position().0,
-            tiers: state.tiers().to_vec(),
+            state: Box::new(state),
         };
-        let mut walk = head.walk(end, Some(last));
+        let (mut walk, mut parser) = (head.walk(end, Some(last)), EntryParser::default());
         while target != Target::Index(cut.last.index)
             && let Some((_, block)) = walk.next().await?
         {
             for entry in block.map_err(|flaw| ends_at(head, cut.last.index, flaw))?.entries {
-                if target == Target::Index(cut.last.index) || !cut.takes(&entry, target, keys)? {
+                if target == Target::Index(cut.last.index)
+                    || !cut.takes(&entry, target, keys, &mut parser)?
+                {
                     return Ok(cut);
                 }
                 (cut.last, cut.end) = (cut.last.followed_by(&entry), entry.end().0);
@@ -57,42 +59,35 @@ impl Cut {
         Ok(cut)
     }
 
-    /// Notes what an entry says. False if it is later than the target.
+    /// Applies an entry. False if it is later than the target.
     fn takes(
         &mut self,
         entry: &StoredEntry,
         target: Target,
         keys: &Keys,
+        parser: &mut EntryParser,
     ) -> Result<bool, RestoreError> {
-        if entry.kind != EntryKind::Normal || entry.payload.is_empty() {
+        let mut plain = LogEntry::from(entry.clone());
+        if plain.payload.is_empty() {
             return Ok(true);
         }
-        let (mut position, mut bytes) = (entry.payload_position, entry.payload.clone());
-        decrypt_payload(keys, entry.index, &mut position, &mut bytes)?;
-        if payload::level(&bytes) > LEVEL {
+        decrypt_payload(keys, plain.index, &mut plain.payload_position, &mut plain.payload)?;
+        if payload::level(&plain.payload) > LEVEL {
             let reason = "a newer version of raftmq wrote this log: restore it with that one";
             return Err(RestoreError::Refused(reason.to_owned()));
         }
-        // An entry that does not parse is void on every member.
-        let batch = payload::parse(&bytes).map(|parsed| parsed.batch).unwrap_or_default();
-        let stored_ms = self.stored_ms.max(batch.store_timestamp_ms);
+        let parsed = parser.parse(&plain);
+        let stored_ms = parsed
+            .iter()
+            .map(|it| it.payload.batch.store_timestamp_ms)
+            .fold(self.stored_ms, i64::max);
         if !target.includes(Moment { index: entry.index.0, stored_ms }) {
             return Ok(false);
         }
         self.stored_ms = stored_ms;
         self.seal = Envelope::of(&entry.payload).ok().map(|it| it.seal).or(self.seal);
-        for command in batch.commands {
-            match command.kind {
-                Some(Kind::Offload(tier)) if tier.until > self.local_from() => {
-                    self.tiers.pop_if(|last| last.run == tier.run);
-                    self.tiers.push(tier);
-                }
-                Some(Kind::Retain(retain)) => {
-                    self.kept_from = self.kept_from.max(retain.position);
-                    self.tiers.retain(|tier| tier.until > retain.position);
-                }
-                _ => {}
-            }
+        if parsed.and_then(|parsed| parsed.apply_to(&mut self.state)).is_err() {
+            self.state.leave_out(entry.index, entry.position);
         }
         Ok(true)
     }
@@ -104,11 +99,54 @@ impl Cut {
 
     /// Members had the log on their disks from here on.
     pub(super) fn local_from(&self) -> u64 {
-        self.tiers.last().map_or(self.kept_from, |tier| tier.until)
+        self.state.local_position().0
     }
 
     /// The runs that hold the older messages, each with its positions.
     pub fn tiers(&self) -> Vec<(String, Range<u64>)> {
-        crate::store::tier_ranges(self.kept_from, &self.tiers)
+        crate::store::tier_ranges(self.state.min_position().0, self.state.tiers())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+    use raft_log::{EntryKind, LogIndex, Position, Term};
+    use raftmq_engine::state::{Command, CommandBatch};
+
+    use super::*;
+
+    #[test]
+    fn retention_in_a_void_entry_does_not_shorten_the_restored_log() {
+        // An entry is void if it has bytes behind its last record.
+        for (surplus, local_from) in [(&b""[..], 4_096), (b"void", 0)] {
+            let batch = CommandBatch {
+                commands: vec![Command::retain(Position(4_096))],
+                store_timestamp_ms: 1,
+            };
+            let mut bytes = BytesMut::new();
+            payload::begin(&batch, 0, &mut bytes);
+            bytes.extend_from_slice(surplus);
+            let entry = StoredEntry {
+                index: LogIndex(9),
+                term: Term(1),
+                kind: EntryKind::Normal,
+                position: Position(8_192),
+                payload_position: Position(8_240),
+                payload: bytes.freeze(),
+            };
+            let mut cut = Cut {
+                last: Mark::default(),
+                end: 0,
+                seal: None,
+                stored_ms: 0,
+                state: Box::default(),
+            };
+            assert!(
+                cut.takes(&entry, Target::Last, &Keys::default(), &mut EntryParser::default())
+                    .unwrap()
+            );
+            assert_eq!(cut.local_from(), local_from);
+        }
     }
 }
