@@ -9,8 +9,6 @@ use raftmq_base::output;
 use raftmq_engine::host::{Host as _, ThisMachine};
 use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
 
-const EXIT_CONFIGURATION: u8 = 78;
-
 /// The command line of `raftmq disk`.
 #[derive(Debug, Args)]
 pub struct DiskArgs {
@@ -60,7 +58,7 @@ pub fn run(arguments: &DiskArgs) -> ExitCode {
     let Err(error) = outcome else { return ExitCode::SUCCESS };
     output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
     match error {
-        Error::Configuration(_) => ExitCode::from(EXIT_CONFIGURATION),
+        Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
         _ => ExitCode::FAILURE,
     }
 }

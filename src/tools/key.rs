@@ -25,7 +25,6 @@ use tempfile::NamedTempFile;
 use tokio::time::{Duration, Instant, sleep};
 use zeroize::Zeroizing;
 
-const EXIT_CONFIGURATION: u8 = 78;
 const POLL_PERIOD: Duration = Duration::from_millis(500);
 
 /// The command line of `raftmq key`.
@@ -87,7 +86,7 @@ pub fn run(arguments: &KeyArgs) -> ExitCode {
     let Err(error) = outcome else { return ExitCode::SUCCESS };
     output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
     match error {
-        Error::Configuration(_) => ExitCode::from(EXIT_CONFIGURATION),
+        Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
         _ => ExitCode::FAILURE,
     }
 }

@@ -25,3 +25,6 @@ pub mod recover;
 mod search;
 pub mod sign_in;
 pub mod tls_flags;
+
+/// `EX_CONFIG` of sysexits.h.
+const EXIT_CONFIGURATION: u8 = 78;

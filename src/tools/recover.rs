@@ -19,7 +19,6 @@ use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
 use raftmq_server::store::restore::time_text;
 use raftmq_server::survivor::{RecoverError, Survivor, declare_new};
 
-const EXIT_CONFIGURATION: u8 = 78;
 /// The longest answer that is read from the operator.
 const ANSWER_BYTES_MAX: u64 = 1024;
 /// The store may be lost with the other members, and must not hold up a recovery.
@@ -98,7 +97,7 @@ fn finish(outcome: Result<(), Error>) -> ExitCode {
     let Err(error) = outcome else { return ExitCode::SUCCESS };
     output::remark(format_args!("raftmq: {error}"));
     match error {
-        Error::Configuration(_) => ExitCode::from(EXIT_CONFIGURATION),
+        Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
         _ => ExitCode::FAILURE,
     }
 }

@@ -23,7 +23,6 @@ use raftmq_server::store::restore::{
 
 use crate::progress;
 
-const EXIT_CONFIGURATION: u8 = 78;
 const MIB: u64 = 1 << 20;
 
 /// The command line of `raftmq backup`.
@@ -289,7 +288,7 @@ fn finish(command: impl Future<Output = Result<(), Error>>) -> ExitCode {
         Err(error) => {
             output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
             match error {
-                Error::Configuration(_) => ExitCode::from(EXIT_CONFIGURATION),
+                Error::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
                 _ => ExitCode::FAILURE,
             }
         }

@@ -35,7 +35,6 @@ use self::source::{InRocksDb, Source};
 use self::target::Target;
 use crate::progress;
 
-const EXIT_CONFIGURATION: u8 = 78;
 /// How many entries the reading thread may be ahead of the writing one.
 const STEPS_AHEAD: usize = 32;
 
@@ -74,7 +73,7 @@ pub fn run(arguments: ImportArgs) -> ExitCode {
     let Err(error) = with_progress(arguments) else { return ExitCode::SUCCESS };
     output::remark(format_args!("raftmq: {error}"));
     match error {
-        ImportError::Configuration(_) => ExitCode::from(EXIT_CONFIGURATION),
+        ImportError::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
         _ => ExitCode::FAILURE,
     }
 }

@@ -24,8 +24,6 @@ use raftmq_server::store::{KeyFile, KeyFileError};
 use self::replay::Replay;
 use self::terminal::Terminal;
 
-const EXIT_CONFIGURATION: u8 = 78;
-
 type Log = StoppedLog<SpreadDisk<RealDisk>>;
 
 /// The command line of `raftmq inspect`.
@@ -106,7 +104,7 @@ pub fn run(arguments: &InspectArgs) -> ExitCode {
         Err(error) => {
             output::remark(format_args!("raftmq: {}", output::escaped(&error.to_string())));
             return match error {
-                InspectError::Configuration(_) => ExitCode::from(EXIT_CONFIGURATION),
+                InspectError::Configuration(_) => ExitCode::from(crate::EXIT_CONFIGURATION),
                 _ => ExitCode::FAILURE,
             };
         }
