@@ -50,12 +50,17 @@ pub fn judge_pruning(cluster: &Cluster, group: usize) {
     let (objects, name) = (cluster.object_store.objects.clone(), group_name(group));
     let config = cluster.members[0].config(group);
     let heads = Archive::new(objects, &config.broker_cluster_name, name).survey().now_or_never();
-    let heads = match heads.expect("objects in memory are there at once") {
-        Ok(runs) => runs.heads,
+    let runs = match heads.expect("objects in memory are there at once") {
+        Ok(runs) => runs,
         Err(error) => return cluster.findings.report(KEEPS, error.to_string()),
     };
+    for (run, flaw) in &runs.unreadable {
+        if !cluster.object_store.spoiled.lock().iter().any(|name| name.contains(run.name())) {
+            cluster.findings.report(KEEPS, flaw.to_string());
+        }
+    }
     let latest_ms = cluster.prunes_before_ms().saturating_add(TOLERANCE_MS);
-    for head in heads.iter().filter(|head| head.whole_from > head.manifest.whole_from) {
+    for head in runs.heads.iter().filter(|head| head.whole_from > head.manifest.whole_from) {
         if head.whole_from.stored_ms > latest_ms {
             let early_ms = head.whole_from.stored_ms - latest_ms;
             cluster.findings.report(KEEPS, format!("{name} is pruned {early_ms} ms too early"));

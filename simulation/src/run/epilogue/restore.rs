@@ -12,7 +12,7 @@ use raftmq_protocol::code::response;
 use raftmq_server::store::restore::{Planner, Purpose, RestoreError, Target, restore};
 use tokio::time::{Instant, sleep};
 
-use super::{ASK_AGAIN, CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET};
+use super::{ASK_AGAIN, CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET, STEP_LIMIT};
 use crate::cluster::Listing;
 use crate::features::Feature;
 use crate::object_store::{Health, flipped};
@@ -173,6 +173,11 @@ impl Epilogue<'_> {
         let (history, began) = (self.history_on(member)?.history, Instant::now());
         let member = &self.cluster.members[member];
         let (config, archive) = (member.config(GROUP), self.cluster.archive(GROUP));
+        let limit = if self.cluster.object_store.spoiled.lock().is_empty() {
+            STEP_LIMIT
+        } else {
+            CHANGE_LIMIT
+        };
         let run_with = async |moment| {
             let planner =
                 Planner::new(member.machine.system_disk.clone(), &config, &archive).await?;
@@ -190,7 +195,7 @@ impl Epilogue<'_> {
             sleep(QUIET + ASK_AGAIN).await;
             match run_with(moment).await {
                 Ok(run) => return Some((moment, run)),
-                Err(error) if began.elapsed() > CHANGE_LIMIT => {
+                Err(error) if began.elapsed() > limit => {
                     return self.fail(&error.to_string());
                 }
                 Err(_) => {}
