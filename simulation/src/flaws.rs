@@ -15,15 +15,17 @@ use crate::print;
 use crate::sweep::{FOUND, play_apart};
 
 /// On each line a mistake, a seed that finds it, and further arguments. Trying that first saves most of the search.
-const NOTED_SEEDS: &str = include_str!("flaw_seeds.txt");
+/// It is not compiled in, so that noting a seed costs no build.
+const NOTED_SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/flaw_seeds.txt");
 
 /// For each mistake, or only the one with this name, plays the noted seed and then up to `seeds` seeds until one
 /// finds it. Each run has its own process, so the seed alone repeats it.
 ///
 /// # Errors
-/// When the simulation's own program cannot be started again.
+/// When the simulation's own program cannot be started again, or the noted seeds cannot be read.
 pub fn find_flaws(seeds: u64, jobs: usize, only: Option<&str>) -> io::Result<ExitCode> {
     let program = std::env::current_exe()?;
+    let noted = noted_seeds()?;
     let wanted = |flaw: &Flaw| only.is_none_or(|name| flaw.name() == name);
     let flaws: Vec<Flaw> = Flaw::all().filter(wanted).collect();
     let (next, missed) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
@@ -31,7 +33,7 @@ pub fn find_flaws(seeds: u64, jobs: usize, only: Option<&str>) -> io::Result<Exi
     std::thread::scope(|scope| {
         let work = || {
             while let Some(&flaw) = flaws.get(next.fetch_add(1, Ordering::Relaxed)) {
-                if !is_found(&program, flaw, seeds)? {
+                if !is_found(&program, flaw, noted_seed(&noted, flaw.name()), seeds)? {
                     missed.lock().unwrap_or_else(PoisonError::into_inner).push(flaw.name());
                 }
             }
@@ -53,15 +55,20 @@ pub fn find_flaws(seeds: u64, jobs: usize, only: Option<&str>) -> io::Result<Exi
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+fn noted_seeds() -> io::Result<String> {
+    let named =
+        |error: io::Error| io::Error::new(error.kind(), format!("{NOTED_SEEDS_FILE}: {error}"));
+    std::fs::read_to_string(NOTED_SEEDS_FILE).map_err(named)
+}
+
 /// The seed that found this mistake when `flaw_seeds.txt` was written.
-fn noted_seed(name: &str) -> Option<&'static str> {
-    let mut pairs = NOTED_SEEDS.lines().filter_map(|line| line.split_once(' '));
+fn noted_seed<'a>(noted: &'a str, name: &str) -> Option<&'a str> {
+    let mut pairs = noted.lines().filter_map(|line| line.split_once(' '));
     pairs.find_map(|(noted, seed)| (noted == name).then_some(seed))
 }
 
-fn is_found(program: &Path, flaw: Flaw, seeds: u64) -> io::Result<bool> {
+fn is_found(program: &Path, flaw: Flaw, noted: Option<&str>, seeds: u64) -> io::Result<bool> {
     let name = flaw.name();
-    let noted = noted_seed(name);
     for seed in noted.map(str::to_owned).into_iter().chain((0..seeds).map(|seed| seed.to_string()))
     {
         if let Some(invariant) = finding(program, flaw, &seed)? {
@@ -93,12 +100,13 @@ mod tests {
 
     #[test]
     fn each_mistake_has_a_noted_seed_and_no_other_name_has_one() {
-        let unknown = NOTED_SEEDS.lines().filter(|line| {
+        let noted = noted_seeds().unwrap();
+        let unknown = noted.lines().filter(|line| {
             let name = line.split(' ').next().unwrap_or_default();
             Flaw::named(name).is_none()
         });
         assert_eq!(unknown.collect::<Vec<_>>(), Vec::<&str>::new());
-        let missing = Flaw::all().filter(|flaw| noted_seed(flaw.name()).is_none());
+        let missing = Flaw::all().filter(|flaw| noted_seed(&noted, flaw.name()).is_none());
         assert_eq!(missing.map(Flaw::name).collect::<Vec<_>>(), Vec::<&str>::new());
     }
 }
