@@ -146,6 +146,10 @@ mistakes! {
     GuessesRun = "guesses-run",
     /// The rehearsal of a restore writes to the real group's archive.
     RehearsalWrites = "rehearsal-writes",
+    /// `backup verify` reads the objects, but does not plan their restore.
+    VerifiesWithoutPlan = "verifies-without-plan",
+    /// The first key of a key file wraps the others, even if it is older.
+    WrapsByFileOrder = "wraps-by-file-order",
     /// A second restore does not fence the first one.
     RestoresWithoutTime = "restores-without-time",
     /// Segments leave the disks because their upload succeeded once.

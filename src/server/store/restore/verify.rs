@@ -45,6 +45,7 @@ impl Planner<'_> {
     /// # Errors
     /// As a restore would refuse.
     pub fn verify_choice(&self) -> Result<(), RestoreError> {
+        mistake!(VerifiesWithoutPlan => return Ok(()));
         self.runs.choose(Target::Last, None).map(drop).map_err(|doubt| self.refusal(&doubt))
     }
 
@@ -117,6 +118,7 @@ impl Planner<'_> {
     }
 
     async fn verify_plan(&self, head: &Head, found: &mut Verified) -> Result<(), RestoreError> {
+        mistake!(VerifiesWithoutPlan => return Ok(()));
         head.flaw.clone().map_or(Ok(()), Err)?;
         if !head.is_restorable() {
             return Ok(());
