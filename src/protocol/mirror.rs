@@ -27,6 +27,9 @@ pub fn is_progress(name: &str) -> bool {
 pub struct AllOffsets {
     /// By `topic@group` and queue id.
     pub offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
+    /// Likewise, the first popped message that is not acknowledged. RocketMQ does not tell it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub first_in_flight: BTreeMap<String, BTreeMap<i32, i64>>,
 }
 
 impl JsonBody for AllOffsets {

@@ -19,6 +19,7 @@ const QUERY_CONSUMER_OFFSET: i32 = 14;
 const UPDATE_CONSUMER_OFFSET: i32 = 15;
 const CONSUMER_SEND_MSG_BACK: i32 = 36;
 const STORE_COPIES: i32 = 9030;
+const POP_MESSAGE: i32 = 200_050;
 const DIFFERENT_EXIT_CODE: i32 = 3;
 
 struct Sites {
@@ -323,4 +324,20 @@ fn each_side_has_its_own_account() {
     mirror.await_line("drained", LIMIT);
     let (code, tally) = sites.compare();
     assert_eq!((code, &tally["messages"]), (0, &json!(1)));
+}
+
+#[test]
+fn an_offset_passes_no_popped_message_that_is_not_acknowledged() {
+    let sites = Sites::start("", "");
+    let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
+    send(&mut east, "done popped popped");
+    commit(&mut east, 1);
+    let fields = json!({
+        "consumerGroup": GROUP, "topic": TOPIC, "queueId": "0", "maxMsgNums": "8", "invisibleTime": "600000",
+        "pollTime": "0", "bornTime": "0", "initMode": "0",
+    });
+    east.call(POP_MESSAGE, fields, b"").unwrap().succeeded().unwrap();
+    await_offset(&mut east, 3);
+    sites.mirror(&["--quiet-seconds", "1"]).await_line("Billing has messages in flight", LIMIT);
+    await_offset(&mut west, 1);
 }

@@ -214,15 +214,20 @@ impl Popped {
 
     /// In each queue, the offset of the first message in flight that a group's offset has passed.
     pub fn first_in_flight(&self, group: &str) -> Vec<CommittedOffset> {
-        let first = |GroupQueue { topic, queue_id, .. }| {
-            let batches = self.queue(group, &topic, queue_id)?.batches.iter();
-            let firsts = batches.filter_map(|(id, batch)| {
-                Some(id.start_offset + i64::from(batch.unacked().next()?))
-            });
-            let (group, topic) = (group.to_owned(), topic.to_string());
-            Some(CommittedOffset { group, topic, queue_id, offset: firsts.min()? })
-        };
-        self.queues_of(group).into_iter().filter_map(first).collect()
+        self.queues_of(group).iter().filter_map(|queue| self.first_in(queue)).collect()
+    }
+
+    /// As [`Popped::first_in_flight`], in one queue.
+    #[doc(hidden)]
+    pub fn first_in(
+        &self,
+        GroupQueue { group, topic, queue_id }: &GroupQueue,
+    ) -> Option<CommittedOffset> {
+        let batches = self.queue(group, topic, *queue_id)?.batches.iter();
+        let firsts = batches
+            .filter_map(|(id, batch)| Some(id.start_offset + i64::from(batch.unacked().next()?)));
+        let (group, topic) = (group.to_string(), topic.to_string());
+        Some(CommittedOffset { group, topic, queue_id: *queue_id, offset: firsts.min()? })
     }
 
     pub(super) fn queue(&self, group: &str, topic: &str, queue_id: i32) -> Option<&QueueInFlight> {

@@ -36,6 +36,8 @@ pub(super) struct LinkState {
     pub offsets_problem: Option<String>,
     /// The groups that have offsets in the copied queues.
     pub consuming: BTreeSet<String>,
+    /// One of them that has popped messages and not acknowledged them.
+    pub popping: Option<String>,
 }
 
 impl Link {

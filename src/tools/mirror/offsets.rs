@@ -34,6 +34,7 @@ struct Progress {
     queue: Queue,
     state: Arc<Mutex<QueueState>>,
     at_source: i64,
+    has_in_flight: bool,
     at_target: Option<i64>,
 }
 
@@ -67,6 +68,8 @@ async fn round(link: &Link, settled: &mut Settled) -> Result<bool, MirrorError> 
     let (source, target) = tokio::try_join!(link.source.all_offsets(), link.target.all_offsets())?;
     let all = progress(link, &groups, &source, &target);
     link.state.lock().consuming = all.iter().map(|one| one.group.clone()).collect();
+    link.state.lock().popping =
+        all.iter().find(|one| one.has_in_flight).map(|one| one.group.clone());
     let before = &std::mem::take(settled);
     let carry = |one: Progress| async move {
         let key = (one.group.clone(), one.queue.clone());
@@ -104,7 +107,17 @@ fn progress(
             let Some(state) = queues.get(&queue).cloned() else { continue };
             let at_target =
                 target.offset_table.get(key).and_then(|offsets| offsets.get(&id)).copied();
-            all.push(Progress { group: group.to_owned(), queue, state, at_source, at_target });
+            let in_flight = source.first_in_flight.get(key).and_then(|offsets| offsets.get(&id));
+            let (at_source, has_in_flight) =
+                (in_flight.map_or(at_source, |first| at_source.min(*first)), in_flight.is_some());
+            all.push(Progress {
+                group: group.to_owned(),
+                queue,
+                state,
+                at_source,
+                has_in_flight,
+                at_target,
+            });
         }
     }
     all

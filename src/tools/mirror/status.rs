@@ -132,6 +132,9 @@ impl fmt::Display for Status<'_> {
 /// Why a source without new messages is still needed.
 async fn remaining(link: &Link) -> Result<Option<String>, ClientError> {
     let source = &link.source;
+    if let Some(group) = &link.state.lock().popping {
+        return Ok(Some(format!("group {group} has messages in flight at the source")));
+    }
     let groups = link.state.lock().consuming.clone();
     for group in groups {
         let connected = source.admin.consumer_connection(&source.leader(), &group).await?;

@@ -240,10 +240,23 @@ pub async fn query(
 /// The applied offsets of all groups.
 pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
     core.read_barrier().await?;
+    let key = |topic: &str, group: &str| format!("{}@{group}", core.whole_topic(topic));
     let rows = core.view.offsets().0.into_iter();
-    let rows = rows
-        .map(|(group, topic, queues)| (format!("{}@{group}", core.whole_topic(&topic)), queues));
-    Ok(AllOffsets { offset_table: rows.collect() })
+    let rows = rows.map(|(group, topic, queues)| (key(&topic, &group), queues));
+    let mut all = AllOffsets { offset_table: rows.collect(), ..AllOffsets::default() };
+    // They are read after the offsets, so every pop that has moved one of those is seen.
+    let in_flight = core.view.with_state(|state| {
+        Vec::from_iter(
+            state.popped().queues().filter_map(|(queue, _)| state.popped().first_in(&queue)),
+        )
+    });
+    for first in in_flight {
+        all.first_in_flight
+            .entry(key(&first.topic, &first.group))
+            .or_default()
+            .insert(first.queue_id, first.offset);
+    }
+    Ok(all)
 }
 
 /// The first offset of a young queue. A group without an offset in the queue begins there, whatever its clients'
