@@ -7,6 +7,7 @@
 //! marks of messages say, so any part may be forgotten and read again.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// A ledger with more runs is forgotten. Each change between copies and other messages begins a run.
 const RUNS_MAX: usize = 8192;
@@ -22,6 +23,8 @@ enum Run {
     Own,
     /// They are copies, whose offsets on the other side are higher by `shift`.
     Copies { shift: i64 },
+    /// The queue no longer has them, as after compaction.
+    Gap,
 }
 
 /// What is known of one side's queue.
@@ -37,14 +40,27 @@ impl Ledger {
     /// Notes a message, with its offset on the other side if it came from there.
     pub fn note(&mut self, offset: i64, origin: Option<i64>) {
         let run = origin.map_or(Run::Own, |origin| Run::Copies { shift: origin - offset });
-        match self.runs.range_mut(..=offset).next_back() {
-            Some((_, (end, _))) if offset < *end => {}
-            Some((_, (end, before))) if offset == *end && run == *before => *end += 1,
+        self.note_run(offset..offset + 1, run);
+    }
+
+    /// Notes offsets without messages, up to the first one that is known.
+    pub fn note_gap(&mut self, offsets: Range<i64>) {
+        let known = self.runs.range(offsets.start..).next().map_or(i64::MAX, |(first, _)| *first);
+        self.note_run(offsets.start..offsets.end.min(known), Run::Gap);
+    }
+
+    fn note_run(&mut self, offsets: Range<i64>, run: Run) {
+        match self.runs.range_mut(..=offsets.start).next_back() {
+            _ if offsets.is_empty() => {}
+            Some((_, (end, _))) if offsets.start < *end => {}
+            Some((_, (end, before))) if offsets.start == *end && run == *before => {
+                *end = offsets.end
+            }
             _ => {
                 if self.runs.len() >= RUNS_MAX {
                     self.runs.clear();
                 }
-                self.runs.insert(offset, (offset + 1, run));
+                self.runs.insert(offsets.start, (offsets.end, run));
             }
         }
     }
@@ -81,6 +97,7 @@ impl Ledgers {
         while let Some((_, end, run)) = self.target.around(*offset) {
             let until = match run {
                 Run::Copies { shift } => consumed.saturating_sub(shift),
+                Run::Gap => end,
                 Run::Own => match self.returned_below(consumed) {
                     Ok(until) => until,
                     Err(unknown) => return Stop::ReadSource(unknown),
@@ -101,7 +118,7 @@ impl Ledgers {
         while below > self.source.first {
             match self.source.around(below - 1) {
                 Some((_, _, Run::Copies { shift })) => return Ok(below + shift),
-                Some((first, _, Run::Own)) => below = first,
+                Some((first, _, Run::Own | Run::Gap)) => below = first,
                 None if consumed - below >= LOOK_BACK_MESSAGES => break,
                 None => {
                     let step = (below - STEP_BACK_MESSAGES).max(self.source.first)..below;
@@ -160,6 +177,19 @@ mod tests {
             let passed = target.iter().take_while(|one| consumed.iter().any(|other| one.0 == other.0));
             prop_assert_eq!(offset, passed.count() as i64);
         }
+    }
+
+    #[test]
+    fn an_offset_passes_a_gap_and_not_the_message_behind_it() {
+        let mut ledgers = Ledgers::default();
+        [0, 3, 4].into_iter().for_each(|offset| ledgers.target.note(offset, Some(offset)));
+        ledgers.target.note_gap(1..3);
+        let translated = [0, 1, 2, 4, 5].map(|consumed| {
+            let mut offset = 0;
+            ledgers.translate(consumed, &mut offset);
+            offset
+        });
+        assert_eq!(translated, [0, 3, 3, 4, 5]);
     }
 
     #[test]

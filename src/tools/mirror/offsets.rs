@@ -159,19 +159,26 @@ impl Progress {
             let ledgers = &mut self.state.lock().ledgers;
             let ledger =
                 if stop == Stop::ReadTarget { &mut ledgers.target } else { &mut ledgers.source };
-            self.learn(ledger, &page, other)?;
+            self.learn(ledger, from, &page, other)?;
         }
         Ok(false)
     }
 
-    fn learn(&self, ledger: &mut Ledger, page: &Page, other: &Site) -> Result<(), MirrorError> {
-        if page.records.is_empty() {
-            ledger.first = page.next;
-        }
+    fn learn(
+        &self,
+        ledger: &mut Ledger,
+        mut from: i64,
+        page: &Page,
+        other: &Site,
+    ) -> Result<(), MirrorError> {
+        ledger.first = page.first;
         for record in records(&page.records) {
             let record = record?;
+            ledger.note_gap(from..record.queue_offset);
             ledger.note(record.queue_offset, mark::origin(&self.queue, &record, &other.name));
+            from = record.queue_offset + 1;
         }
+        ledger.note_gap(from..page.next);
         Ok(())
     }
 }

@@ -47,6 +47,8 @@ impl fmt::Display for Queue {
 /// The answer to a pull.
 pub(super) struct Page {
     pub records: Bytes,
+    /// The offset of the oldest message that the queue keeps.
+    pub first: i64,
     /// Where the next page begins. It is never below the offset that was asked for.
     pub next: i64,
     /// The offset that the queue's next message gets.
@@ -141,13 +143,22 @@ impl Site {
         let answer = self.ask(&ask).await?;
         let (records, next) = match answer.code() {
             response::SUCCESS => (answer.body().clone(), answer.number("nextBeginOffset")?),
-            // Only what retention has removed is passed over, whatever the broker suggests.
+            // Every message matches, so these were compacted away or given up.
+            response::PULL_RETRY_IMMEDIATELY if self.is_raftmq => {
+                (Bytes::new(), answer.number("nextBeginOffset")?)
+            }
+            // Otherwise only what retention has removed is passed over, whatever the broker suggests.
             response::PULL_NOT_FOUND
             | response::PULL_RETRY_IMMEDIATELY
             | response::PULL_OFFSET_MOVED => (Bytes::new(), answer.number("minOffset")?),
             _ => return Err(answer.refusal()),
         };
-        Ok(Page { records, next: next.max(from), end: answer.number("maxOffset")? })
+        Ok(Page {
+            records,
+            first: answer.number("minOffset")?,
+            next: next.max(from),
+            end: answer.number("maxOffset")?,
+        })
     }
 
     /// The offset that a queue's next message gets.
