@@ -8,6 +8,8 @@ use super::fastjson::JsonBody;
 
 /// No consumer group has a colon in its name, so no client can commit under such a name.
 const PROGRESS_PREFIX: &str = "mirror:";
+/// The property by which a copy names its origin.
+pub const MIRRORED_FROM: &str = "MIRRORED_FROM";
 /// The most messages in one request that stores copies.
 pub const COPIES_MAX: usize = 1024;
 

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use raftmq_base::output;
-use raftmq_protocol::mirror::COPIES_MAX;
+use raftmq_protocol::exactly_once::FIRST_PLACE;
+use raftmq_protocol::mirror::{COPIES_MAX, MIRRORED_FROM};
 use raftmq_protocol::properties;
 use raftmq_protocol::record::{RecordView, records};
 use serde::Serialize;
@@ -27,8 +28,9 @@ const GRACE: Duration = Duration::from_secs(3);
 /// The pause after a pull that got nothing.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Properties that brokers set or remove when they store a message.
-const OF_BROKERS: [&str; 8] = [
-    mark::PROPERTY,
+const OF_BROKERS: [&str; 9] = [
+    MIRRORED_FROM,
+    FIRST_PLACE,
     properties::CLUSTER,
     properties::MSG_REGION,
     properties::TRACE_ON,

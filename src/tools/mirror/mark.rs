@@ -4,16 +4,16 @@
 //! are new messages and must be copied. So a mark counts only if its seal fits the message that carries it.
 
 use bytes::BytesMut;
+use raftmq_protocol::exactly_once::FIRST_PLACE;
+use raftmq_protocol::mirror::MIRRORED_FROM;
 use raftmq_protocol::properties;
 use raftmq_protocol::record::RecordView;
 
 use super::site::Queue;
 
-pub(super) const PROPERTY: &str = "MIRRORED_FROM";
-
 /// The offset at the nearest site, and all sites.
 fn read<'a>(queue: &Queue, record: &RecordView<'a>) -> Option<(i64, &'a str)> {
-    let (offset, rest) = record.property(PROPERTY)?.split_once(' ')?;
+    let (offset, rest) = record.property(MIRRORED_FROM)?.split_once(' ')?;
     let (sealed, sites) = rest.split_once(' ')?;
     let offset = offset.parse().ok().filter(|offset| (0..i64::MAX).contains(offset))?;
     (u32::from_str_radix(sealed, 16) == Ok(seal(queue, record))).then_some((offset, sites))
@@ -43,7 +43,10 @@ pub(super) fn has_left(queue: &Queue, record: &RecordView<'_>, site: &str) -> bo
 pub(super) fn marked(queue: &Queue, record: &RecordView<'_>, site: &str) -> BytesMut {
     let earlier = read(queue, record).map_or("", |(_, sites)| sites);
     let mark = format!("{} {:x} {site} {earlier}", record.queue_offset, seal(queue, record));
-    properties::with(record.properties, PROPERTY, mark.trim_end())
+    // At the other site, another message may lie at a retry's first place.
+    let mut text = properties::without(record.properties, &[MIRRORED_FROM, FIRST_PLACE]);
+    properties::append(&mut text, MIRRORED_FROM, mark.trim_end());
+    text
 }
 
 #[cfg(test)]
@@ -95,5 +98,18 @@ pub(super) mod tests {
         for new in [retried, sent_again, record(0, b"MIRRORED_FROM\x01a")] {
             assert!(!has_left(&queue("t"), &new, "a"));
         }
+    }
+
+    #[test]
+    fn the_copy_of_a_retry_names_no_place_in_the_source() {
+        let copy = marked(
+            &queue("%RETRY%g"),
+            &record(7, b"RAFTMQ_FIRST_PLACE\x01t:0:0:9:a\x02KEYS\x01k"),
+            "a",
+        );
+        assert_eq!(
+            [FIRST_PLACE, "KEYS"].map(|name| properties::get(&copy, name)),
+            [None, Some("k")]
+        );
     }
 }

@@ -18,6 +18,7 @@ use raftmq_protocol::exactly_once::{
     DEDUP_KEY, FIRST_PLACE, FirstPlace, INPUT, InputName, OUTPUT_NUMBER, OUTPUT_OF,
 };
 use raftmq_protocol::message_id::OffsetMessageId;
+use raftmq_protocol::mirror::MIRRORED_FROM;
 use raftmq_protocol::names;
 use raftmq_protocol::properties::{self, RETRY_TOPIC, TRAN_MSG, UNIQ_KEY};
 use raftmq_protocol::record::RecordView;
@@ -177,8 +178,8 @@ fn named_message(core: &Core, name: InputName<'_>) -> Result<Bytes, Failure> {
     })
 }
 
-/// For a copy that a client or an earlier release has made, the message that it repeats. Such a copy names no place,
-/// but has the same id. Any other record is returned as it is.
+/// For a copy that a client, a mirror or an earlier release has made, the message that it repeats. Such a copy names no
+/// place, but has the same id. Any other record is returned as it is.
 fn first_message(core: &Core, stored: Bytes) -> Result<Bytes, Failure> {
     let Ok(copy) = RecordView::parse(&stored) else { return Ok(stored) };
     let lacks_place = names::is_retry_topic(copy.topic) && copy.property(FIRST_PLACE).is_none();
@@ -189,7 +190,8 @@ fn first_message(core: &Core, stored: Bytes) -> Result<Bytes, Failure> {
         key,
         messages: SAME_ID_MAX,
         begin_ms: 0,
-        end_ms: copy.store_timestamp_ms,
+        // A mirror copies each queue at its own pace, so a retry may arrive first.
+        end_ms: copy.property(MIRRORED_FROM).map_or(copy.store_timestamp_ms, |_| i64::MAX),
     };
     let mut found = core.view.query_keys(query)?.records;
     // An application that sends one object again with another body repeats its id.
