@@ -1,6 +1,6 @@
 //! What mirrors and brokers both know: the name under which progress is kept, and the table of all groups' offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,9 @@ pub struct AllOffsets {
     /// Likewise, the first popped message that is not acknowledged. RocketMQ does not tell it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub first_in_flight: BTreeMap<String, BTreeMap<i32, i64>>,
+    /// The topics whose messages are marked as inputs of exactly-once outputs.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub marked_topics: BTreeSet<String>,
 }
 
 impl JsonBody for AllOffsets {

@@ -341,3 +341,43 @@ fn an_offset_passes_no_popped_message_that_is_not_acknowledged() {
     sites.mirror(&["--quiet-seconds", "1"]).await_line("Billing has messages in flight", LIMIT);
     await_offset(&mut west, 1);
 }
+
+#[test]
+fn a_topic_with_marks_or_compacted_on_both_sides_is_incomplete_until_it_is_accepted() {
+    let sites = Sites::start("", "");
+    let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
+    sites.east.admin(&[
+        "updateTopic",
+        "-c",
+        "RaftCluster",
+        "-t",
+        "Limits",
+        "-a",
+        "+cleanup.policy=COMPACTION",
+    ]);
+    east.request_send_with(TOPIC, 0, &[("UNIQ_KEY", "id")], b"input").unwrap();
+    east.receive().unwrap().succeeded().unwrap();
+    let input = format!("{GROUP}:RaftNode00:{}:id", east.pull(TOPIC, 0, 0).unwrap().0[0].position);
+    east.request_send_with(
+        "Limits",
+        0,
+        &[("RAFTMQ_OUTPUT_OF", &input), ("KEYS", "ann")],
+        b"output",
+    )
+    .unwrap();
+    east.receive().unwrap().succeeded().unwrap();
+    for (flags, said) in [
+        (&[][..], "ms old; Orders: its exactly-once marks"),
+        (&["--accept", TOPIC], "ready"),
+        (&["--accept", TOPIC, "--both-ways"], "ms old; Limits: it is compacted"),
+    ] {
+        let line = sites.mirror(flags).await_line(said, LIMIT);
+        assert_eq!(line.contains("incomplete"), said != "ready", "{line}");
+        let compared = sites.named(&[flags, &["--compare"]].concat()).output().unwrap();
+        assert_eq!(
+            compared.status.code(),
+            Some(if said == "ready" { 0 } else { DIFFERENT_EXIT_CODE })
+        );
+    }
+    await_bodies(&mut west, "Limits", "output");
+}

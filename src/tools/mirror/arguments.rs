@@ -27,6 +27,9 @@ pub struct MirrorArgs {
     /// Only these topics. A name may end with *.
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     pub(super) topics: Vec<String>,
+    /// Counts these topics as complete, whatever the mirror has said that they lack. A name may end with *.
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
+    pub(super) accept: Vec<String>,
     /// Also from the target to the source, so that clients can move in any order, and back.
     #[arg(long)]
     pub(super) both_ways: bool,

@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 
 use super::link::Link;
 use super::site::{Queue, Site};
-use super::{copier, writer};
+use super::{copier, omissions, writer};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -47,12 +47,18 @@ pub(super) async fn topics(site: &Site) -> Result<BTreeMap<String, TopicConfig>,
     Ok(site.admin.all_topic_configs(&site.leader()).await?.topic_config_table)
 }
 
-/// The topics of the source that are copied. Those that cannot be read are named, unless they are in `told`.
+/// The topics of the source that are copied, each with its omissions. Those that cannot be read are named, unless they
+/// are in `told`.
 pub(super) async fn copied_topics(
     link: &Link,
     told: &mut BTreeSet<String>,
-) -> Result<Vec<TopicConfig>, ClientError> {
-    let all = topics(&link.source).await?.into_values();
+) -> Result<Vec<(TopicConfig, Vec<&'static str>)>, ClientError> {
+    let source = &link.source;
+    let all = source.admin.all_topic_configs(&source.leader()).await?;
+    let (all, mappings) =
+        (all.topic_config_table.into_values(), all.topic_queue_mapping_detail_map);
+    let marked =
+        if source.is_raftmq { source.all_offsets().await?.marked_topics } else { BTreeSet::new() };
     let (readable, others): (Vec<_>, Vec<_>) = all
         .filter(|topic| link.takes_topic(&topic.topic_name))
         .partition(|topic| permission::is_readable(topic.perm));
@@ -64,7 +70,12 @@ pub(super) async fn copied_topics(
             ));
         }
     }
-    Ok(readable)
+    let with_omissions = |topic: TopicConfig| {
+        let omissions =
+            omissions::of(link, &topic, mappings.contains_key(&topic.topic_name), &marked);
+        (topic, omissions)
+    };
+    Ok(readable.into_iter().map(with_omissions).collect())
 }
 
 pub(super) fn queues_of(topic: &TopicConfig) -> impl Iterator<Item = Queue> + use<> {
@@ -77,11 +88,26 @@ impl Catalog {
         let wanted = copied_topics(link, &mut self.unreadable).await?;
         let groups = self.create_groups(link).await?;
         let known = topics(&link.target).await?;
-        for topic in &wanted {
+        let mut omissions = BTreeSet::new();
+        for (TopicConfig { topic_name, .. }, own) in &wanted {
+            omissions.extend(
+                own.iter()
+                    .map(|it| format!("{topic_name}: {it}; --accept {topic_name} allows that")),
+            );
+        }
+        let told = std::mem::replace(&mut link.state.lock().omissions, omissions.clone());
+        for omission in omissions.difference(&told) {
+            output::remark(format_args!(
+                "mirror: {}: {}",
+                link.source.name,
+                output::escaped(omission)
+            ));
+        }
+        for (topic, _) in &wanted {
             let created = create_topic(&link.target, topic, known.get(&topic.topic_name)).await;
             self.note(&topic.topic_name, created)?;
         }
-        self.copy(link, wanted.iter().flat_map(queues_of).collect());
+        self.copy(link, wanted.iter().flat_map(|(topic, _)| queues_of(topic)).collect());
         if wanted.is_empty() {
             self.refused = Some("no topic to copy: create one, or check --topics".to_owned());
         }

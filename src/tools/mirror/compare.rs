@@ -20,7 +20,7 @@ use super::error::MirrorError;
 use super::link::Link;
 use super::site::{Queue, Site};
 use super::writer::{CONTENT_FLAGS, WAITING_PROPERTIES};
-use super::{catalog, mark, status};
+use super::{catalog, mark, omissions, status};
 
 const QUEUES_AT_ONCE: usize = 8;
 /// How long a running mirror gets to copy the newest messages.
@@ -56,6 +56,11 @@ struct Tally<'a> {
     from_target: u64,
     source_checksum: u32,
     target_checksum: u32,
+    /// What the target lacks beside messages.
+    omissions: Vec<&'static str>,
+    /// Some queue of the target has other messages beside those of the source.
+    #[serde(skip)]
+    is_mixed: bool,
 }
 
 /// A message or its copy.
@@ -80,14 +85,15 @@ struct Reader<'a> {
     passed_over: u64,
 }
 
-/// Prints a line for each topic. Returns whether every message has one equal copy.
+/// Prints a line for each topic. Returns whether every message has one equal copy, and nothing is omitted.
 pub(super) async fn all(links: &[Arc<Link>], json: bool) -> Result<bool, MirrorError> {
     let (mut are_equal, mut has_topics) = (true, false);
     for link in links {
         let known = catalog::topics(&link.target).await?;
-        for topic in catalog::copied_topics(link, &mut BTreeSet::new()).await? {
+        for (topic, omissions) in catalog::copied_topics(link, &mut BTreeSet::new()).await? {
             let (from, to) = (&link.source.name, &link.target.name);
-            let mut tally = Tally { from, to, topic: &topic.topic_name, ..Tally::default() };
+            let mut tally =
+                Tally { from, to, topic: &topic.topic_name, omissions, ..Tally::default() };
             let known_queues = known.get(tally.topic).map_or(0, |known| known.read_queue_nums);
             let compare = |queue: Queue| async move {
                 let mut part = Tally::default();
@@ -99,8 +105,17 @@ pub(super) async fn all(links: &[Arc<Link>], json: bool) -> Result<bool, MirrorE
             while let Some(part) = parts.next().await {
                 tally.merge(&part?);
             }
+            // A mirror in one direction meets that too, when it is started again after a failover.
+            if tally.is_mixed
+                && topic.is_compacted()
+                && !link.is_both_ways
+                && !link.accepts(tally.topic)
+            {
+                tally.omissions.push(omissions::WRITTEN_ON_BOTH_SIDES);
+            }
             has_topics = true;
-            are_equal &= tally.missing + tally.different + tally.repeated == 0;
+            are_equal &=
+                tally.missing + tally.different + tally.repeated == 0 && tally.omissions.is_empty();
             // The exit code counts even if nobody reads the lines.
             output::line(status::line(&tally, json))
                 .or_else(|error| if error.is_unread() { Ok(()) } else { Err(error) })?;
@@ -140,6 +155,7 @@ impl Tally<'_> {
             self.add(message, highest.filter(|copy| copy.origin == message.origin));
         }
         self.from_target += messages.passed_over;
+        self.is_mixed = self.messages > 0 && copies.passed_over > 0;
         copies.waits_until = None;
         while let Some(last) = highest
             && copies.next_up_to(last.origin).await?.is_some()
@@ -150,6 +166,7 @@ impl Tally<'_> {
     }
 
     fn merge(&mut self, part: &Tally<'_>) {
+        self.is_mixed |= part.is_mixed;
         self.messages += part.messages;
         self.missing += part.missing;
         self.different += part.different;
@@ -181,7 +198,8 @@ impl fmt::Display for Tally<'_> {
             "{from} -> {to}: {topic}: {messages} messages, {missing} missing, {different} different, \
              {repeated} repeated, {} at other offsets, {} from the target; checksums {:08x} and {:08x}",
             self.at_other_offsets, self.from_target, self.source_checksum, self.target_checksum
-        )
+        )?;
+        self.omissions.iter().try_for_each(|omission| write!(f, "; {omission}"))
     }
 }
 

@@ -9,6 +9,7 @@ use raftmq_protocol::{light_queue, names};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use super::arguments::MirrorArgs;
 use super::copier::QueueState;
 use super::mark;
 use super::site::{Queue, Site};
@@ -21,6 +22,9 @@ pub(super) struct Link {
     pub target: Arc<Site>,
     /// The patterns of `--topics`.
     topics: Vec<String>,
+    /// Those of `--accept`.
+    accepted: Vec<String>,
+    pub is_both_ways: bool,
     pub catching_up: Semaphore,
     pub queues: Mutex<BTreeMap<Queue, Arc<Mutex<QueueState>>>>,
     pub state: Mutex<LinkState>,
@@ -31,6 +35,8 @@ pub(super) struct LinkState {
     /// The consumer groups of the source; none until its topics and groups were first created at the target.
     pub groups: Option<Arc<BTreeSet<String>>>,
     pub catalog_problem: Option<String>,
+    /// What the target lacks although the copiers are in step, each with its topic.
+    pub omissions: BTreeSet<String>,
     /// When the offsets were read that have all been translated.
     pub offsets_read_at: Option<Instant>,
     pub offsets_problem: Option<String>,
@@ -41,11 +47,13 @@ pub(super) struct LinkState {
 }
 
 impl Link {
-    pub fn new(source: &Arc<Site>, target: &Arc<Site>, topics: &[String]) -> Arc<Link> {
+    pub fn new(source: &Arc<Site>, target: &Arc<Site>, arguments: &MirrorArgs) -> Arc<Link> {
         Arc::new(Link {
             source: Arc::clone(source),
             target: Arc::clone(target),
-            topics: topics.to_vec(),
+            topics: arguments.topics.clone(),
+            accepted: arguments.accept.clone(),
+            is_both_ways: arguments.both_ways,
             catching_up: Semaphore::new(CATCHING_UP_MAX),
             queues: Mutex::default(),
             state: Mutex::default(),
@@ -65,11 +73,12 @@ impl Link {
             || names::group_of_retry_topic(topic).is_some_and(names::is_system_group)
             || is_of(&self.source)
             || is_of(&self.target);
-        let matches = |pattern: &String| match pattern.strip_suffix('*') {
-            Some(beginning) => topic.starts_with(beginning),
-            None => topic == pattern,
-        };
-        !is_internal && (self.topics.is_empty() || self.topics.iter().any(matches))
+        !is_internal && (self.topics.is_empty() || matches(&self.topics, topic))
+    }
+
+    /// Whether the operator has accepted what the target lacks of a topic.
+    pub fn accepts(&self, topic: &str) -> bool {
+        matches(&self.accepted, topic)
     }
 
     /// Whether a message of the source is copied. One that has left the source before has gone round: that happens if
@@ -77,4 +86,11 @@ impl Link {
     pub fn takes(&self, queue: &Queue, record: &RecordView<'_>) -> bool {
         ![&self.target, &self.source].iter().any(|site| mark::has_left(queue, record, &site.name))
     }
+}
+
+fn matches(patterns: &[String], topic: &str) -> bool {
+    patterns.iter().any(|pattern| match pattern.strip_suffix('*') {
+        Some(beginning) => topic.starts_with(beginning),
+        None => topic == pattern,
+    })
 }

@@ -15,6 +15,7 @@ mod ledger;
 mod link;
 mod mark;
 mod offsets;
+mod omissions;
 mod pairing;
 mod site;
 mod status;

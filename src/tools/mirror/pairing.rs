@@ -35,9 +35,9 @@ pub(super) async fn links(arguments: &MirrorArgs) -> Result<Vec<Arc<Link>>, Mirr
                 source.name
             )));
         }
-        links.push(Link::new(&source, &target, &arguments.topics));
+        links.push(Link::new(&source, &target, arguments));
         if arguments.both_ways {
-            links.push(Link::new(&target, &source, &arguments.topics));
+            links.push(Link::new(&target, &source, arguments));
         }
     }
     Ok(links)

@@ -28,6 +28,7 @@ enum Stage {
     #[default]
     Copying,
     Failing,
+    Incomplete,
     Ready,
     Drained,
 }
@@ -43,7 +44,7 @@ struct Status<'a> {
     behind: i64,
     expired: i64,
     offsets_age_ms: Option<u128>,
-    /// What fails, or why a quiet source is not drained.
+    /// What fails or is missing, or why a quiet source is not drained.
     reason: Option<String>,
 }
 
@@ -102,7 +103,10 @@ impl Status<'_> {
         }
         status.stage = match status.reason {
             Some(_) => Stage::Failing,
-            None if is_in_step => Stage::Ready,
+            None if is_in_step => {
+                status.reason = link.state.lock().omissions.first().cloned();
+                if status.reason.is_some() { Stage::Incomplete } else { Stage::Ready }
+            }
             None => Stage::Copying,
         };
         status
@@ -115,6 +119,7 @@ impl fmt::Display for Status<'_> {
         let stage = match self.stage {
             Stage::Copying => "copying",
             Stage::Failing => "failing, trying again",
+            Stage::Incomplete => "incomplete, although in step",
             Stage::Ready => "ready, clients can switch",
             Stage::Drained => "drained, the source is not in use",
         };

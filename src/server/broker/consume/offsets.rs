@@ -256,6 +256,10 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
             .or_default()
             .insert(first.queue_id, first.offset);
     }
+    let marked = core.view.with_state(|state| {
+        Vec::from_iter(state.done_inputs().pipelines().map(|it| it.topic.clone()))
+    });
+    all.marked_topics.extend(marked.iter().map(|topic| core.whole_topic(topic).into_owned()));
     Ok(all)
 }
 
