@@ -288,6 +288,11 @@ fn it_says_when_the_source_has_removed_or_lost_messages() {
     send(&mut leader(&sites.east), "other next");
     mirror.resume();
     mirror.await_line("another message at offset 15", LIMIT);
+    mirror.kill();
+    // A new mirror knows only what the target has.
+    sites.mirror(&[]).await_line("another message at offset 15", LIMIT);
+    let _accepting = sites.mirror(&["--accept", TOPIC]);
+    await_end(17);
 }
 
 #[test]

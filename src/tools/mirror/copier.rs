@@ -16,6 +16,7 @@ use raftmq_protocol::record::{RecordParts, records};
 use tokio::time::{Instant, sleep};
 
 use super::error::MirrorError;
+use super::fingerprint::{self, Fingerprint};
 use super::ledger::Ledgers;
 use super::link::Link;
 use super::mark;
@@ -44,8 +45,8 @@ pub(super) struct QueueState {
     /// An end of the source's queue that is not reached yet, and when it was seen. Its age needs no broker's clock.
     goal: Option<(i64, Instant)>,
     reached_in_time: bool,
-    /// The offset and the store time of the last message below `next` that this process has read.
-    last: Option<(i64, i64)>,
+    /// The last message below `next` that this process has read.
+    last: Option<Fingerprint>,
 }
 
 impl QueueState {
@@ -118,13 +119,23 @@ impl Copier<'_> {
         Ok(next)
     }
 
-    /// After a crash, RocketMQ may have lost the end of a queue and given its offsets to other messages.
+    /// The source may have given copied offsets to other messages: its topic was created again, or it is RocketMQ and
+    /// has lost the end of the queue in a crash.
     async fn check_source(&self, next: i64) -> Result<(), MirrorError> {
-        let last = self.state.lock().last.filter(|(offset, _)| *offset < next);
-        let Some((offset, stored_ms)) = last else { return Ok(()) };
+        let mut last = self.state.lock().last;
+        if last.is_none() && next > 0 && !self.link.accepts(&self.queue.topic) {
+            last = fingerprint::of_last_copy(self.link, self.queue).await?;
+        }
+        let Some(last @ Fingerprint { offset, .. }) = last.filter(|it| it.offset < next) else {
+            return Ok(());
+        };
+        self.state.lock().last = Some(last);
         let page = self.link.source.page(self.queue, offset, 1, false).await?;
         match records(&page.records).next().transpose()? {
-            Some(record) if record.store_timestamp_ms != stored_ms => {
+            // Compaction may have removed that message. The pull then returns a later one.
+            Some(record)
+                if record.queue_offset == offset && Fingerprint::of(&record, offset) != last =>
+            {
                 Err(MirrorError::Rewritten(offset))
             }
             None if page.end <= offset => Err(MirrorError::Shrunk { end: page.end, copied: next }),
@@ -162,7 +173,7 @@ impl Copier<'_> {
         for record in records(&page.records) {
             let record = record?;
             count += 1;
-            batch.last = Some((record.queue_offset, record.store_timestamp_ms));
+            batch.last = Some(Fingerprint::of(&record, record.queue_offset));
             state
                 .ledgers
                 .source

@@ -17,7 +17,8 @@ pub(super) enum MirrorError {
     Shrunk { end: i64, copied: i64 },
     #[error(
         "the source has another message at offset {0} than was copied: it lost messages or was created again; \
-         find the differences with --compare, and restart the mirror to go on without them"
+         delete the topic at the target to copy it anew, or find the differences with --compare and name the topic in \
+         --accept to go on without them"
     )]
     Rewritten(i64),
     #[error("the body of message {0} does not match its checksum: repair the source")]

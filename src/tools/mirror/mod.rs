@@ -11,6 +11,7 @@ mod catalog;
 mod compare;
 mod copier;
 mod error;
+mod fingerprint;
 mod ledger;
 mod link;
 mod mark;

@@ -18,6 +18,7 @@ use raftmq_protocol::{properties, sysflag};
 use tokio::time::{Instant, sleep};
 
 use super::error::MirrorError;
+use super::fingerprint::Fingerprint;
 use super::link::Link;
 use super::mark;
 use super::site::Queue;
@@ -42,8 +43,8 @@ pub(super) struct Batch {
     pub records: BytesMut,
     /// The offset of each at the source.
     pub origins: Vec<i64>,
-    /// The offset and the store time of the last message in the span.
-    pub last: Option<(i64, i64)>,
+    /// The last message in the span.
+    pub last: Option<Fingerprint>,
 }
 
 pub(super) struct Writer<'a> {
