@@ -386,3 +386,27 @@ fn a_topic_with_marks_or_compacted_on_both_sides_is_incomplete_until_it_is_accep
     }
     await_bodies(&mut west, "Limits", "output");
 }
+
+#[test]
+fn a_message_without_room_for_a_mark_is_parked_whole_and_holds_up_no_other() {
+    let sites = Sites::start("", "brokerPermission=4\n");
+    let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
+    let mirror = sites.mirror(&[]);
+    send(&mut east, "before");
+    await_bodies(&mut west, TOPIC, "before");
+    let is_stored = |bytes| {
+        east.request_send_with(TOPIC, 0, &[("note", &"x".repeat(bytes))], b"long").unwrap();
+        east.receive().unwrap().code == SUCCESS
+    };
+    assert!((32_000..32_760).rev().step_by(8).any(is_stored));
+    send(&mut east, "behind");
+    commit(&mut east, 3);
+    await_offset(&mut west, 2);
+    await_bodies(&mut west, TOPIC, "before behind");
+    assert!(mirror.await_line("incomplete", LIMIT).contains("RAFTMQ_MIRROR_PARKED"));
+    east.request_pull(TOPIC, 0, 1, 1).unwrap();
+    let parked = west.pull_all("RAFTMQ_MIRROR_PARKED", 0, 0).unwrap();
+    assert!(parked.len() == 1 && parked[0].body == east.receive().unwrap().body);
+    let (code, tally) = sites.compare();
+    assert_eq!((code, &tally["missing"]), (DIFFERENT_EXIT_CODE, &json!(1)));
+}

@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 
 use super::link::Link;
 use super::site::{Queue, Site};
-use super::{copier, omissions, writer};
+use super::{copier, omissions, parking, writer};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -94,6 +94,10 @@ impl Catalog {
                 own.iter()
                     .map(|it| format!("{topic_name}: {it}; --accept {topic_name} allows that")),
             );
+        }
+        if known.contains_key(parking::TOPIC) && !link.accepts(parking::TOPIC) {
+            let what = "it holds messages whose properties are too long for a copy; handle them, and delete it";
+            omissions.insert(format!("{} at the target: {what}", parking::TOPIC));
         }
         let told = std::mem::replace(&mut link.state.lock().omissions, omissions.clone());
         for omission in omissions.difference(&told) {

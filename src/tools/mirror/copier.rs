@@ -1,7 +1,7 @@
 //! Copies one queue, in order, with one batch under way.
 //!
-//! Invariant: after any failure the target says where to go on. A message that cannot be copied holds its queue up,
-//! and is never passed over.
+//! Invariant: after any failure the target says where to go on. A message that can be neither copied nor parked holds
+//! its queue up, and is never passed over.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,16 +12,17 @@ use raftmq_base::output;
 use raftmq_protocol::code::response;
 use raftmq_protocol::mirror::COPIES_MAX;
 use raftmq_protocol::names;
-use raftmq_protocol::record::{RecordParts, records};
+use raftmq_protocol::properties::PROPERTIES_BYTES_MAX;
+use raftmq_protocol::record::{RecordParts, RecordView, records};
 use tokio::time::{Instant, sleep};
 
 use super::error::MirrorError;
 use super::fingerprint::{self, Fingerprint};
 use super::ledger::Ledgers;
 use super::link::Link;
-use super::mark;
 use super::site::{Page, Queue};
 use super::writer::{Batch, Writer};
+use super::{mark, parking};
 
 /// A mirror that is no further behind is in step.
 pub(super) const IN_STEP: Duration = Duration::from_secs(1);
@@ -70,12 +71,20 @@ struct Copier<'a> {
     writer: Writer<'a>,
     /// Falls when the target finds a batch too large.
     messages_max: usize,
+    /// The parked messages of the batch under way. It may be tried many times.
+    parked: Vec<Fingerprint>,
 }
 
 pub(super) async fn follow(link: Arc<Link>, queue: Queue, state: Arc<Mutex<QueueState>>) {
     let (link, queue, state) = (&*link, &queue, &*state);
-    let mut copier =
-        Copier { link, queue, state, writer: Writer::new(link, queue), messages_max: COPIES_MAX };
+    let mut copier = Copier {
+        link,
+        queue,
+        state,
+        writer: Writer::new(link, queue),
+        messages_max: COPIES_MAX,
+        parked: Vec::new(),
+    };
     loop {
         let Err(error) = copier.copy().await;
         if matches!(&error, MirrorError::Client(error) if error.code() == Some(response::MESSAGE_ILLEGAL))
@@ -144,7 +153,7 @@ impl Copier<'_> {
     }
 
     /// The next batch, and how many messages before it the source has removed since the last one.
-    async fn read(&self, from: i64, waits: bool) -> Result<(Batch, i64), MirrorError> {
+    async fn read(&mut self, from: i64, waits: bool) -> Result<(Batch, i64), MirrorError> {
         let mut batch =
             Batch { span: from..from, records: BytesMut::new(), origins: Vec::new(), last: None };
         let mut read = 0;
@@ -154,7 +163,15 @@ impl Copier<'_> {
             if page.end < at {
                 return Err(MirrorError::Shrunk { end: page.end, copied: at });
             }
-            read += self.add(&page, &mut batch)?;
+            let mut too_long = Vec::new();
+            read += self.add(&page, &mut batch, &mut too_long)?;
+            for record in too_long {
+                let fingerprint = Fingerprint::of(&record, record.queue_offset);
+                if !self.parked.contains(&fingerprint) {
+                    parking::park(self.link, self.queue, &record).await?;
+                    self.parked.push(fingerprint);
+                }
+            }
             let is_full = read >= self.messages_max || batch.records.len() >= BATCH_BYTES;
             if is_full || page.records.is_empty() || page.next >= page.end {
                 let expired = if from == 0 { 0 } else { page.next - from - read as i64 };
@@ -164,7 +181,12 @@ impl Copier<'_> {
     }
 
     /// Adds the copies of a page to a batch. Returns the number of messages in the page.
-    fn add(&self, page: &Page, batch: &mut Batch) -> Result<usize, MirrorError> {
+    fn add<'a>(
+        &self,
+        page: &'a Page,
+        batch: &mut Batch,
+        too_long: &mut Vec<RecordView<'a>>,
+    ) -> Result<usize, MirrorError> {
         let Copier { link, queue, .. } = self;
         let topic = &names::kept_topic(queue.topic.to_string());
         let (mut state, mut count) = (self.state.lock(), 0);
@@ -185,6 +207,10 @@ impl Copier<'_> {
                 return Err(MirrorError::Damaged(record.queue_offset));
             }
             let properties = &mark::marked(queue, &record, &link.source.name);
+            if properties.len() > PROPERTIES_BYTES_MAX {
+                too_long.push(record);
+                continue;
+            }
             let copy = RecordParts { topic, properties, ..record.parts() };
             copy.check()?;
             copy.encode(&mut batch.records);
@@ -195,6 +221,7 @@ impl Copier<'_> {
     }
 
     fn stored(&mut self, batch: &Batch, offsets: &[i64], expired: i64) {
+        self.parked.retain(|it| it.offset >= batch.span.end);
         self.messages_max = COPIES_MAX.min(self.messages_max + 1);
         let mut state = self.state.lock();
         state.last = batch.last.or(state.last);

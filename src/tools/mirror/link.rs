@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::arguments::MirrorArgs;
 use super::copier::QueueState;
-use super::mark;
 use super::site::{Queue, Site};
+use super::{mark, parking};
 
 /// So many queues catch up at a time. This bounds memory, and the load on both clusters.
 const CATCHING_UP_MAX: usize = 8;
@@ -69,6 +69,7 @@ impl Link {
         };
         let is_internal = names::is_system_topic(topic)
             || topic.starts_with("RMQ_SYS_")
+            || topic == parking::TOPIC
             || light_queue::is_light(topic)
             || names::group_of_retry_topic(topic).is_some_and(names::is_system_group)
             || is_of(&self.source)

@@ -18,6 +18,7 @@ mod mark;
 mod offsets;
 mod omissions;
 mod pairing;
+mod parking;
 mod site;
 mod status;
 mod writer;
