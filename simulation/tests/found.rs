@@ -149,6 +149,12 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
          dedup-keys,outputs,mqtt,amqp,bystander",
         "a quiet queue came from the archive one message at a time",
     ),
+    (
+        98,
+        "turnover,encryption,key-change,archive,lost-objects,tiers,pruning,drain,differing-files,retirement,\
+         compaction,short-time,long-time,static-topic,deferred-writes,bystander",
+        "with asynchronous flush, segments were removed before the entries that replaced them were synced",
+    ),
 ];
 
 #[test]

@@ -1,7 +1,9 @@
 //! Dropping the log's oldest segments.
 //!
-//! Invariant: segments go from the oldest on, each durably before the next, so what remains is always contiguous
-//! and begins where a snapshot stands.
+//! Invariants:
+//! - Segments go from the oldest on, each durably before the next, so what remains is always contiguous and begins
+//!   where a snapshot stands.
+//! - What was written before a compaction is durable before a segment goes.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -131,6 +133,7 @@ fn remove_oldest_first<D: Disk>(
 ) -> Result<bool, LogError> {
     let (disk, dir) = (&shared.disk, &shared.dir);
     assert!(segments.is_sorted_by_key(|it| it.start), "what remains is contiguous");
+    sync_written(shared)?;
     for segment in segments {
         let _background = shared.background();
         if shared.closed.load(Ordering::Acquire) {
@@ -150,4 +153,17 @@ fn remove_oldest_first<D: Disk>(
         tracing::debug!(file = %segment.path.display(), "segment removed");
     }
     Ok(true)
+}
+
+/// Syncs entries that are written and not durable. They may hold the decision to compact, and copies of what is about
+/// to be removed: a power loss must not take the copies after the originals are gone.
+fn sync_written<D: Disk>(shared: &Shared<D>) -> Result<(), LogError> {
+    let mut persist = shared.persist();
+    if shared.closed.load(Ordering::Acquire) {
+        return Ok(());
+    }
+    // A sync that has failed earlier may have dropped the entries.
+    shared.check_writable()?;
+    // Latched under the lock, so that no later group reports these entries as durable.
+    shared.latch(persist.writer.write(&[], true))
 }
