@@ -294,7 +294,7 @@ async fn carry_out(
         }
         request::QUERY_CONSUME_TIME_SPAN => group::time_spans(core, &header(command)?).await,
         request::QUERY_SUBSCRIPTION_BY_CONSUMER => group::subscription(core, header(command)?),
-        request::INVOKE_BROKER_TO_RESET_OFFSET => offset::reset(core, &header(command)?).await,
+        request::INVOKE_BROKER_TO_RESET_OFFSET => offset::reset(core, command).await,
         request::CLONE_GROUP_OFFSET => offset::clone_offsets(core, &header(command)?).await,
         request::QUERY_TOPICS_BY_CONSUMER => offset::topics_of_group(core, &named_group(command)?),
         request::GET_CONSUMER_RUNNING_INFO => clients::asked::running_info(core, command).await,

@@ -3,6 +3,7 @@
 mod database;
 mod dedup_keys;
 mod kept_topics;
+mod moved_queues;
 mod outputs;
 mod stages;
 mod static_topics;

@@ -5,6 +5,7 @@
 
 use raftmq_engine::Boundary;
 use raftmq_engine::state::{Command, CommittedOffset};
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::remoting::header::{CloneOffsetsHeader, ResetOffsetHeader};
 use raftmq_protocol::body::ResetOffsetBody;
 use raftmq_protocol::code::response;
@@ -16,13 +17,15 @@ use crate::broker::consume::commits::OffsetKey;
 use crate::broker::consume::offsets::check_queue;
 use crate::broker::consume::reset_notices::Reset;
 use crate::broker::core::Core;
-use crate::broker::fields::named;
+use crate::broker::fields::{header, named};
+use crate::broker::static_topics;
 
 /// The timestamp that stands for the end of a queue.
 const TO_THE_END: i64 = -1;
 
 /// Resets a group to a time, an offset or the end, in one queue or in all queues of a topic.
-pub async fn reset(core: &Core, asked: &ResetOffsetHeader) -> Outcome {
+pub async fn reset(core: &Core, command: &RemotingCommand) -> Outcome {
+    let asked: ResetOffsetHeader = header(command)?;
     let (topic, group) = (asked.topic.as_str(), asked.group.as_str());
     let queue = Some(asked.queue_id).filter(|queue| *queue >= 0);
     let offset = asked.offset.filter(|offset| *offset >= 0);
@@ -39,9 +42,12 @@ pub async fn reset(core: &Core, asked: &ResetOffsetHeader) -> Outcome {
     let mut body = ResetOffsetBody::default();
     let mut offsets = Vec::new();
     let mut backwards = Vec::new();
+    let rules = core.view.rules(topic).filter(|_| offset.is_none());
+    let mapping = rules.as_ref().and_then(|rules| rules.mapping.as_ref());
+    let mut before_a_move = Vec::new();
     for queue_id in queue.map_or(0..queues, |queue| queue..queue + 1) {
         let bounds = core.view.bounds(topic, queue_id)?;
-        let target = match offset {
+        let mut target = match offset {
             Some(offset) if !(bounds.min..=bounds.max).contains(&offset) => {
                 let remark = format!(
                     "offset {offset} is not within {} and {} of queue {queue_id}",
@@ -54,6 +60,13 @@ pub async fn reset(core: &Core, asked: &ResetOffsetHeader) -> Outcome {
             None => core.view.offset_by_time(topic, queue_id, timestamp_ms, Boundary::Lower)?,
         };
         let current = core.view.offset(group, topic, queue_id);
+        // Any offset but 0 would pass the backlog in the former physical queues.
+        if (target == bounds.min || (current.unwrap_or(0) == 0 && !force))
+            && mapping.is_some_and(|mapping| static_topics::follows_a_move(mapping, queue_id))
+        {
+            target = 0;
+            before_a_move.push(queue_id);
+        }
         let offset = match current {
             Some(current) if current <= target && !force => current,
             _ => {
@@ -68,6 +81,9 @@ pub async fn reset(core: &Core, asked: &ResetOffsetHeader) -> Outcome {
             }
         };
         body.offset_table.0.insert(core.queue(topic, queue_id), offset);
+    }
+    if let Some(mapping) = mapping {
+        static_topics::reset_former_queues(core, mapping, &before_a_move, command).await?;
     }
     if !offsets.is_empty() {
         let count = offsets.len();

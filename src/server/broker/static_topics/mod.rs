@@ -8,6 +8,7 @@
 mod mapping;
 mod moved;
 mod other_groups;
+mod reset;
 
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use raftmq_protocol::static_topic::{IS_LOGICAL, Item};
 
 pub use self::mapping::{shorten_lists, update};
 pub use self::other_groups::GroupAddresses;
+pub use self::reset::{follows_a_move, reset_former_queues};
 use super::answer::{Failure, Outcome, respond};
 use super::core::Core;
 use super::forward::{self, no_leader};

@@ -1,7 +1,9 @@
 //! Serves a logical queue that has moved: its messages and its consumers' offsets are in several physical queues.
 //!
-//! Invariant: a consumer goes on in the next physical queue only when the former one's leader has said that it has no
-//! further message.
+//! Invariants:
+//! - A consumer goes on in the next physical queue only when the former one's leader has said that it has no further
+//!   message.
+//! - A group's offset 0 in a physical queue says nothing about the former ones: a reset to before the move stores it.
 
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
@@ -15,6 +17,8 @@ const FLAG_COMMIT_OFFSET: i32 = 1;
 const FLAG_SUSPEND: i32 = 2;
 /// How long a pull is held in the middle of a move, when the next message will not come where it waits.
 const MOVING_HOLD_MS: i64 = 500;
+/// The remark of the answer that sends a consumer to the offset of a reset.
+const OFFSET_RESET: &str = "OFFSET_RESET";
 
 /// A logical queue that this group leads.
 pub(super) struct Queue<'a> {
@@ -34,6 +38,16 @@ fn at_offset(item: &Item, physical: i64) -> RemotingCommand {
     success().with_ext("offset", item.logic_offset.saturating_add(physical))
 }
 
+/// Translates the offsets in the answer to a pull.
+fn make_logical(answer: &mut RemotingCommand, item: &Item) -> Result<(), Failure> {
+    for field in ["nextBeginOffset", "minOffset", "maxOffset"] {
+        let logical = number(answer, field)?.saturating_add(item.logic_offset);
+        answer.ext_fields.insert(field, logical);
+    }
+    answer.ext_fields.insert("offsetDelta", item.logic_offset);
+    Ok(())
+}
+
 impl Queue<'_> {
     pub(super) async fn carry_out(&self, command: RemotingCommand) -> Outcome {
         let decided = self.decided();
@@ -42,13 +56,7 @@ impl Queue<'_> {
             request::PULL_MESSAGE | request::LITE_PULL_MESSAGE => self.pull(command).await,
             request::QUERY_CONSUMER_OFFSET => self.committed(&command).await,
             request::SEARCH_OFFSET_BY_TIMESTAMP => self.search(&command).await,
-            request::UPDATE_CONSUMER_OFFSET => {
-                let offset = number(&command, "commitOffset")?;
-                let item = &decided[self.place_of(offset)];
-                // A negative offset stays one, and is refused.
-                let physical = offset.saturating_sub(item.logic_offset).max(offset.min(0));
-                self.ask(item, command.with_ext("commitOffset", physical)).await
-            }
+            request::UPDATE_CONSUMER_OFFSET => self.commit(command).await,
             request::GET_MIN_OFFSET => {
                 Ok(at_offset(first, self.find(first, command, "offset").await?))
             }
@@ -99,6 +107,43 @@ impl Queue<'_> {
         .await
     }
 
+    /// Repeats a request for the start of a physical queue at the ends of the former ones, back to one that has had a
+    /// message: all these are the same place in the logical queue. `field` has the offset. Returns the answer that
+    /// tells of a reset, if there is one.
+    ///
+    /// A group that does not answer is left out. The consumer has read its messages, and must not wait for it.
+    async fn repeat_at_former_ends(
+        &self,
+        place: usize,
+        command: &RemotingCommand,
+        field: &'static str,
+    ) -> Option<RemotingCommand> {
+        for item in self.items[..place].iter().rev() {
+            let end = self.bound(item, request::GET_MAX_OFFSET).await.ok()?;
+            let mut answer = self.ask(item, command.clone().with_ext(field, end)).await.ok()?;
+            if answer.remark.as_deref() == Some(OFFSET_RESET) {
+                make_logical(&mut answer, item).ok()?;
+                return Some(answer);
+            }
+            if end > 0 {
+                break;
+            }
+        }
+        None
+    }
+
+    async fn commit(&self, command: RemotingCommand) -> Outcome {
+        let offset = number(&command, "commitOffset")?;
+        let place = self.place_of(offset);
+        let item = &self.items[place];
+        if offset == item.logic_offset {
+            self.repeat_at_former_ends(place, &command, "commitOffset").await;
+        }
+        // A negative offset stays one, and is refused.
+        let physical = offset.saturating_sub(item.logic_offset).max(offset.min(0));
+        self.ask(item, command.with_ext("commitOffset", physical)).await
+    }
+
     async fn pull(&self, mut command: RemotingCommand) -> Outcome {
         let offset = number(&command, "queueOffset")?;
         let place = self.place_of(offset);
@@ -108,6 +153,13 @@ impl Queue<'_> {
             command.ext_fields.get_i32("sysFlag")?.unwrap_or(0),
             number(&command, "commitOffset")?,
         );
+        if physical == 0 {
+            let probe =
+                command.clone().with_ext("sysFlag", flags & !(FLAG_COMMIT_OFFSET | FLAG_SUSPEND));
+            if let Some(reset) = self.repeat_at_former_ends(place, &probe, "queueOffset").await {
+                return Ok(reset);
+            }
+        }
         if self.place_of(commit) != place {
             flags &= !FLAG_COMMIT_OFFSET;
         }
@@ -123,15 +175,11 @@ impl Queue<'_> {
         if answer.ext_fields.get("nextBeginOffset").is_none() {
             return Ok(answer);
         }
-        for field in ["nextBeginOffset", "minOffset", "maxOffset"] {
-            let logical = number(&answer, field)?.saturating_add(item.logic_offset);
-            answer.ext_fields.insert(field, logical);
-        }
-        answer.ext_fields.insert("offsetDelta", item.logic_offset);
+        make_logical(&mut answer, item)?;
         let Some(next) = next.filter(|next| next.is_decided()) else { return Ok(answer) };
         answer.ext_fields.insert("maxOffset", next.logic_offset);
         let may_be_read =
-            answer.code != response::SUCCESS && answer.remark.as_deref() != Some("OFFSET_RESET");
+            answer.code != response::SUCCESS && answer.remark.as_deref() != Some(OFFSET_RESET);
         let is_read = may_be_read && physical >= self.bound(item, request::GET_MAX_OFFSET).await?;
         mistake!(LeavesMovedQueueEarly => let is_read = true);
         if is_read {
@@ -141,19 +189,27 @@ impl Queue<'_> {
         Ok(answer)
     }
 
-    /// The offset in the last physical queue in which the group has committed one.
+    /// The group's offset in the last physical queue in which it has consumed something, or the start of a later one.
     async fn committed(&self, command: &RemotingCommand) -> Outcome {
+        let mut committed = None;
         for (place, item) in self.decided().iter().enumerate().rev() {
-            let mut command = command.clone();
-            if place > 0 {
+            let (mut command, may_lack) = (command.clone(), place > 0 || committed.is_some());
+            if may_lack {
                 command.ext_fields.insert("setZeroIfNotFound", false);
             }
-            match self.find(item, command, "offset").await {
-                Err(failure) if failure.code == response::QUERY_NOT_FOUND && place > 0 => {}
-                found => return Ok(at_offset(item, found?)),
+            let offset = match self.find(item, command, "offset").await {
+                Err(failure) if failure.code == response::QUERY_NOT_FOUND && may_lack => continue,
+                found => found?,
+            };
+            if committed.is_none() || offset < self.bound(item, request::GET_MAX_OFFSET).await? {
+                committed = Some(at_offset(item, offset));
+            }
+            if offset > 0 {
+                break;
             }
         }
-        unreachable!("a list begins with a physical queue that has logical offsets")
+        committed
+            .map_or_else(|| unreachable!("the first physical queue gives an offset or fails"), Ok)
     }
 
     async fn search(&self, command: &RemotingCommand) -> Outcome {

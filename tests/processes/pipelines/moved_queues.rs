@@ -1,0 +1,108 @@
+//! A logical queue that has moved is still one queue.
+
+use raftmq_protocol::code::{request, response};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::support::fleet::Fleet;
+
+/// The logical offset at which the queue goes on in the second group.
+const MOVED_AT: i64 = 1_000;
+
+/// The groups `a` and `b`, each with a connection.
+fn two_groups() -> (Fleet, [Wire; 2]) {
+    let fleet = Fleet::found(&["a", "b"], 1);
+    let wires = ["a", "b"].map(|group| {
+        let address = fleet.address(group, 0);
+        poll::until("the group has the newest feature level", LIMIT, || {
+            fleet.admin(&format!("raiseFeatureLevel -b {address}")).success().then_some(())
+        });
+        fleet.order(&format!("updateSubGroup -g reader -b {address}"));
+        Wire::connect(address).unwrap()
+    });
+    (fleet, wires)
+}
+
+/// Gives a group the mapping of a queue that began in `a`, and may have moved to `b`.
+fn map(
+    wire: &mut Wire,
+    group: &str,
+    topic: &str,
+    moved_at: Option<i64>,
+    attributes: &str,
+) -> Answer {
+    let mut items = vec![json!({"bname": "a"})];
+    items.extend(moved_at.map(|offset| json!({"bname": "b", "gen": 1, "logicOffset": offset})));
+    let header = json!({
+        "topic": topic, "readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "attributes": attributes,
+    });
+    let mapping = json!({
+        "bname": group, "epoch": items.len(), "scope": "__global__", "topic": topic, "totalQueues": 1,
+        "hostedQueues": {"0": items},
+    });
+    wire.call(request::UPDATE_AND_CREATE_STATIC_TOPIC, header, mapping.to_string().as_bytes())
+        .unwrap()
+}
+
+/// The steps of `mqadmin remappingStaticTopic`.
+fn move_queue(a: &mut Wire, b: &mut Wire, topic: &str) {
+    for moved_at in [-1, MOVED_AT] {
+        map(b, "b", topic, Some(moved_at), "").succeeded().unwrap();
+        map(a, "a", topic, Some(moved_at), "").succeeded().unwrap();
+    }
+}
+
+fn queue() -> Value {
+    json!({"consumerGroup": "reader", "topic": "Orders", "queueId": "0"})
+}
+
+fn commit(wire: &mut Wire, offset: i64) {
+    let mut header = queue();
+    header["commitOffset"] = json!(offset.to_string());
+    wire.call(request::UPDATE_CONSUMER_OFFSET, header, b"").unwrap().succeeded().unwrap();
+}
+
+fn committed(wire: &mut Wire) -> i64 {
+    wire.call(request::QUERY_CONSUMER_OFFSET, queue(), b"").unwrap().number("offset")
+}
+
+fn reset(wire: &mut Wire, time_ms: i64, force: bool) {
+    let header = json!({
+        "group": "reader", "topic": "Orders", "timestamp": time_ms.to_string(), "isForce": force.to_string(),
+    });
+    wire.call(request::INVOKE_BROKER_TO_RESET_OFFSET, header, b"").unwrap().succeeded().unwrap();
+}
+
+/// The code of a pull, and where the consumer goes on.
+fn pull(wire: &mut Wire, offset: i64) -> (i32, i64) {
+    wire.request_pull("Orders", 0, offset, 32).unwrap();
+    let answer = wire.receive().unwrap();
+    (answer.code, answer.number("nextBeginOffset"))
+}
+
+#[test]
+fn a_reset_reaches_back_across_a_move_and_passes_no_backlog() {
+    let (_fleet, [ref mut a, ref mut b]) = two_groups();
+    map(a, "a", "Orders", None, "").succeeded().unwrap();
+    for _ in 0..10 {
+        send(a, "Orders", &[], "old").succeeded().unwrap();
+    }
+    commit(a, 2);
+    move_queue(a, b, "Orders");
+    send(b, "Orders", &[], "new").succeeded().unwrap();
+    reset(b, -1, false);
+    assert_eq!(committed(b), 2, "only a forced reset skips messages");
+    commit(b, MOVED_AT);
+    assert_eq!(committed(b), MOVED_AT);
+    assert_eq!(pull(b, MOVED_AT), (response::SUCCESS, MOVED_AT + 1));
+
+    reset(b, 1, true);
+    assert_eq!(committed(b), 0);
+    assert_eq!(pull(b, MOVED_AT + 1), (response::PULL_OFFSET_MOVED, MOVED_AT));
+    // Java's client commits the offset to which it is sent.
+    commit(b, MOVED_AT);
+    assert_eq!(pull(b, MOVED_AT), (response::PULL_OFFSET_MOVED, 0));
+    assert_eq!(pull(b, 0), (response::SUCCESS, 10));
+    assert_eq!(pull(b, 10), (response::PULL_RETRY_IMMEDIATELY, MOVED_AT));
+    assert_eq!(pull(b, MOVED_AT), (response::SUCCESS, MOVED_AT + 1));
+}
