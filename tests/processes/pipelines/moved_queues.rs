@@ -106,3 +106,24 @@ fn a_reset_reaches_back_across_a_move_and_passes_no_backlog() {
     assert_eq!(pull(b, 10), (response::PULL_RETRY_IMMEDIATELY, MOVED_AT));
     assert_eq!(pull(b, MOVED_AT), (response::SUCCESS, MOVED_AT + 1));
 }
+
+#[test]
+fn a_move_keeps_the_rules_of_its_topic_or_changes_nothing() {
+    let (_fleet, [ref mut a, ref mut b]) = two_groups();
+    let settings = |wire: &mut Wire, topic: &str| {
+        wire.call(request::GET_TOPIC_CONFIG, json!({"topic": topic}), b"").unwrap()
+    };
+    for (topic, there, here, reason) in [
+        ("Balances", "+cleanup.policy=COMPACTION", "", "compacted"),
+        ("Payments", "+dedup=true", "", "deduplication"),
+        ("Audit", "+reserve.time=1000", "+reserve.time=1", "reserve.time"),
+    ] {
+        map(a, "a", topic, None, there).succeeded().unwrap();
+        let refusal = map(b, "b", topic, Some(-1), here);
+        assert!(refusal.remark.contains(reason), "{refusal:?}");
+        assert_eq!(settings(b, topic).code, response::TOPIC_NOT_EXIST);
+    }
+    move_queue(a, b, "Audit");
+    let moved = String::from_utf8(settings(b, "Audit").body).unwrap();
+    assert!(moved.contains(r#""reserve.time":"1000""#), "{moved}");
+}

@@ -11,8 +11,8 @@ use raftmq_protocol::names;
 use raftmq_protocol::static_topic::Mapping;
 use raftmq_protocol::topic::TopicConfig;
 
-use super::Logical;
 use super::moved::Queue;
+use super::{Logical, arrival};
 use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
@@ -40,14 +40,19 @@ pub async fn update(
     asker: &Asker,
 ) -> Outcome {
     feature_level::require(core.view.level(), level::TOPIC_RULES, "a static topic")?;
-    let turn = core.kept_topics.turn.lock().await;
-    let is_forced = wanted.force;
-    let (config, rules) = topic::changed(core, wanted)?;
-    let (name, here) = (&config.topic_name, &core.config.broker_name);
-    topic::check_settings(core, &config, &rules, asker)?;
+    let (name, here, is_forced) = (&wanted.topic.clone(), &core.config.broker_name, wanted.force);
     if (&mapping.topic, &mapping.broker_name) != (name, here) {
         return Err(Failure::invalid(format!("the mapping is not that of {name} in {here}")));
     }
+    // Before the turn, so that a silent group holds up no other topic.
+    let origins = match is_forced {
+        true => Vec::new(),
+        false => arrival::origins(core, &mapping, mapping_of(core, name).as_ref()).await?,
+    };
+    let turn = core.kept_topics.turn.lock().await;
+    let (mut config, mut rules) = topic::changed(core, wanted)?;
+    arrival::keep_rules(&origins, core.view.topic(name).is_none(), &mut config, &mut rules)?;
+    topic::check_settings(core, &config, &rules, asker)?;
     if names::is_retry_topic(name) || names::is_dead_letter_topic(name) || config.has_priorities() {
         return Err(Failure::invalid(
             "the broker chooses the queues of this topic, so it cannot be static",

@@ -5,6 +5,7 @@
 //!
 //! Invariant: only the leader translates, so no request is served by an old mapping.
 
+mod arrival;
 mod mapping;
 mod moved;
 mod other_groups;
