@@ -155,6 +155,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
          compaction,short-time,long-time,static-topic,deferred-writes,bystander",
         "with asynchronous flush, segments were removed before the entries that replaced them were synced",
     ),
+    (
+        4_001_229,
+        "encryption,key-change,archive,lost-objects,tiers,pruning,restore",
+        "a restore refused a whole tier, because its run had lost the newest piece of its tail",
+    ),
 ];
 
 #[test]

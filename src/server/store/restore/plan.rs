@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use raft_log::{BoundarySnapshot, Disk, History};
-use raftmq_archive::{Archive, Doubt, Head, Runs, Target, checked};
+use raftmq_archive::{Archive, ArchiveError, Doubt, Head, Runs, Target, block_start, checked};
 use raftmq_config::BrokerConfig;
 use raftmq_encryption::Keys;
 
@@ -91,9 +91,7 @@ impl<'a> Planner<'a> {
         }
         for (run, positions) in cut.tiers() {
             let tier = self.tier(&run).await?;
-            if tier.first_position > positions.start
-                || (tier.flaw.is_none() && tier.manifest.blocks_end < positions.end)
-            {
+            if tier.first_position > positions.start || !reaches(&tier, positions.end).await? {
                 return Err(lacks_tier(&run));
             }
             // The oldest entries have the oldest key. Damage in a tier costs only its own messages.
@@ -156,6 +154,18 @@ impl Plan<'_> {
             .filter_map(History::begun_ms)
             .chain(runs.heads.iter().map(|head| head.last().stored_ms));
         history.begun_at(times.map(|ms| ms.saturating_add(1)).fold(now_ms, i64::max))
+    }
+}
+
+/// Whether a run was written up to the end of a tier. Its tail says less if the store has lost the newest pieces.
+async fn reaches(head: &Head, end: u64) -> Result<bool, RestoreError> {
+    if head.flaw.is_some() || head.manifest.blocks_end >= end {
+        return Ok(true);
+    }
+    let segment_bytes = head.manifest.segment_bytes;
+    match checked(head.run.block(segment_bytes, block_start(segment_bytes, end - 1)).await)? {
+        Err(missing @ ArchiveError::Missing(_)) => Ok(head.run.is_given_up(&missing).await?),
+        _ => Ok(true),
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a run without a finding can be restored with the same file, if that names the keys.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_log::EntryKind;
@@ -72,6 +73,10 @@ impl Planner<'_> {
             found.flawed_blocks.extend(block.err().map(|flaw| (start, flaw)));
             position.store(start, Ordering::Relaxed);
         }
+        let mut walk = head.run.walk(head.manifest.segment_bytes, self.tier_behind_tail(head));
+        while let Some((start, block)) = walk.next().await? {
+            found.flawed_blocks.extend(block.err().map(|flaw| (start, flaw)));
+        }
         found.refusal = self.verify_plan(head, &mut found).await.err();
         for (start, flaw) in std::mem::take(&mut found.flawed_blocks) {
             match found.restored_from.is_none_or(|from| start < from)
@@ -90,6 +95,18 @@ impl Planner<'_> {
     /// As [`Loss::around`].
     pub async fn loss_at(&self, head: &Head, block: u64) -> Result<Loss, RestoreError> {
         Loss::around(&head.run, head.manifest.segment_bytes, block..block + 1, &self.keys).await
+    }
+
+    /// The blocks that the next run needs as a tier, and that a tail without its newest pieces does not name.
+    fn tier_behind_tail(&self, head: &Head) -> Range<u64> {
+        let (name, from) = (head.run.name(), head.manifest.blocks_end);
+        let others = self
+            .runs
+            .heads
+            .iter()
+            .filter(|it| it.history.id == head.history.id && it.run.name() != name);
+        let referring = others.filter(|it| it.manifest.tiers.iter().any(|tier| tier == name));
+        from..referring.map(|it| it.manifest.first_position).min().unwrap_or(from).max(from)
     }
 
     async fn verify_point(
