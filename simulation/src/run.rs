@@ -227,11 +227,7 @@ async fn whole(
     if world.findings.is_empty() {
         inspector.until_mended(&world).await;
         // A member that was started again meanwhile has an empty cache.
-        for member in &world.cluster.members {
-            for group in 0..world.parameters.groups {
-                world.fetch_archived(member, group).await;
-            }
-        }
+        world.fetch_all_archived().await;
     }
     inspector.look(&world);
     world.cluster.end();

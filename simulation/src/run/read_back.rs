@@ -16,7 +16,7 @@ use crate::invariants::readable::{AT_ONCE, READABLE};
 use crate::ledger::{HIDDEN, Keeps};
 use crate::workload::message;
 
-/// The longest wait for a repair, a start or the archive.
+/// The longest wait without progress for a repair, a start or the archive.
 const READ_WITHIN: Duration = Duration::from_secs(30);
 const AGAIN: Duration = Duration::from_millis(10);
 
@@ -32,6 +32,7 @@ impl World {
         known_end: i64,
     ) -> Option<Read> {
         let (mut read, mut next, mut moved_at) = (BTreeMap::new(), 0, Instant::now());
+        let mut awaited = None;
         loop {
             let fetched =
                 member.live(group).map(|live| live.view.fetch(topic, id, next, AT_ONCE, None));
@@ -43,7 +44,16 @@ impl World {
                     let number = |body| message::number_of(body, self.parameters.body_bytes_max);
                     let given = records(&fetched.records).map_while(Result::ok);
                     read.extend(given.map(|record| (record.queue_offset, number(record.body))));
-                    (next, moved_at) = (fetched.next_begin_offset, Instant::now());
+                    (next, moved_at, awaited) = (fetched.next_begin_offset, Instant::now(), None);
+                }
+                // A restored member indexes the archive from its end, which takes longer the more it holds.
+                Some(Err(StoreError::Damaged { position }))
+                    if awaited.is_none_or(|it| position < it) =>
+                {
+                    if awaited.replace(position).is_some() {
+                        moved_at = Instant::now();
+                    }
+                    sleep(AGAIN).await;
                 }
                 None | Some(Ok(_) | Err(StoreError::Damaged { .. }))
                     if moved_at.elapsed() < READ_WITHIN =>
@@ -56,6 +66,30 @@ impl World {
                         .report(READABLE, format!("{name}: {topic} {id} at {next}: {failure:?}"));
                     return None;
                 }
+            }
+        }
+    }
+
+    /// As [`World::fetch_archived`] for all members, and again if further segments have left a disk meanwhile.
+    pub(super) async fn fetch_all_archived(&self) {
+        let all = || {
+            self.cluster
+                .members
+                .iter()
+                .flat_map(|it| (0..self.parameters.groups).map(move |group| (it, group)))
+        };
+        let starts = || {
+            Vec::from_iter(
+                all().map(|(it, group)| it.live(group).map(|live| live.view.local_position())),
+            )
+        };
+        loop {
+            let before = starts();
+            for (member, group) in all() {
+                self.fetch_archived(member, group).await;
+            }
+            if starts() == before || !self.findings.is_empty() {
+                return;
             }
         }
     }
