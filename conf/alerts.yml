@@ -33,6 +33,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.peer }} of {{ $labels.node_id }} is far behind its leader."
+      - alert: RaftmqStandbyBehind
+        expr: min by (cluster, node_id) (raftmq_standby_behind_seconds) > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No standby of {{ $labels.node_id }} has the last 10 seconds of its log."
       - alert: RaftmqLeaderChangesOften
         expr: max by (cluster, node_id) (increase(raftmq_raft_leader_changes_total[15m])) > 5
         labels: {severity: warning}

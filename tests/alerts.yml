@@ -36,6 +36,10 @@ tests:
         values: 2x60
       - series: 'raftmq_archive_behind_seconds{cluster="C",node_id="a"}'
         values: 2x60
+      - series: 'raftmq_standby_behind_seconds{cluster="C",node_id="a",member="n0",peer="n3"}'
+        values: 0x60
+      - series: 'raftmq_standby_behind_seconds{cluster="C",node_id="a",member="n0",peer="n4"}'
+        values: 60x60
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 30m, exp_samples: []}
   - name: a group with every fault
@@ -77,7 +81,14 @@ tests:
         values: 0x60
       - series: 'raftmq_archive_damaged_segments{cluster="C",node_id="a"}'
         values: 1x60
+      - series: 'raftmq_standby_behind_seconds{cluster="C",node_id="a",member="n0",peer="n3"}'
+        values: 60x60
     alert_rule_test:
+      - alertname: RaftmqStandbyBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "C", node_id: "a"}
+            exp_annotations: {summary: "No standby of a has the last 10 seconds of its log."}
       - alertname: RaftmqNoLeader
         eval_time: 30m
         exp_alerts:

@@ -21,7 +21,7 @@ use std::time::Duration;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use raft_log::fault::BusError;
-use raft_log::{Fatal, LogOptions, Membership};
+use raft_log::{Fatal, GroupMembers, LogOptions};
 use raftmq_replication::ReplicaStatus;
 use raftmq_scenario::Chronicle;
 use raftmq_server::broker::BrokerError;
@@ -70,7 +70,7 @@ pub struct Live {
     /// The member's replicated state.
     pub view: GroupView,
     /// The membership by which the member goes.
-    pub members: watch::Receiver<Arc<Membership>>,
+    pub members: watch::Receiver<Arc<GroupMembers>>,
 }
 
 /// The state of a machine's process.

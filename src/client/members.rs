@@ -1,6 +1,6 @@
 //! Administrative calls about the members of a broker group.
 
-use raft_log::Membership;
+use raft_log::{GroupMembers, Membership};
 use raftmq_protocol::body::RaftStatus;
 use raftmq_protocol::code::request;
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -11,26 +11,68 @@ use super::remote::{Answer, Ask};
 
 impl Admin {
     /// A member's view of its Raft group, with the group's members.
-    pub async fn members(&self, address: &str) -> Result<(RaftStatus, Membership), ClientError> {
+    pub async fn group_members(
+        &self,
+        address: &str,
+    ) -> Result<(RaftStatus, GroupMembers), ClientError> {
         let answer = self.broker(address, &Ask::new(request::RAFT_STATUS)).await?;
         Ok((answer.decode(RaftStatus::decode)?, members_in(&answer, address)?))
     }
 
     /// Begins a change of the members of a broker's group. `add` has the form of `dLegerPeers`, and `remove` has names
     /// with semicolons. The call may be repeated.
+    pub async fn change_group_members(
+        &self,
+        address: &str,
+        add: &str,
+        remove: &str,
+    ) -> Result<GroupMembers, ClientError> {
+        let ask = Ask::new(request::CHANGE_MEMBERS).with("add", add).with("remove", remove);
+        members_in(&self.broker(address, &ask).await?, address)
+    }
+
+    /// Adds members that follow the group without a vote. `add` has the form of `dLegerPeers`.
+    pub async fn add_standbys(
+        &self,
+        address: &str,
+        add: &str,
+    ) -> Result<GroupMembers, ClientError> {
+        members_in(
+            &self.broker(address, &Ask::new(request::ADD_STANDBYS).with("add", add)).await?,
+            address,
+        )
+    }
+
+    /// Begins to make these members the voters, and all others standbys. `voters` has names with semicolons.
+    pub async fn switch_site(
+        &self,
+        address: &str,
+        voters: &str,
+    ) -> Result<GroupMembers, ClientError> {
+        members_in(
+            &self.broker(address, &Ask::new(request::SWITCH_SITE).with("voters", voters)).await?,
+            address,
+        )
+    }
+
+    /// [`Admin::group_members`] without the standbys.
+    pub async fn members(&self, address: &str) -> Result<(RaftStatus, Membership), ClientError> {
+        self.group_members(address).await.map(|(status, members)| (status, members.into()))
+    }
+
+    /// [`Admin::change_group_members`], whose answer lacks the standbys.
     pub async fn change_members(
         &self,
         address: &str,
         add: &str,
         remove: &str,
     ) -> Result<Membership, ClientError> {
-        let ask = Ask::new(request::CHANGE_MEMBERS).with("add", add).with("remove", remove);
-        members_in(&self.broker(address, &ask).await?, address)
+        self.change_group_members(address, add, remove).await.map(Membership::from)
     }
 }
 
-fn members_in(answer: &Answer, address: &str) -> Result<Membership, ClientError> {
+fn members_in(answer: &Answer, address: &str) -> Result<GroupMembers, ClientError> {
     let field = "members";
-    let members = answer.text(field).and_then(|text| Membership::decode(text.as_bytes()));
+    let members = answer.text(field).and_then(|text| GroupMembers::decode(text.as_bytes()));
     members.ok_or_else(|| ClientError::Field { address: address.to_owned(), field })
 }

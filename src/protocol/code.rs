@@ -180,6 +180,10 @@ pub mod request {
         /// raftmq's own: a broker tells a name server why its process ends, with the fields `brokerName`, `brokerAddr`,
         /// `raftId`, `exitCode` and `reason`.
         REPORT_ENDED_BROKER = 9025,
+        /// raftmq's own: the group's leader adds the members in the field `add` as standbys.
+        ADD_STANDBYS = 9026,
+        /// raftmq's own: the members in the field `voters` become the group's voters, and all others standbys.
+        SWITCH_SITE = 9027,
         /// raftmq's own: a follower relays the connection of an MQTT or AMQP client to its leader. `link` numbers the
         /// connection, and `action` is `open` (with `gateway` and `client`), `write`, `read` or `close`. The bodies
         /// are the connection's bytes.

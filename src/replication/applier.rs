@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft_log::{
-    Boundary, Disk, ENTRY_MEMORY_BYTES, EntryKind, LogError, LogIndex, LogReader, Membership,
+    Boundary, Disk, ENTRY_MEMORY_BYTES, EntryKind, GroupMembers, LogError, LogIndex, LogReader,
     Position, SnapshotStore, StoredEntry, Term,
 };
 use tokio::sync::{Notify, mpsc};
@@ -334,7 +334,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
 
     /// Waits until the owner has stored a membership: a start does not read applied entries again. False if the owner
     /// is gone.
-    async fn await_adoption(&mut self, membership: Membership) -> bool {
+    async fn await_adoption(&mut self, membership: GroupMembers) -> bool {
         self.machine.batch_applied();
         let (version, mut adopted) = (membership.version, self.roster.watch());
         self.roster.hear(membership);

@@ -2,30 +2,41 @@
 //!
 //! A request sets a goal, and new members become learners. When they have caught up, the group enters joint consensus,
 //! and then leaves it with the voters of the goal. Each membership says which step is next, so any leader goes on.
+//! A standby is a learner that is in no goal. A switch makes standbys the goal, and the voters standbys.
 //!
 //! Invariant: every quorum of a membership shares a member with every quorum of the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_log::Membership;
+use raft_log::GroupMembers;
 
 use super::MemberName;
 use super::machine::Refusal;
 
 /// More voters make every commit slower, and a group no safer in practice.
 const VOTERS_MAX: usize = 9;
+/// The leader sends each entry to every standby.
+const STANDBYS_MAX: usize = 9;
 /// Addresses of members and former members. All of them have to fit a handshake.
 const ADDRESSES_MAX: usize = 48;
 /// The longest host name, with a port.
 const ADDRESS_BYTES_MAX: usize = 260;
 
 /// What an operator asks for. Asking again changes nothing.
-#[derive(Debug, Clone, Default)]
-pub struct MemberChange {
-    /// The Raft ids and Raft addresses of new members.
-    pub add: BTreeMap<u64, String>,
-    /// The Raft ids of the members that leave.
-    pub remove: BTreeSet<u64>,
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum Reconfiguration {
+    /// Voters are added, and members of any kind leave.
+    Members {
+        /// The Raft ids and Raft addresses of new voters. They may be standbys so far.
+        add: BTreeMap<u64, String>,
+        /// The Raft ids of the members that leave.
+        remove: BTreeSet<u64>,
+    },
+    /// Members with these Raft ids and addresses follow without a vote.
+    AddStandbys(BTreeMap<u64, String>),
+    /// These members become the voters, and all others standbys.
+    Switch(BTreeSet<u64>),
 }
 
 /// Why a change of members did not begin.
@@ -39,104 +50,192 @@ pub enum ChangeError {
     Unfit(String),
 }
 
-impl MemberChange {
+impl Reconfiguration {
     /// The membership with which this change begins; `None` if the group has that goal already.
     pub(super) fn begin(
         &self,
-        current: &Membership,
+        current: &GroupMembers,
         is_connected: impl Fn(u64) -> bool,
-    ) -> Result<Option<Membership>, String> {
-        let mut addresses = self.addresses_with(current)?;
-        let is_reached = |voters: &BTreeSet<u64>| {
-            self.add.keys().all(|id| voters.contains(id)) && self.remove.is_disjoint(voters)
-        };
-        if is_reached(&current.goal) {
+    ) -> Result<Option<GroupMembers>, String> {
+        let mut addresses = self.checked_addresses(current)?;
+        let (goal, standbys) = self.applied_to(&current.goal, &current.standbys);
+        if (&goal, &standbys) == (&current.goal, &current.standbys) {
             return Ok(None);
         }
-        // A request that the present voters fulfil takes the change back.
-        if current.is_changing() && (current.is_joint() || !is_reached(&current.voters)) {
+        let (goal, standbys) = self.applied_to(&current.voters, &standbys_before(current));
+        // A request that the present voters fulfil takes the change back, unless it concerns only standbys.
+        let takes_back = goal == current.voters
+            && self.applied_to(&current.goal, &current.standbys).0 != current.goal;
+        if current.is_changing() && (current.is_joint() || !takes_back) {
             return Err(format!(
                 "the members are being changed to {}: wait for that, or take it back by removing a learner",
                 MemberName::list(&current.goal)
             ));
         }
-        let goal = &(&current.voters | &self.add.keys().copied().collect()) - &self.remove;
+        if standbys.len() > STANDBYS_MAX {
+            return Err(format!(
+                "a group has at most {STANDBYS_MAX} standbys, not {}",
+                standbys.len()
+            ));
+        }
+        if let Some(id) = goal.iter().find(|id| current.is_standby(**id) && !is_connected(**id)) {
+            return Err(format!(
+                "the standby {} does not answer: start it, or leave it out",
+                MemberName(*id)
+            ));
+        }
         if !(1..=VOTERS_MAX).contains(&goal.len()) {
             return Err(format!("a group has 1 to {VOTERS_MAX} members, not {}", goal.len()));
         }
-        if !Membership::is_majority(&goal, |id| is_connected(id) || !current.votes(id)) {
+        if !GroupMembers::is_majority(&goal, |id| is_connected(id) || !current.votes(id)) {
             return Err(format!(
                 "no majority of {} runs: start the missing members, or remove those first",
                 MemberName::list(&goal)
             ));
         }
-        // A learner that never voted may come again with another address.
-        addresses
-            .retain(|id, _| goal.contains(id) || current.votes(*id) || current.has_removed(*id));
+        let stays = |id: &u64| goal.contains(id) || standbys.contains(id) || current.votes(*id);
+        // A learner that never voted may come again with another address. A standby may have been a voter.
+        let had_standbys = !current.standbys.is_empty();
+        addresses.retain(|id, _| stays(id) || current.has_removed(*id) || had_standbys);
         let excess = addresses.len().saturating_sub(ADDRESSES_MAX);
-        let is_former = |id: &u64, _: &mut String| !goal.contains(id) && !current.votes(*id);
-        addresses.extract_if(.., is_former).take(excess).for_each(drop);
-        Ok(Some(Membership { version: current.version + 1, goal, addresses, ..current.clone() }))
+        addresses.extract_if(.., |id, _| !stays(id)).take(excess).for_each(drop);
+        debug_assert!(goal.is_disjoint(&standbys), "a member ends as a voter or as a standby");
+        let mut next = current.clone();
+        (next.version, next.goal, next.standbys, next.addresses) =
+            (current.version + 1, goal, standbys, addresses);
+        Ok(Some(next))
+    }
+
+    /// The voters and the standbys that this request makes of others.
+    fn applied_to(
+        &self,
+        voters: &BTreeSet<u64>,
+        standbys: &BTreeSet<u64>,
+    ) -> (BTreeSet<u64>, BTreeSet<u64>) {
+        let ids = |new: &BTreeMap<u64, String>| BTreeSet::from_iter(new.keys().copied());
+        match self {
+            Self::Members { add, remove } => {
+                (&(voters | &ids(add)) - remove, &(standbys - &ids(add)) - remove)
+            }
+            Self::AddStandbys(new) => (voters.clone(), standbys | &ids(new)),
+            Self::Switch(goal) => (goal.clone(), &(voters | standbys) - goal),
+        }
     }
 
     /// Checks the names and addresses of the request. Returns the group's addresses with the new ones.
-    fn addresses_with(&self, current: &Membership) -> Result<BTreeMap<u64, String>, String> {
-        let is_known = |id: u64| current.is_member(id) || current.has_removed(id);
-        if let Some(id) = self.remove.iter().find(|id| !is_known(**id)) {
-            let (name, members) = (MemberName(*id), MemberName::list(&current.members()));
-            return Err(format!("the group has no member {name}: it has {members}"));
-        }
-        let mut addresses = current.addresses.clone();
-        addresses.retain(|id, _| is_known(*id));
-        for (&id, address) in &self.add {
-            let name = MemberName(id);
-            // Two processes under one name could both vote. At one address there is only one.
-            let earlier = addresses.insert(id, address.clone());
-            if self.remove.contains(&id) || earlier.is_some_and(|earlier| earlier != *address) {
-                return Err(format!("the name {name} is taken: give the new member another one"));
-            }
-            let stays = |other: &u64| {
-                (current.is_member(*other) || self.add.contains_key(other))
-                    && !self.remove.contains(other)
-            };
-            let mut others = addresses.iter().filter(|(other, _)| **other != id && stays(other));
-            if let Some((other, _)) = others.find(|(_, taken)| *taken == address) {
-                let other = MemberName(*other);
-                return Err(format!("{other} has the address {address}: give {name} its own"));
-            }
-        }
-        let is_odd = |(id, address): &(&u64, &String)| {
-            **id == 0 || address.len() > ADDRESS_BYTES_MAX || address.contains(char::is_whitespace)
-        };
-        match addresses.iter().find(is_odd) {
-            Some((id, _)) => Err(format!("the address of {} must be host:port", MemberName(*id))),
-            None => Ok(addresses),
+    fn checked_addresses(&self, current: &GroupMembers) -> Result<BTreeMap<u64, String>, String> {
+        match self {
+            Self::Members { add, remove } => addresses_with(current, add, remove),
+            Self::AddStandbys(new) => match new.keys().find(|id| current.goal.contains(id)) {
+                Some(id) => {
+                    Err(format!("{} is a voter: switchSite makes voters standbys", MemberName(*id)))
+                }
+                None => addresses_with(current, new, &BTreeSet::new()),
+            },
+            Self::Switch(goal) => match goal.iter().find(|id| !current.is_member(**id)) {
+                Some(id) => Err(no_member(current, *id)),
+                None => addresses_with(current, &BTreeMap::new(), &BTreeSet::new()),
+            },
         }
     }
 }
 
+/// The standbys without the change that is under way. If that is a switch, its learners were standbys.
+fn standbys_before(current: &GroupMembers) -> BTreeSet<u64> {
+    match current.standbys.is_disjoint(&current.voters) {
+        true => current.standbys.clone(),
+        false => &current.members() - &current.voters,
+    }
+}
+
+fn no_member(current: &GroupMembers, id: u64) -> String {
+    format!(
+        "the group has no member {}: it has {}",
+        MemberName(id),
+        MemberName::list(&current.members())
+    )
+}
+
+fn addresses_with(
+    current: &GroupMembers,
+    add: &BTreeMap<u64, String>,
+    remove: &BTreeSet<u64>,
+) -> Result<BTreeMap<u64, String>, String> {
+    let is_known = |id: u64| current.is_member(id) || current.has_removed(id);
+    if let Some(id) = remove.iter().find(|id| !is_known(**id)) {
+        return Err(no_member(current, *id));
+    }
+    let mut addresses = current.addresses.clone();
+    addresses.retain(|id, _| is_known(*id));
+    for (&id, address) in add {
+        let name = MemberName(id);
+        // Two processes under one name could both vote. At one address there is only one.
+        let earlier = addresses.insert(id, address.clone());
+        if remove.contains(&id) || earlier.is_some_and(|earlier| earlier != *address) {
+            return Err(format!("the name {name} is taken: give the new member another one"));
+        }
+        let stays = |other: &u64| {
+            (current.is_member(*other) || add.contains_key(other)) && !remove.contains(other)
+        };
+        let mut others = addresses.iter().filter(|(other, _)| **other != id && stays(other));
+        if let Some((other, _)) = others.find(|(_, taken)| *taken == address) {
+            let other = MemberName(*other);
+            return Err(format!("{other} has the address {address}: give {name} its own"));
+        }
+    }
+    let is_odd = |(id, address): &(&u64, &String)| {
+        **id == 0 || address.len() > ADDRESS_BYTES_MAX || address.contains(char::is_whitespace)
+    };
+    match addresses.iter().find(is_odd) {
+        Some((id, _)) => Err(format!("the address of {} must be host:port", MemberName(*id))),
+        None => Ok(addresses),
+    }
+}
+
 /// The next step of a change that has begun: into joint consensus, or out of it.
-pub(super) fn next_step(current: &Membership) -> Membership {
+pub(super) fn next_step(current: &GroupMembers) -> GroupMembers {
     let outgoing = if current.is_joint() { BTreeSet::new() } else { current.voters.clone() };
     mistake!(SkipsJointConsensus => let outgoing = BTreeSet::new());
-    let (version, voters) = (current.version + 1, current.goal.clone());
-    Membership { version, voters, outgoing, ..current.clone() }
+    let mut next = current.clone();
+    (next.version, next.voters, next.outgoing) =
+        (current.version + 1, current.goal.clone(), outgoing);
+    next
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn change(add: &[(u64, &str)], remove: &[u64]) -> MemberChange {
-        let add = add.iter().map(|(id, address)| (*id, (*address).to_owned())).collect();
-        MemberChange { add, remove: remove.iter().copied().collect() }
+    fn addresses(all: &[(u64, &str)]) -> BTreeMap<u64, String> {
+        all.iter().map(|(id, address)| (*id, (*address).to_owned())).collect()
     }
 
-    fn three() -> Membership {
-        Membership::first([1, 2, 3].into(), change(&[(1, "a:1"), (2, "b:1"), (3, "c:1")], &[]).add)
+    fn change(add: &[(u64, &str)], remove: &[u64]) -> Reconfiguration {
+        Reconfiguration::Members { add: addresses(add), remove: remove.iter().copied().collect() }
     }
 
-    fn begun(current: &Membership, change: &MemberChange) -> Membership {
+    fn switch(voters: &[u64]) -> Reconfiguration {
+        Reconfiguration::Switch(voters.iter().copied().collect())
+    }
+
+    fn standby(id: u64, address: &str) -> Reconfiguration {
+        Reconfiguration::AddStandbys(addresses(&[(id, address)]))
+    }
+
+    fn three() -> GroupMembers {
+        GroupMembers::first([1, 2, 3].into(), addresses(&[(1, "a:1"), (2, "b:1"), (3, "c:1")]))
+    }
+
+    fn two_sites() -> GroupMembers {
+        begun(&begun(&three(), &standby(4, "d:1")), &standby(5, "e:1"))
+    }
+
+    fn at_version(version: u64, mut members: GroupMembers) -> GroupMembers {
+        members.version = version;
+        members
+    }
+
+    fn begun(current: &GroupMembers, change: &Reconfiguration) -> GroupMembers {
         change.begin(current, |_| true).unwrap().unwrap()
     }
 
@@ -158,14 +257,46 @@ mod tests {
     #[test]
     fn removing_a_learner_takes_the_whole_change_back() {
         let learning = begun(&three(), &change(&[(4, "mistyped:1")], &[3]));
-        assert_eq!(begun(&learning, &change(&[], &[4])), Membership { version: 2, ..three() });
+        assert_eq!(begun(&learning, &change(&[], &[4])), at_version(2, three()));
+    }
+
+    #[test]
+    fn a_switch_exchanges_voters_and_standbys_and_can_be_taken_back_or_reversed() {
+        assert!(!two_sites().is_changing());
+        assert_eq!(standby(4, "d:1").begin(&two_sites(), |_| true), Ok(None));
+        let learning = begun(&two_sites(), &switch(&[4, 5]));
+        assert_eq!(begun(&learning, &switch(&[1, 2, 3])), at_version(4, two_sites()));
+        assert_eq!(begun(&learning, &change(&[], &[4])).standbys, [5].into());
+        let joint = next_step(&learning);
+        let done = next_step(&joint);
+        assert_eq!((&done.voters, &done.standbys), (&[4, 5].into(), &[1, 2, 3].into()));
+        assert_eq!(
+            next_step(&next_step(&begun(&done, &switch(&[1, 2, 3])))),
+            at_version(8, two_sites())
+        );
+        for step in [learning, joint, done] {
+            assert_eq!(switch(&[4, 5]).begin(&step, |_| true), Ok(None));
+        }
     }
 
     #[test]
     fn unfit_requests_are_refused() {
         let learning = begun(&three(), &change(&[(4, "d:1")], &[3]));
         let joint = next_step(&learning);
+        let switched = next_step(&next_step(&begun(&two_sites(), &switch(&[4, 5]))));
         for (current, asked, expected) in [
+            (&three(), standby(3, "c:1"), "n2 is a voter"),
+            (&three(), standby(4, "c:1"), "n2 has the address"),
+            (
+                &three(),
+                Reconfiguration::AddStandbys((4..14).map(|id| (id, format!("d:{id}"))).collect()),
+                "at most 9",
+            ),
+            (&three(), switch(&[4]), "no member n3"),
+            (&three(), switch(&[]), "1 to 9 members"),
+            (&switched, switch(&[1, 2, 3]), "standby n2 does not answer"),
+            (&begun(&switched, &change(&[], &[1])), standby(1, "f:1"), "n0 is taken"),
+            (&learning, standby(5, "e:1"), "being changed"),
             (&three(), change(&[], &[9]), "no member n8: it has n0, n1, n2"),
             (&three(), change(&[], &[1, 2, 3]), "1 to 9 members"),
             (&three(), change(&[], &[2]), "no majority of n0, n2 runs"),
@@ -185,7 +316,7 @@ mod tests {
 
     #[test]
     fn the_oldest_former_members_are_forgotten() {
-        let replace = |current: Membership, id: u64| {
+        let replace = |current: GroupMembers, id: u64| {
             next_step(&next_step(&begun(&current, &change(&[(id + 1, "c:1")], &[id]))))
         };
         let last = (3..100).fold(three(), replace);

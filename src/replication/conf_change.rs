@@ -1,4 +1,4 @@
-//! A [`Membership`] in raft's terms: its configuration, and the entry that changes it.
+//! A [`GroupMembers`] in raft's terms: its configuration, and the entry that changes it.
 //!
 //! The entry has the whole membership in its context. A member may skip memberships, so it never applies the list of
 //! single changes. That list is for raft, which checks it when the entry is proposed.
@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Entry, EntryType};
 use raft::{Changer, Raft, Storage};
-use raft_log::{EntryKind, Membership, StoredEntry};
+use raft_log::{EntryKind, GroupMembers, StoredEntry};
 
 /// The entry that leads from one membership to the next.
-pub(super) fn entry(current: &Membership, next: &Membership) -> Entry {
+pub(super) fn entry(current: &GroupMembers, next: &GroupMembers) -> Entry {
     let mut change = ConfChangeV2 { context: next.encode().into(), ..ConfChangeV2::default() };
     // An empty list leaves joint consensus.
     if !current.is_joint() {
@@ -22,17 +22,17 @@ pub(super) fn entry(current: &Membership, next: &Membership) -> Entry {
 }
 
 /// The membership to which an entry leads, if it is such an entry.
-pub(super) fn membership_in(entry: &StoredEntry) -> Option<Membership> {
+pub(super) fn membership_in(entry: &StoredEntry) -> Option<GroupMembers> {
     if entry.kind != EntryKind::ConfChangeV2 {
         return None;
     }
-    Membership::decode(&ConfChangeV2::parse_from_bytes(&entry.payload).ok()?.context)
+    GroupMembers::decode(&ConfChangeV2::parse_from_bytes(&entry.payload).ok()?.context)
 }
 
 /// Gives raft a membership, whichever it had. A leader keeps the progress of the members that stay.
 pub(super) fn configure<S: Storage>(
     raft: &mut Raft<S>,
-    membership: &Membership,
+    membership: &GroupMembers,
 ) -> raft::Result<()> {
     let members = membership.members();
     let settled = if membership.is_joint() { &membership.outgoing } else { &membership.voters };
@@ -41,7 +41,7 @@ pub(super) fn configure<S: Storage>(
     enter_joint(raft, settled, &members)?;
     leave_joint(raft)?;
     if membership.is_joint() {
-        enter_joint(raft, &membership.voters, &membership.voters)?;
+        enter_joint(raft, &membership.voters, &(&membership.voters | &membership.standbys))?;
     }
     raft.post_conf_change();
     Ok(())
@@ -100,23 +100,30 @@ mod tests {
     #[test]
     fn raft_gets_any_membership_after_any_other() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
-        let all: [[&[u64]; 3]; 5] = [
-            [&[1], &[], &[1, 2, 3]],
-            [&[1, 2, 3], &[1], &[1, 2, 3]],
-            [&[1, 2, 3], &[], &[2, 3, 4]],
-            [&[2, 3, 4], &[1, 2, 3], &[2, 3, 4]],
-            [&[7, 8, 9], &[], &[7, 8, 9]],
+        let all: [[&[u64]; 4]; 8] = [
+            [&[1], &[], &[1, 2, 3], &[]],
+            [&[1, 2, 3], &[1], &[1, 2, 3], &[]],
+            [&[1, 2, 3], &[], &[2, 3, 4], &[]],
+            [&[2, 3, 4], &[1, 2, 3], &[2, 3, 4], &[]],
+            [&[7, 8, 9], &[], &[7, 8, 9], &[]],
+            [&[1, 2], &[], &[3, 4], &[1, 2, 5]],
+            [&[3, 4], &[1, 2], &[3, 4], &[1, 2, 5]],
+            [&[3, 4], &[], &[3, 4], &[1, 2, 5]],
         ];
         let storage = MemStorage::new_with_conf_state((vec![1], vec![]));
         let mut raft = Raft::new(&raft::Config::new(1), storage, &slog_bridge::logger("")).unwrap();
         for sets in all.iter().flat_map(|one| all.iter().flat_map(move |other| [one, other])) {
-            let [voters, outgoing, goal] = sets.map(set);
-            let membership = Membership { voters, outgoing, goal, ..Membership::default() };
+            let mut membership = GroupMembers::default();
+            [membership.voters, membership.outgoing, membership.goal, membership.standbys] =
+                sets.map(set);
             configure(&mut raft, &membership).unwrap();
             let state = conf_state(&raft);
             assert_eq!(set(&state.voters), membership.voters);
             assert_eq!(set(&state.voters_outgoing), membership.outgoing);
-            assert_eq!(set(&state.learners), &membership.goal - &membership.voters);
+            assert_eq!(
+                set(&state.learners),
+                &membership.members() - &(&membership.voters | &membership.outgoing)
+            );
             assert_eq!(raft.prs().iter().len(), membership.members().len());
             assert_eq!(raft.promotable(), membership.votes(1));
         }

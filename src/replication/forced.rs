@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use raft::Storage as _;
 use raft::eraftpb::HardState;
-use raft_log::{Disk, History, HistoryRecord, HistoryState, Log, LogIndex, Membership, Standing};
+use raft_log::{Disk, GroupMembers, History, HistoryRecord, HistoryState, Log, LogIndex, Standing};
 
 use super::history::random_id;
 use super::options::{ReplicaOptions, StartError};
@@ -48,8 +48,10 @@ pub async fn begin<D: Disk>(
     log.set_hard_state(HardState { term: hard_state.term + LEAP, vote: 0, ..hard_state });
     log.begin_sync().await?;
     log.set_standing(Standing::Voter)?;
-    let alone = Membership::first([options.member].into(), [(options.member, address)].into());
-    log.members_file().store(&Membership { version, ..alone })?;
+    let mut alone =
+        GroupMembers::first([options.member].into(), [(options.member, address)].into());
+    alone.version = version;
+    log.members_file().write(&alone)?;
     Ok(history)
 }
 

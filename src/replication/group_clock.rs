@@ -85,8 +85,12 @@ impl GroupClock {
         let mut leader_time = self.leader_time.lock();
         let now = Instant::now();
         let own = Duration::from_millis(u64::try_from(clock::now_ms()).unwrap_or(0));
-        let peers = self.roster.table();
-        let readings = peers.values().filter_map(|peer| peer.clock());
+        // The clocks of a site are often wrong together, and a standby site must not move the time of the other.
+        let (peers, members) = (self.roster.table(), self.roster.membership());
+        let readings = peers
+            .values()
+            .filter(|peer| !members.is_standby(peer.id))
+            .filter_map(|peer| peer.clock());
         let mut clocks: Vec<Duration> =
             readings.map(|reading| reading.shows_near(own, now)).collect();
         clocks.push(own);
@@ -172,7 +176,8 @@ mod tests {
         let mut options = ReplicaOptions::new("c", "g", 1, Listen::Address(String::new()));
         options.peers = addresses;
         let file = raft_log::HistoryFile::new(raft_log::fault::SimDisk::new(), "/log".as_ref());
-        let roster = Roster::open(&options, raft_log::Membership::default(), file, false).unwrap();
+        let roster =
+            Roster::open(&options, raft_log::GroupMembers::default(), file, false).unwrap();
         let table = roster.table();
         let clock = GroupClock::new(roster);
         // The machine may be busy between two readings of its clocks.

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_log::{LogIndex, Membership, Position, Term};
+use raft_log::{GroupMembers, LogIndex, Membership, Position, Term};
 use raftmq_base::clock;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 
-use super::change::{ChangeError, MemberChange};
+use super::change::{ChangeError, Reconfiguration};
 use super::disks::{Disks, GroupDisks};
 use super::group_clock::GroupClock;
 use super::history::Lineage;
@@ -115,7 +115,7 @@ pub(super) enum Command {
     ReadIndex(oneshot::Sender<Result<LogIndex, Refusal>>),
     TransferLeader { to: Option<u64>, reply: oneshot::Sender<Result<u64, Refusal>> },
     GiveUpLeading,
-    ChangeMembers(MemberChange, ChangeReply),
+    ChangeMembers(Reconfiguration, ChangeReply),
     Shutdown(oneshot::Sender<()>),
 }
 
@@ -281,8 +281,20 @@ impl<P> ReplicaHandle<P> {
     }
 
     /// The group's members as this member knows them, now and whenever they change.
-    pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
+    pub fn group_members(&self) -> watch::Receiver<Arc<GroupMembers>> {
         self.inner.roster.watch()
+    }
+
+    /// The released shape of [`ReplicaHandle::group_members`].
+    pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
+        self.inner.roster.released.subscribe()
+    }
+
+    /// How far a peer's log reached when it last said so, also before this member's start.
+    pub fn claimed_by(&self, peer: u64) -> LogIndex {
+        LogIndex(
+            self.inner.roster.table().get(&peer).map_or(0, |peer| peer.heard().current().index),
+        )
     }
 
     /// The history to which this member's log belongs.
@@ -301,11 +313,11 @@ impl<P> ReplicaHandle<P> {
     /// # Errors
     /// [`Refusal::Overloaded`] while an earlier step is in flight, and [`Refusal::Unknown`] when leadership was lost.
     /// The request may be repeated after any refusal.
-    pub async fn change_members(
+    pub async fn reconfigure(
         &self,
-        change: MemberChange,
-    ) -> Result<Arc<Membership>, ChangeError> {
-        let (mut members, mut status) = (self.members(), self.status());
+        change: Reconfiguration,
+    ) -> Result<Arc<GroupMembers>, ChangeError> {
+        let (mut members, mut status) = (self.group_members(), self.status());
         let term = status.borrow().term;
         let proposed = self.ask(|reply| Command::ChangeMembers(change, reply)).await?;
         tokio::select! {
@@ -314,7 +326,8 @@ impl<P> ReplicaHandle<P> {
             _ = status.wait_for(|status| !status.serving || status.term != term) => {}
         }
         let adopted = self.inner.roster.membership();
-        if adopted.goal == proposed.goal { Ok(adopted) } else { Err(Refusal::Unknown.into()) }
+        let is_adopted = adopted.goal == proposed.goal && adopted.standbys == proposed.standbys;
+        if is_adopted { Ok(adopted) } else { Err(Refusal::Unknown.into()) }
     }
 
     /// Stops the member in order. It takes no more proposals, hands leadership over if another
@@ -347,7 +360,7 @@ impl<P> ReplicaHandle<P> {
 }
 
 /// Gets the membership that has the goal of a request. It may not be committed yet.
-pub(crate) type ChangeReply = oneshot::Sender<Result<Membership, ChangeError>>;
+pub(crate) type ChangeReply = oneshot::Sender<Result<GroupMembers, ChangeError>>;
 
 #[cfg(test)]
 mod tests {

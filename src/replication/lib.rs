@@ -45,6 +45,7 @@ mod owner;
 mod peers;
 mod queue;
 mod recovery;
+mod released;
 mod repair;
 mod slog_bridge;
 mod standing;
@@ -57,18 +58,19 @@ mod wire;
 use std::sync::Arc;
 
 use raft::{RawNode, Storage as _};
-use raft_log::{Disk, ENTRY_HEADER_BYTES, Log, LogReader, Membership};
+use raft_log::{Disk, ENTRY_HEADER_BYTES, GroupMembers, Log, LogReader};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 
 pub use self::exit::FatalHandler;
 pub use self::exit::exit;
-pub use change::{ChangeError, MemberChange};
+pub use change::{ChangeError, Reconfiguration};
 pub use disks::GroupDisks;
 pub use handle::{PeerState, PeerStatus, ReplicaHandle, ReplicaStatus, Role};
 pub use member::MemberName;
 pub use options::{FlushMode, Listen, ReplicaOptions, ScrubPace, StartError, handover_limit};
 pub use owner::linger;
+pub use released::MemberChange;
 pub use repair::{MendedLog, mend_log, open_log};
 pub use stats::ReplicaFigures;
 
@@ -254,8 +256,8 @@ fn has_entries<D: Disk>(log: &Log<D>) -> bool {
 fn membership_of<D: Disk>(
     log: &Log<D>,
     options: &ReplicaOptions,
-) -> Result<Membership, StartError> {
-    if let Some(changed) = log.members_file().load()? {
+) -> Result<GroupMembers, StartError> {
+    if let Some(changed) = log.members_file().read()? {
         return Ok(changed);
     }
     let own = match &options.listen {
@@ -264,14 +266,14 @@ fn membership_of<D: Disk>(
     };
     let mut addresses = options.peers.clone();
     addresses.extend(own.map(|address| (options.member, address)));
-    Ok(Membership::first(log.initial_state()?.conf_state.voters.into_iter().collect(), addresses))
+    Ok(GroupMembers::first(log.initial_state()?.conf_state.voters.into_iter().collect(), addresses))
 }
 
 /// Refuses a start whose configured members are mostly unknown to the group of this directory. Those members could
 /// found a second group of the same name among themselves, and there would be two leaders.
 fn refuse_second_group(
     options: &ReplicaOptions,
-    membership: &Membership,
+    membership: &GroupMembers,
 ) -> Result<(), StartError> {
     let strangers = options.peers.keys().filter(|member| !membership.is_member(**member)).count();
     if strangers * 2 <= options.peers.len() + 1 {

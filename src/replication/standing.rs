@@ -18,13 +18,16 @@
 //! A learner hears only a majority of the voters, so that a member can be replaced that is gone. While that majority
 //! still calls it a learner, nothing can have been decided without them.
 //!
+//! A member that lost its disk need not hear standbys. A standby can stand for election only after a majority of the
+//! voters has adopted a later membership, and one of those would say so.
+//!
 //! Invariant: every decision follows from the reports alone, without clock or I/O. As long as fewer than a majority of
 //! the members are without memory at a time, no group is founded twice, no member votes twice in a term, and no member
 //! is elected without all acknowledged entries.
 
 use std::collections::BTreeMap;
 
-use raft_log::{Claim, Membership, Past, Standing};
+use raft_log::{Claim, GroupMembers, Past, Standing};
 
 use super::history::Founding;
 use super::wire::{StandingKind, StandingReport};
@@ -83,7 +86,7 @@ impl StandingReport {
     }
 
     /// Whether the member began with another list of voters than this one.
-    pub fn has_other_first_voters(&self, group: &Membership) -> bool {
+    pub fn has_other_first_voters(&self, group: &GroupMembers) -> bool {
         let differs = !self.first_voters.iter().eq(&group.voters);
         group.version == 0 && !self.first_voters.is_empty() && differs
     }
@@ -123,7 +126,7 @@ pub(super) struct Own {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Electorate<'a> {
     pub member: u64,
-    pub group: &'a Membership,
+    pub group: &'a GroupMembers,
 }
 
 impl Electorate<'_> {
@@ -177,12 +180,19 @@ pub(super) fn next(
         Standing::Lost => {
             // The members that know their past must be part of every majority that can have elected
             // a leader or committed entries.
-            let has_witness = |voters| !Membership::is_majority(voters, |id| !knows(id));
+            let has_witness = |voters| !GroupMembers::is_majority(voters, |id| !knows(id));
+            let is_standby = |id| electorate.group.is_standby(id);
             let enough = match electorate.group.votes(electorate.member) {
-                true => everybody && electorate.group.electorates().all(has_witness),
+                true => {
+                    electorate.has_everybody(|id| is_standby(id) || reports.contains_key(&id))
+                        && electorate.group.electorates().all(has_witness)
+                }
                 false => electorate.group.is_quorum(knows),
             };
-            enough.then(|| Standing::Recovering(beyond(past(reports, own.term), own)))
+            // What only a standby has was never committed, and no candidate may be able to reach it.
+            let mut reports = reports.clone();
+            reports.retain(|id, _| !is_standby(*id));
+            enough.then(|| Standing::Recovering(beyond(past(&reports, own.term), own)))
         }
         Standing::Doubtful => {
             let remember = electorate.has_quorum(says(|report| report.knows() || report.doubts()));
@@ -211,8 +221,8 @@ fn beyond(past: Past, own: Own) -> Past {
 
 /// The first members of a group, with the ids from 1 on.
 #[cfg(test)]
-pub(super) fn group_of(members: u64) -> Membership {
-    Membership::first(
+pub(super) fn group_of(members: u64) -> GroupMembers {
+    GroupMembers::first(
         (1..=members).collect(),
         (1..=members).map(|id| (id, String::new())).collect(),
     )
@@ -348,7 +358,8 @@ mod tests {
 
     #[test]
     fn a_learner_founds_no_group_and_needs_only_a_majority() {
-        let group = Membership { version: 1, voters: [1, 2, 3].into(), ..group_of(4) };
+        let mut group = group_of(4);
+        (group.version, group.voters) = (1, [1, 2, 3].into());
         let next = |standing, member, heard: &[u64]| {
             let heard =
                 heard.iter().map(|id| (*id, report(StandingKind::Voter, 3, 3, 3))).collect();
@@ -359,6 +370,27 @@ mod tests {
         assert_eq!(next(Standing::Lost, 4, &[1]), None);
         assert!(next(Standing::Lost, 4, &[1, 2]).is_some());
         assert_eq!(next(Standing::Lost, 3, &[1, 2]), None, "the learner may be a candidate by now");
+    }
+
+    #[test]
+    fn who_lost_its_memory_neither_awaits_a_standby_nor_goes_by_its_log() {
+        let mut group = group_of(4);
+        (group.version, group.voters, group.goal, group.standbys) =
+            (1, [1, 2].into(), [1, 2].into(), [3, 4].into());
+        let electorate = Electorate { member: 1, group: &group };
+        let next = |heard: &[(u64, StandingReport)]| {
+            super::next(
+                Standing::Lost,
+                &reports(heard),
+                electorate,
+                Patience::Spent,
+                Own::default(),
+            )
+        };
+        let until = |index| report(StandingKind::Voter, 3, 3, index);
+        let past = Past { term: 3, last_term: 3, last_index: 50 };
+        assert_eq!(next(&[(2, until(50)), (3, until(51))]), Some(Standing::Recovering(past)));
+        assert_eq!(next(&[(3, until(51)), (4, until(51))]), None);
     }
 
     #[test]

@@ -135,7 +135,7 @@ impl<D: Disk> Survivor<D> {
 pub fn declare_new<H: Host>(host: &H, config: &BrokerConfig) -> Result<(), RecoverError> {
     let dir = &config.store_path_dledger_commit_log;
     let mut log = Log::open(config.log_disk(host)?, dir, config.log_options(host))?;
-    let has_past = log.history_file().load()?.is_some() || log.members_file().load()?.is_some();
+    let has_past = log.history_file().load()?.is_some() || log.members_file().read()?.is_some();
     if has_past || log.claim().term > 0 {
         return Err(RecoverError::NotEmpty(dir.clone()));
     }

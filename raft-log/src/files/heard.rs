@@ -60,6 +60,11 @@ impl Heard {
         self.current = self.current.max(claim);
     }
 
+    /// The greatest claim of the process that was heard from last.
+    pub fn current(&self) -> Claim {
+        self.current
+    }
+
     /// What was claimed before this process of the member began.
     pub fn before_that_of(&self, instance: u64) -> Claim {
         if self.instance == instance { self.before } else { self.before.max(self.current) }

@@ -14,7 +14,8 @@ pub(crate) const TITLE: &str = "raftmq members, format 1";
 
 /// Who belongs to a group, by Raft ids.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Membership {
+#[non_exhaustive]
+pub struct GroupMembers {
     /// Zero for the first members. Each step of a change adds one.
     pub version: u64,
     /// Elections and commits need a majority of these members.
@@ -23,24 +24,37 @@ pub struct Membership {
     pub outgoing: BTreeSet<u64>,
     /// The voters at the end of the change. Those that do not vote yet are learners.
     pub goal: BTreeSet<u64>,
+    /// The members that follow without a vote at the end of the change. None of them is in `goal`.
+    pub standbys: BTreeSet<u64>,
     /// The Raft addresses of the members, and of former members.
     pub addresses: BTreeMap<u64, String>,
 }
 
-impl Membership {
+impl GroupMembers {
     /// The first members of a group.
-    pub fn first(voters: BTreeSet<u64>, addresses: BTreeMap<u64, String>) -> Membership {
-        Membership { goal: voters.clone(), voters, addresses, ..Membership::default() }
+    pub fn first(voters: BTreeSet<u64>, addresses: BTreeMap<u64, String>) -> GroupMembers {
+        GroupMembers { goal: voters.clone(), voters, addresses, ..GroupMembers::default() }
     }
 
-    /// Voters and learners.
+    /// Voters, learners and standbys.
     pub fn members(&self) -> BTreeSet<u64> {
-        self.voters.iter().chain(&self.outgoing).chain(&self.goal).copied().collect()
+        self.voters
+            .iter()
+            .chain(&self.outgoing)
+            .chain(&self.goal)
+            .chain(&self.standbys)
+            .copied()
+            .collect()
     }
 
-    /// Whether this is a voter or a learner.
+    /// Whether this is a voter, a learner or a standby.
     pub fn is_member(&self, id: u64) -> bool {
-        self.votes(id) || self.goal.contains(&id)
+        self.votes(id) || self.goal.contains(&id) || self.standbys.contains(&id)
+    }
+
+    /// Whether the member follows without a vote, and is not about to get one.
+    pub fn is_standby(&self, id: u64) -> bool {
+        self.standbys.contains(&id) && !self.votes(id)
     }
 
     /// Whether the member counts for a majority.
@@ -70,7 +84,7 @@ impl Membership {
 
     /// Whether the members that `counts` accepts can elect a leader and commit entries.
     pub fn is_quorum(&self, counts: impl Fn(u64) -> bool) -> bool {
-        self.electorates().all(|voters| Membership::is_majority(voters, &counts))
+        self.electorates().all(|voters| GroupMembers::is_majority(voters, &counts))
     }
 
     /// Whether `counts` accepts more than half of a set of voters.
@@ -84,14 +98,18 @@ impl Membership {
         let [voters, outgoing, goal] = [&self.voters, &self.outgoing, &self.goal].map(list);
         let addresses = self.addresses.iter().map(|(id, address)| format!("{id}@{address}"));
         let (version, addresses) = (self.version, Vec::from_iter(addresses).join(" "));
-        let lines = format!(
+        let mut lines = format!(
             "version={version}\nvoters={voters}\noutgoing={outgoing}\ngoal={goal}\naddresses={addresses}\n"
         );
+        // Tools of earlier releases read up to here.
+        if !self.standbys.is_empty() {
+            lines += &format!("standbys={}\n", list(&self.standbys));
+        }
         sealed_text::seal(TITLE, &lines)
     }
 
-    /// Reads what [`Membership::encode`] wrote. Any input is safe.
-    pub fn decode(text: &[u8]) -> Option<Membership> {
+    /// Reads what [`GroupMembers::encode`] wrote. Any input is safe.
+    pub fn decode(text: &[u8]) -> Option<GroupMembers> {
         let mut fields = sealed_text::open(TITLE, std::str::from_utf8(text).ok()?)?;
         let id = |text: &str| text.parse().ok().filter(|id: &u64| *id > 0);
         let version = fields.next("version")?.parse().ok()?;
@@ -105,8 +123,14 @@ impl Membership {
         };
         let addresses =
             fields.next("addresses")?.split_whitespace().map(address).collect::<Option<_>>()?;
-        let has_voters = !voters.is_empty() && !goal.is_empty();
-        has_voters.then_some(Membership { version, voters, outgoing, goal, addresses })
+        let standbys = fields
+            .next("standbys")
+            .unwrap_or_default()
+            .split_terminator(',')
+            .map(id)
+            .collect::<Option<_>>()?;
+        let is_sound = !voters.is_empty() && !goal.is_empty() && goal.is_disjoint(&standbys);
+        is_sound.then_some(GroupMembers { version, voters, outgoing, goal, standbys, addresses })
     }
 }
 
@@ -127,16 +151,16 @@ impl<D: Disk> MembersFile<D> {
     ///
     /// # Errors
     /// When the file is damaged. A member that went back to the first members could found a second group.
-    pub fn load(&self) -> Result<Option<Membership>, LogError> {
+    pub fn read(&self) -> Result<Option<GroupMembers>, LogError> {
         let advice = "the list of members cannot be read; copy this file from the group's leader";
-        files::load_sealed(&self.disk, &self.dir, files::MEMBERS, Membership::decode, advice)
+        files::load_sealed(&self.disk, &self.dir, files::MEMBERS, GroupMembers::decode, advice)
     }
 
     /// Replaces the membership; durable on return.
     ///
     /// # Errors
     /// Of the disk; fatal, except `NoSpace`.
-    pub fn store(&self, membership: &Membership) -> Result<(), LogError> {
+    pub fn write(&self, membership: &GroupMembers) -> Result<(), LogError> {
         files::store_sealed(&self.disk, &self.dir, files::MEMBERS, &membership.encode())
     }
 }
@@ -146,10 +170,10 @@ mod tests {
     use super::*;
     use crate::fault::{Loss, SimDisk};
 
-    fn joint() -> Membership {
+    fn joint() -> GroupMembers {
         let addresses = [(1, "a:1".to_owned()), (4, "[::1]:4".to_owned())].into();
-        let first = Membership::first([1, 2, 4].into(), addresses);
-        Membership { version: 2, outgoing: [1, 2, 3].into(), ..first }
+        let first = GroupMembers::first([1, 2, 4].into(), addresses);
+        GroupMembers { version: 2, outgoing: [1, 2, 3].into(), ..first }
     }
 
     #[test]
@@ -158,9 +182,20 @@ mod tests {
         let lines = "raftmq members, format 1\nversion=2\nvoters=1,2,4\noutgoing=1,2,3\ngoal=1,2,4\n\
                      addresses=1@a:1 4@[::1]:4\ncrc32=";
         assert!(text.starts_with(lines), "{text}");
-        assert_eq!(Membership::decode(text.as_bytes()), Some(joint()));
-        assert_eq!(Membership::decode(text.replace("=2", "=3").as_bytes()), None);
-        assert_eq!(Membership::decode(Membership::default().encode().as_bytes()), None);
+        assert_eq!(GroupMembers::decode(text.as_bytes()), Some(joint()));
+        assert_eq!(GroupMembers::decode(text.replace("=2", "=3").as_bytes()), None);
+        assert_eq!(GroupMembers::decode(GroupMembers::default().encode().as_bytes()), None);
+    }
+
+    #[test]
+    fn standbys_are_the_last_line_and_count_for_no_majority() {
+        let members = GroupMembers { standbys: [3, 5].into(), ..joint() };
+        assert!(members.encode().contains("4@[::1]:4\nstandbys=3,5\ncrc32="));
+        assert_eq!(GroupMembers::decode(members.encode().as_bytes()).as_ref(), Some(&members));
+        assert!(members.is_standby(5) && !members.is_standby(3), "an outgoing voter still votes");
+        assert!(!members.is_quorum(|id| [1, 3, 5].contains(&id)));
+        let both = GroupMembers { standbys: [4].into(), ..joint() };
+        assert_eq!(GroupMembers::decode(both.encode().as_bytes()), None);
     }
 
     #[test]
@@ -174,17 +209,17 @@ mod tests {
 
     #[test]
     fn a_loss_of_power_at_any_call_leaves_the_old_or_the_new_members() {
-        let (old, new) = (joint(), Membership { version: 3, ..joint() });
+        let (old, new) = (joint(), GroupMembers { version: 3, ..joint() });
         for call in 1.. {
             let (disk, dir) = (SimDisk::new(), Path::new("/log"));
             disk.create_dir_all(dir).unwrap();
             disk.sync_dir(Path::new("/")).unwrap();
             let file = MembersFile::new(disk.clone(), dir);
-            file.store(&old).unwrap();
+            file.write(&old).unwrap();
             disk.power_off_at_call(call);
-            let is_stored = file.store(&new).is_ok();
+            let is_stored = file.write(&new).is_ok();
             disk.restart(Loss::All);
-            let found = file.load().unwrap().unwrap();
+            let found = file.read().unwrap().unwrap();
             assert!(found == new || (found == old && !is_stored), "call {call}");
             if is_stored {
                 break;

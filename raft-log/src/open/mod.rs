@@ -100,7 +100,7 @@ pub(crate) fn open_locked<D: Disk>(
         None => create(disk, dir, options)?,
     };
     let (mut hard_state, mut standing) = promises::load(disk, dir, &options.boot)?;
-    let membership = MembersFile::new(disk.clone(), dir).load()?;
+    let membership = MembersFile::new(disk.clone(), dir).read()?;
     let takes_no_part = matches!(standing, Standing::New | Standing::Lost) && membership.is_none();
     if identity.voters != options.voters
         && takes_no_part

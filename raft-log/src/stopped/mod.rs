@@ -19,12 +19,13 @@ use crate::disk::{Disk, DiskFile};
 use crate::entry::{EntryKind, StoredEntry};
 use crate::error::{IoContext, LogError};
 use crate::files::history::HistoryRecord;
-use crate::files::members::Membership;
+use crate::files::members::GroupMembers;
 use crate::files::segment::{TRAILER_BYTES, Witness};
 use crate::files::snapshot::BoundarySnapshot;
 use crate::files::standing::Standing;
 use crate::files::{self, FileKind};
 use crate::options::SEGMENT_BYTES_MIN;
+use crate::released::Membership;
 use crate::types::{Boundary, LogIndex, Position, Term};
 
 /// The most flaws that an [`Overview`] lists. It counts all.
@@ -105,6 +106,8 @@ pub struct Overview {
     /// None if the file is missing or damaged.
     pub identity: Option<LogIdentity>,
     /// The `members` file. None while the group has its first members, or if the file is damaged.
+    pub group_members: Option<GroupMembers>,
+    /// The same without the standbys.
     pub members: Option<Membership>,
     /// The `history` file. None while the history has no id, or if the file is damaged.
     pub history: Option<HistoryRecord>,
@@ -229,7 +232,8 @@ impl<D: Disk> StoppedLog<D> {
         let mut walk = Walk::new(self)?;
         let mut overview = Overview {
             identity: small.identity.clone(),
-            members: small.members.clone(),
+            group_members: small.members.clone(),
+            members: small.members.clone().map(Membership::from),
             history: small.history.clone(),
             standing: small.standing,
             hard_state: small.hard_state,

@@ -9,7 +9,7 @@ use crate::disk::{Disk, DiskFile, PAGE_BYTES, read_or_lost};
 use crate::error::{IoContext, LogError};
 use crate::files::history::{self, HistoryRecord};
 use crate::files::identity::{self, Identity};
-use crate::files::members::{self, Membership};
+use crate::files::members::{self, GroupMembers};
 use crate::files::standing::{self, Standing};
 use crate::files::{self, hard_state, marker, sealed_text};
 use crate::types::{LogIndex, Term};
@@ -17,7 +17,7 @@ use crate::types::{LogIndex, Term};
 /// What the small files say.
 pub(super) struct SmallFiles {
     pub(super) identity: Option<LogIdentity>,
-    pub(super) members: Option<Membership>,
+    pub(super) members: Option<GroupMembers>,
     pub(super) history: Option<HistoryRecord>,
     pub(super) standing: Standing,
     pub(super) hard_state: Option<StoredHardState>,
@@ -46,7 +46,7 @@ impl SmallFiles {
             segment_bytes: identity.segment_bytes,
             voters: identity.voters,
         });
-        let decode = |text: &str| Membership::decode(text.as_bytes());
+        let decode = |text: &str| GroupMembers::decode(text.as_bytes());
         let members = reader.text(files::MEMBERS, members::TITLE, decode)?;
         let decode = |text: &str| HistoryRecord::decode(text.as_bytes());
         let history = reader.text(files::HISTORY, history::TITLE, decode)?;

@@ -97,7 +97,7 @@ async fn serve(
     let live = |broker: &Broker| Live {
         status: broker.status(),
         view: broker.view().clone(),
-        members: broker.members(),
+        members: broker.group_members(),
     };
     for config in &configs {
         match raftmq_server::broker::start(&machine.boot(), config.clone(), Default::default())

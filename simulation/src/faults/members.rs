@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use madsim::runtime::Handle;
-use raft_log::Membership;
+use raft_log::GroupMembers;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Instant, sleep};
@@ -21,7 +21,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(500);
 const CHANGE_LIMIT: Duration = Duration::from_secs(300);
 
 /// The request that makes these machines the members of a group.
-pub fn members_request(present: &Membership, wanted: &BTreeSet<usize>) -> RemotingCommand {
+pub fn members_request(present: &GroupMembers, wanted: &BTreeSet<usize>) -> RemotingCommand {
     let present = present.members().into_iter().map(|id| id as usize - 1);
     let leave = present.filter(|number| !wanted.contains(number));
     let remove = Vec::from_iter(leave.map(|number| format!("n{number}")));

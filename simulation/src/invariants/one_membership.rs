@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_log::Membership;
+use raft_log::GroupMembers;
 
 use super::Findings;
 use crate::machine::Machine;
@@ -19,7 +19,7 @@ const DURABLE: &str = "a membership is durable before it is used";
 /// The memberships that were seen on a group's disks, by version. Clones share them.
 #[derive(Clone)]
 pub struct Memberships {
-    seen: Arc<Mutex<BTreeMap<u64, Membership>>>,
+    seen: Arc<Mutex<BTreeMap<u64, GroupMembers>>>,
     /// Each machine with its file of members. Empty in a run whose members do not change.
     files: Arc<[(Machine, PathBuf)]>,
     findings: Findings,
@@ -28,7 +28,7 @@ pub struct Memberships {
 impl Memberships {
     /// The history of a group that the first `founders` machines begin.
     pub fn new(founders: usize, files: Vec<(Machine, PathBuf)>, findings: Findings) -> Memberships {
-        let first = Membership::first((1..=founders as u64).collect(), BTreeMap::new());
+        let first = GroupMembers::first((1..=founders as u64).collect(), BTreeMap::new());
         Memberships {
             seen: Arc::new(Mutex::new([(0, first)].into())),
             files: files.into(),
@@ -37,7 +37,7 @@ impl Memberships {
     }
 
     /// The newest membership.
-    pub fn newest(&self) -> Membership {
+    pub fn newest(&self) -> GroupMembers {
         self.look().values().next_back().cloned().unwrap_or_default()
     }
 
@@ -52,18 +52,18 @@ impl Memberships {
     }
 
     /// Takes the membership by which a running member goes.
-    pub fn is_used(&self, number: usize, used: &Membership) {
+    pub fn is_used(&self, number: usize, used: &GroupMembers) {
         if used.version > 0 && self.on_disk(number).is_none_or(|kept| kept.version < used.version) {
             self.findings.report(DURABLE, format!("n{number} goes by {used:?}"));
         }
     }
 
-    fn on_disk(&self, number: usize) -> Option<Membership> {
+    fn on_disk(&self, number: usize) -> Option<GroupMembers> {
         let (machine, path) = &self.files[number];
-        machine.disk.durable(path, 0..u32::MAX.into(), Membership::decode)?
+        machine.disk.durable(path, 0..u32::MAX.into(), GroupMembers::decode)?
     }
 
-    fn look(&self) -> MutexGuard<'_, BTreeMap<u64, Membership>> {
+    fn look(&self) -> MutexGuard<'_, BTreeMap<u64, GroupMembers>> {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let found = (0..self.files.len()).filter_map(|number| self.on_disk(number));
         for found in found.filter(|found| found.version > 0) {
@@ -82,12 +82,12 @@ impl Memberships {
     }
 }
 
-fn is_quorum_of(members: &Membership, counts: impl Fn(usize) -> bool) -> bool {
+fn is_quorum_of(members: &GroupMembers, counts: impl Fn(usize) -> bool) -> bool {
     members.is_quorum(|id| counts(id as usize - 1))
 }
 
 /// Whether some machines are a quorum of one membership, and the rest a quorum of the other.
-fn can_split(one: &Membership, other: &Membership, machines: usize) -> bool {
+fn can_split(one: &GroupMembers, other: &GroupMembers, machines: usize) -> bool {
     (0..1_u32 << machines).any(|side| {
         let is_here = |number: usize| side & (1 << number) != 0;
         is_quorum_of(one, is_here) && is_quorum_of(other, |number| !is_here(number))

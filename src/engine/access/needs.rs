@@ -286,6 +286,8 @@ impl<'a> Gatherer<'a> {
             | request::TRANSFER_LEADER
             | request::RAISE_FEATURE_LEVEL
             | request::CHANGE_MEMBERS
+            | request::ADD_STANDBYS
+            | request::SWITCH_SITE
             | request::SET_RETIRED
             | request::AUTH_CREATE_USER
             | request::AUTH_UPDATE_USER

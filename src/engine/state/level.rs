@@ -19,7 +19,7 @@
 //! | 10 | entries can be encrypted; a part of the log can be only in the archive; a restore is marked |
 //! | 11 | outputs name their inputs; applications name copies; retention by topic; compacted and static topics |
 //! | 12 | the state holds the sessions, queues and routes of MQTT and AMQP |
-//! | 13 | the state holds the group's settings and its replaced keys; messages in queues of AMQP are carried |
+//! | 13 | the state holds the group's settings and its replaced keys; queues of AMQP are carried; there are standbys |
 //!
 //! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
 //! entries before it have set, and on no member's version.
@@ -109,3 +109,6 @@ pub const EXPIRES_PAST_POPS: u32 = 13;
 
 /// From this level on, the state lists the master keys that the group has replaced.
 pub const REPLACED_KEYS: u32 = 13;
+
+/// From this level on, a group can have standbys.
+pub const STANDBYS: u32 = 13;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use raft_log::{Brought, Disk, LogError, MembersFile, Membership};
+use raft_log::{Brought, Disk, GroupMembers, LogError, MembersFile};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::change::MemberChange;
+use crate::change::Reconfiguration;
 use crate::handle::ChangeReply;
 use crate::machine::Refusal;
 
@@ -63,11 +63,11 @@ impl Transfer {
 /// The group's members, as the owner keeps them.
 pub(super) struct Members<D: Disk> {
     /// The membership that raft has.
-    pub current: Arc<Membership>,
+    pub current: Arc<GroupMembers>,
     pub(super) file: MembersFile<D>,
     /// After the disk was full, the file is not written before this time.
     pub(super) store_at: Option<Instant>,
-    pub(super) asked: Option<(MemberChange, ChangeReply)>,
+    pub(super) asked: Option<(Reconfiguration, ChangeReply)>,
     /// The term and the version of this member's last proposal.
     pub(super) proposed: (u64, u64),
     pub(super) poll_at: Instant,
@@ -76,7 +76,7 @@ pub(super) struct Members<D: Disk> {
 }
 
 impl<D: Disk> Members<D> {
-    pub fn new(current: Arc<Membership>, file: MembersFile<D>, now: Instant) -> Self {
+    pub fn new(current: Arc<GroupMembers>, file: MembersFile<D>, now: Instant) -> Self {
         Members {
             current,
             file,
@@ -89,7 +89,7 @@ impl<D: Disk> Members<D> {
     }
 
     /// Keeps a request until raft can take a proposal.
-    pub fn ask(&mut self, change: MemberChange, reply: ChangeReply) {
+    pub fn ask(&mut self, change: Reconfiguration, reply: ChangeReply) {
         if let Some((_, earlier)) = self.asked.replace((change, reply)) {
             let _ = earlier.send(Err(Refusal::Overloaded.into()));
         }

@@ -7,15 +7,15 @@
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{INVALID_ID, StateRole};
-use raft_log::{Disk, LogError, Membership};
+use raft_log::{Disk, GroupMembers, LogError};
 use tokio::time::{Duration, Instant};
 
 use super::Owner;
 use super::memory::Saying;
-use crate::change::{self, ChangeError, MemberChange};
+use crate::change::{self, ChangeError, Reconfiguration};
 use crate::fatal::MemberError;
 use crate::machine::{Refusal, Sequencer};
-use crate::{MemberName, conf_change};
+use crate::{FlushMode, MemberName, conf_change};
 
 /// How often a leader tries the next step. A learner has caught up if it holds what was committed that long ago.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -89,12 +89,13 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         } else if !current.is_member(member.0) {
             tracing::warn!(
                 %group, %member, voters,
-                "this member is not in the group yet: run raftmq admin addMember or replaceMember"
+                "this member is not in the group yet: run raftmq admin addMember, replaceMember or addStandby"
             );
         } else if current.version > 0 {
             tracing::info!(
                 %group, version = current.version, voters, joint = current.is_joint(),
-                goal = MemberName::list(&current.goal), "the group's members"
+                goal = MemberName::list(&current.goal), standbys = MemberName::list(&current.standbys),
+                "the group's members"
             );
         }
     }
@@ -144,14 +145,14 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let current = &self.members.current;
         if !current.voters.contains(&self.options.member) {
-            // The last step removes this leader, so its successor takes it.
+            // The last step takes this leader's vote, so its successor takes it.
             self.start_transfer(None, None);
         } else if current.is_joint() || committed.is_some_and(|index| self.goal_holds(index)) {
             self.propose_members(&change::next_step(current));
         }
     }
 
-    fn begin_change(&mut self, change: &MemberChange) -> Result<Membership, ChangeError> {
+    fn begin_change(&mut self, change: &Reconfiguration) -> Result<GroupMembers, ChangeError> {
         if self.leading.is_none() {
             return Err(self.not_leader().into());
         }
@@ -160,7 +161,16 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let current = &self.members.current;
         match change.begin(current, |id| self.is_connected(id)).map_err(ChangeError::Unfit)? {
-            None => Ok(Membership::clone(current)),
+            None => Ok(GroupMembers::clone(current)),
+            // After a loss of power the voters would lack entries that a standby has applied.
+            Some(next)
+                if self.options.flush_mode == FlushMode::Async
+                    && next.standbys.len() > current.standbys.len() =>
+            {
+                Err(ChangeError::Unfit(
+                    "standbys need flushDiskType=SYNC_FLUSH on all members".to_owned(),
+                ))
+            }
             Some(next) => {
                 self.propose_members(&next);
                 Ok(next)
@@ -198,10 +208,10 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             id == raft.id || (takes_part && matched >= index)
         };
         current.goal.difference(&current.voters).all(|id| holds(*id))
-            && Membership::is_majority(&current.goal, holds)
+            && GroupMembers::is_majority(&current.goal, holds)
     }
 
-    fn propose_members(&mut self, next: &Membership) {
+    fn propose_members(&mut self, next: &GroupMembers) {
         let current = &self.members.current;
         debug_assert_eq!(next.version, current.version + 1, "a leader skips no membership");
         debug_assert!(!self.raft.raft.has_pending_conf(), "one membership is in flight at a time");

@@ -1,7 +1,7 @@
 //! Whether this member remembers all its promises, and what its peers have said of theirs.
 
 use raft::eraftpb::{Message, MessageType};
-use raft_log::{Disk, Log, Membership, Standing};
+use raft_log::{Disk, GroupMembers, Log, Standing};
 use tokio::time::{Duration, Instant};
 
 use super::claims::Claims;
@@ -95,7 +95,7 @@ impl Memory {
 
     /// The reports to judge by. A member that lost votes or entries uses only answers to its own questions: a peer
     /// forgets what it believed of this member before it answers.
-    pub(super) fn heard(&self, group: &Membership) -> Reports {
+    pub(super) fn heard(&self, group: &GroupMembers) -> Reports {
         let mut heard = match self.standing {
             Standing::Lost | Standing::Doubtful => self.answers.clone(),
             _ => self.reports.clone(),
@@ -108,7 +108,7 @@ impl Memory {
     }
 
     /// Forgets what former members said.
-    pub fn keep_members(&mut self, group: &Membership) {
+    pub fn keep_members(&mut self, group: &GroupMembers) {
         self.reports.retain(|id, _| group.is_member(*id));
     }
 

@@ -272,7 +272,11 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// Logs what the operator can do.
     fn warn_of_waiting(&self) {
         let heard = self.memory.heard(&self.members.current);
-        let silent = self.peers.table().keys().filter(|id| !heard.contains_key(id));
+        let silent = self
+            .peers
+            .table()
+            .keys()
+            .filter(|id| !heard.contains_key(id) && !self.members.current.is_standby(**id));
         let missing: Vec<String> = silent.map(|id| MemberName(*id).to_string()).collect();
         let mut reports = self.memory.reports.values();
         let what = if reports.any(|report| report.has_other_first_voters(&self.members.current)) {

@@ -92,7 +92,12 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if self.leading.is_some() {
             if self.pace.is_curious() {
                 let own = self.options.member;
-                let others = self.raft.raft.prs().iter().filter(|(id, _)| **id != own);
+                let others = self
+                    .raft
+                    .raft
+                    .prs()
+                    .iter()
+                    .filter(|(id, _)| **id != own && !self.members.current.is_standby(**id));
                 let matched = others.map(|(_, progress)| progress.matched).max().unwrap_or(0);
                 self.pace.followed(now, matched);
             }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost::Message as _;
-use raft_log::{Claim, Membership};
+use raft_log::{Claim, GroupMembers};
 use raftmq_base::log_throttle::LogThrottle;
 use raftmq_base::open_files::{self, OpenFiles};
 use raftmq_net::tls::Stream;
@@ -171,7 +171,7 @@ impl Acceptor {
     fn admit(&self, hello: &Hello) -> Result<Arc<Peer>, String> {
         let roster = &self.identity.roster;
         // A removed member may outlive its group, and must not change a later group of the same name.
-        let told = Membership::decode(hello.members.as_bytes());
+        let told = GroupMembers::decode(hello.members.as_bytes());
         let is_removed = told.as_ref().is_some_and(|told| !told.is_member(hello.member));
         if !is_removed || roster.table().contains_key(&hello.member) {
             roster.lineage.meet(hello.member, hello.history.as_ref())?;

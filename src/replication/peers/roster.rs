@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use raft_log::{Disk, HistoryFile, LogError, MembersFile, Membership};
+use raft_log::{Disk, GroupMembers, HistoryFile, LogError, MembersFile, Membership};
 use tokio::sync::{Notify, watch};
 
 use super::peer::{Peer, PeerTable};
@@ -23,10 +23,12 @@ pub(crate) struct Roster {
     /// The peers' addresses in this member's configuration.
     configured: BTreeMap<u64, String>,
     queue_messages_max: usize,
-    adopted: watch::Sender<Arc<Membership>>,
+    adopted: watch::Sender<Arc<GroupMembers>>,
+    /// The same in its released shape.
+    pub released: watch::Sender<Arc<Membership>>,
     table: Mutex<PeerTable>,
     /// The newest membership of which this member has heard.
-    newest: Mutex<Arc<Membership>>,
+    newest: Mutex<Arc<GroupMembers>>,
     /// Wakes the task that adopts memberships.
     pub wakeup: Arc<Notify>,
     leads: AtomicBool,
@@ -38,7 +40,7 @@ impl Roster {
     /// The roster of a log with this file. `has_entries` says whether the log has had an entry with a payload.
     pub fn open<D: Disk>(
         options: &ReplicaOptions,
-        membership: Membership,
+        membership: GroupMembers,
         history: HistoryFile<D>,
         has_entries: bool,
     ) -> Result<Arc<Roster>, LogError> {
@@ -50,6 +52,7 @@ impl Roster {
             configured: options.peers.clone(),
             queue_messages_max: options.peer_queue_messages_max,
             adopted: watch::Sender::new(Arc::clone(&membership)),
+            released: watch::Sender::new(Arc::new(GroupMembers::clone(&membership).into())),
             table: Mutex::default(),
             newest: Mutex::new(Arc::clone(&membership)),
             wakeup,
@@ -61,12 +64,12 @@ impl Roster {
     }
 
     /// The adopted membership.
-    pub fn membership(&self) -> Arc<Membership> {
+    pub fn membership(&self) -> Arc<GroupMembers> {
         Arc::clone(&self.adopted.borrow())
     }
 
     /// The adopted membership, now and whenever it changes.
-    pub fn watch(&self) -> watch::Receiver<Arc<Membership>> {
+    pub fn watch(&self) -> watch::Receiver<Arc<GroupMembers>> {
         self.adopted.subscribe()
     }
 
@@ -82,7 +85,7 @@ impl Roster {
     }
 
     /// Notes a committed membership.
-    pub fn hear(&self, membership: Membership) {
+    pub fn hear(&self, membership: GroupMembers) {
         let mut newest = self.newest.lock();
         if membership.version > newest.version {
             *newest = Arc::new(membership);
@@ -92,7 +95,7 @@ impl Roster {
 
     /// Notes the [`Roster::text`] of a peer.
     pub fn hear_text(&self, text: &str) {
-        if let Some(membership) = Membership::decode(text.as_bytes()) {
+        if let Some(membership) = GroupMembers::decode(text.as_bytes()) {
             self.hear(membership);
         }
     }
@@ -110,13 +113,14 @@ impl Roster {
         let newest = Arc::clone(&self.newest.lock());
         let stored = &*newest;
         mistake!(ForgetsMembers => let stored = &*self.membership());
-        file.store(stored)?;
+        file.write(stored)?;
         self.seat_peers(&newest);
+        self.released.send_replace(Arc::new(GroupMembers::clone(&newest).into()));
         self.adopted.send_replace(newest);
         Ok(true)
     }
 
-    fn seat_peers(&self, membership: &Membership) {
+    fn seat_peers(&self, membership: &GroupMembers) {
         let mut ids = match membership.version {
             0 => self.configured.keys().copied().collect(),
             _ => membership.members(),

@@ -151,7 +151,7 @@ impl<D: Disk> Stage<D> {
         members: MembersFile<D>,
         history: HistoryFile<D>,
     ) -> Result<Self, LogError> {
-        let roster = Roster::open(options, members.load()?.unwrap_or_default(), history, true)?;
+        let roster = Roster::open(options, members.read()?.unwrap_or_default(), history, true)?;
         Ok(Stage { identity: Arc::new(identity_of(options, roster)), members })
     }
 

@@ -66,7 +66,7 @@ async fn a_recovery_that_loses_power_at_any_call_never_leads_the_old_history_alo
         cluster.lose_power(1, Loss::All);
         let log = cluster.open_log(1);
         let history = log.history_file().load().unwrap().unwrap().history;
-        let is_alone = log.members_file().load().unwrap().is_some();
+        let is_alone = log.members_file().read().unwrap().is_some();
         assert!(!is_alone || history.succeeds(Some(&old)), "{call}");
         if let Ok(recovered) = recovered {
             assert!(is_alone && history == recovered);

@@ -16,10 +16,13 @@ use super::core::Core;
 
 /// The followers that get an alias. A follower that is cut off would only hold sends up.
 pub fn addresses(core: &Core) -> Vec<String> {
-    let status = core.status.borrow();
+    let (members, status) = (core.members(), core.status.borrow());
     let has_aliases =
         status.serving && core.config.route_alias_enable && core.group_address().is_none();
-    let reached = status.peers.iter().filter(|peer| has_aliases && peer.connected);
+    let reached = status
+        .peers
+        .iter()
+        .filter(|peer| has_aliases && peer.connected && !members.is_standby(peer.id));
     reached.filter_map(|peer| peer.client_addr.clone()).collect()
 }
 

@@ -161,8 +161,8 @@ impl Core {
     }
 
     /// The group's members, as far as this member knows.
-    pub fn members(&self) -> Arc<raft_log::Membership> {
-        Arc::clone(&self.replica.members().borrow())
+    pub fn members(&self) -> Arc<raft_log::GroupMembers> {
+        Arc::clone(&self.replica.group_members().borrow())
     }
 
     /// False before this broker is added to its group, and after it was removed or fenced.
@@ -170,10 +170,18 @@ impl Core {
         self.members().is_member(self.config.raft_id()) && !self.replica.lineage().is_fenced()
     }
 
-    /// The client addresses of the other members, as far as they are known.
+    /// Whether routes should name this broker. One outside of its group gets no messages, and a standby is far away.
+    pub fn is_routed(&self) -> bool {
+        self.is_member() && !self.members().is_standby(self.config.raft_id())
+    }
+
+    /// The client addresses of the other members, as far as they are known. A standby keeps its clients for a while
+    /// after a switch, so it counts while it is connected.
     pub fn members_elsewhere(&self) -> Vec<String> {
-        let status = self.status.borrow();
-        status.peers.iter().filter_map(|peer| peer.client_addr.clone()).collect()
+        let (members, status) = (self.members(), self.status.borrow());
+        let peers =
+            status.peers.iter().filter(|peer| peer.connected || !members.is_standby(peer.id));
+        peers.filter_map(|peer| peer.client_addr.clone()).collect()
     }
 
     /// Waits until this member's state contains everything that was acknowledged before the call.

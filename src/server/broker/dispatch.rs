@@ -334,7 +334,9 @@ async fn carry_out(
         request::RAFT_STATUS => broker::raft_status(core),
         request::COMPARE_STATE => lead::comparison::answer(core, command).await,
         request::RAISE_FEATURE_LEVEL => lead::feature_level::raise_on_request(core).await,
-        request::CHANGE_MEMBERS => lead::members::change_on_request(core, command).await,
+        request::CHANGE_MEMBERS | request::ADD_STANDBYS | request::SWITCH_SITE => {
+            lead::members::change_on_request(core, command).await
+        }
         request::SET_RETIRED => operate::retirement::set(core, command).await,
         request::GET_REMAINS => operate::retirement::remains(core).await,
         request::GET_BROKER_CONFIG => broker::config(core),

@@ -11,7 +11,7 @@ mod stop;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
-use raft_log::Membership;
+use raft_log::{GroupMembers, Membership};
 use raftmq_config::BrokerConfig;
 use raftmq_config::group::GroupSettings;
 use raftmq_engine::host::Host;
@@ -321,6 +321,11 @@ impl Broker {
     }
 
     /// The group's members, now and after every change.
+    pub fn group_members(&self) -> watch::Receiver<Arc<GroupMembers>> {
+        self.core.replica.group_members()
+    }
+
+    /// The released shape of [`Broker::group_members`].
     pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
         self.core.replica.members()
     }

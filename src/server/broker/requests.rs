@@ -62,6 +62,8 @@ fn row(code: i32) -> (Option<Duty>, Purpose) {
         | request::TRANSFER_LEADER
         | request::RAISE_FEATURE_LEVEL
         | request::CHANGE_MEMBERS
+        | request::ADD_STANDBYS
+        | request::SWITCH_SITE
         | request::SET_RETIRED
         | request::AUTH_CREATE_USER
         | request::AUTH_UPDATE_USER

@@ -14,7 +14,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::{Bytes, BytesMut};
 use raft::eraftpb::{Entry, HardState};
 use raft_log::{
-    BoundarySnapshot, Disk, DiskFile as _, History, Log, LogError, LogIndex, Membership, SpreadDisk,
+    BoundarySnapshot, Disk, DiskFile as _, GroupMembers, History, Log, LogError, LogIndex,
+    SpreadDisk,
 };
 pub use raftmq_archive::Target;
 use raftmq_archive::{ArchiveError, Head, Mark, block_start, checked};
@@ -244,11 +245,13 @@ async fn write<H: Host>(
     log.set_hard_state(HardState { term, commit: index, ..HardState::default() });
     log.begin_sync().await?;
     let address = config.own_peer().address();
-    let alone =
-        Membership::first([config.raft_id()].into(), [(config.raft_id(), address.clone())].into());
+    let mut alone = GroupMembers::first(
+        [config.raft_id()].into(),
+        [(config.raft_id(), address.clone())].into(),
+    );
     // The log's own changes of members are replayed, and must count as older.
-    let version = manifests.map(|it| it.members_version).fold(1, u64::max);
-    log.members_file().store(&Membership { version, ..alone })?;
+    alone.version = manifests.map(|it| it.members_version).fold(1, u64::max);
+    log.members_file().write(&alone)?;
     let (options, now_ms) =
         (config.replica_options(Listen::Address(address.clone())), raftmq_base::clock::now_ms());
     let named = |id| match purpose {

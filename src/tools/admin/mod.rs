@@ -134,6 +134,8 @@ pub(crate) async fn carry_out(admin: &Admin, command: &AdminCommand) -> Result<(
         C::ReplaceMember(a) => {
             raft::members::change(admin, &a.old.change, &a.with, &a.old.member).await
         }
+        C::AddStandby(a) => raft::members::add_standbys(admin, a).await,
+        C::SwitchSite(a) => raft::members::switch_site(admin, a).await,
         C::CreateUser(a) => access::users::create(admin, a).await,
         C::UpdateUser(a) => access::users::update(admin, a).await,
         C::DeleteUser(a) => access::users::delete(admin, a).await,

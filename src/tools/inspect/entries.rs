@@ -4,7 +4,7 @@
 
 use protobuf::Message as _;
 use raft::eraftpb::ConfChangeV2;
-use raft_log::{EntryKind, Membership};
+use raft_log::{EntryKind, GroupMembers};
 use raftmq_engine::state::{Command, Kind, LIGHT_QUEUE_ID, QueueRun};
 use serde_json::{Value, json};
 
@@ -78,7 +78,7 @@ fn commands(replayed: &Replayed) -> Vec<(String, String)> {
     let entry = &replayed.entry;
     if entry.kind != EntryKind::Normal {
         let change = ConfChangeV2::parse_from_bytes(&entry.payload).ok();
-        let members = change.and_then(|change| Membership::decode(&change.context));
+        let members = change.and_then(|change| GroupMembers::decode(&change.context));
         let details = members.map(|members| members_text(&members)).unwrap_or_default();
         return vec![("ChangeMembers".to_owned(), details)];
     }

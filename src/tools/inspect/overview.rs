@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use raft_log::{
-    Depth, EntryKind, HistoryRecord, HistoryState, LogError, Membership, Overview, Position,
+    Depth, EntryKind, GroupMembers, HistoryRecord, HistoryState, LogError, Overview, Position,
     Standing, StoredEntry,
 };
 use raftmq_encryption::{KeyError, Keys};
@@ -98,7 +98,7 @@ impl Shown<'_> {
         let first_members = identity.map(|identity| {
             format!("{} at the first start", names(&identity.voters.iter().copied().collect()))
         });
-        let members = found.members.as_ref().map(members_text).or(first_members);
+        let members = found.group_members.as_ref().map(members_text).or(first_members);
         let hard_state = found.hard_state.map(|hard| {
             let vote = if hard.vote == 0 { "nobody".to_owned() } else { name(hard.vote) };
             format!("term {}, voted for {vote}, committed up to index {}", hard.term, hard.commit)
@@ -162,9 +162,9 @@ impl Shown<'_> {
                 "cluster": identity.cluster, "group": identity.group, "member": identity.member,
                 "segmentBytes": identity.segment_bytes, "voters": identity.voters,
             })),
-            "members": found.members.as_ref().map(|members| json!({
+            "members": found.group_members.as_ref().map(|members| json!({
                 "version": members.version, "voters": members.voters, "outgoing": members.outgoing,
-                "goal": members.goal, "addresses": members.addresses,
+                "goal": members.goal, "standbys": members.standbys, "addresses": members.addresses,
             })),
             "history": found.history.as_ref().map(|record| json!({
                 "id": record.history.to_string(), "state": record.state.word(),
@@ -229,7 +229,7 @@ fn names(raft_ids: &BTreeSet<u64>) -> String {
     Vec::from_iter(raft_ids.iter().copied().map(name)).join(", ")
 }
 
-pub fn members_text(members: &Membership) -> String {
+pub fn members_text(members: &GroupMembers) -> String {
     let with_address = |id: &u64| match members.addresses.get(id) {
         Some(address) => format!("{}-{address}", name(*id)),
         None => name(*id),
@@ -241,6 +241,9 @@ pub fn members_text(members: &Membership) -> String {
     }
     if members.goal != members.voters {
         text += &format!(", changing to {}", names(&members.goal));
+    }
+    if !members.standbys.is_empty() {
+        text += &format!(", standbys {}", names(&members.standbys));
     }
     text
 }

@@ -56,6 +56,8 @@ fn fields_of(code: i32) -> &'static str {
         3001..=3010 => "username subject",
         9025 => "brokerName brokerAddr raftId=1 exitCode=3 reason=drawn",
         9023 => "retired=false",
+        9026 => "add=n0-127.0.0.1:1",
+        9027 => "voters=n9",
         9040 => "action=open link=1 gateway=mqtt client=127.0.0.1:1",
         9041 => "consumerGroup",
         9005 => "address=127.0.0.1",

@@ -177,8 +177,13 @@ async fn poll(core: &Core, index: LogIndex) -> bool {
 /// Asks the other members for their state behind an entry, until the answers suffice or the time has passed.
 async fn judge(core: &Core, index: LogIndex, until: Instant) -> Judgement {
     let own = core.view.verdict(index);
-    let members = core.members().voters.len();
-    let others = core.members_elsewhere().into_iter();
+    let (group, peers) = (core.members(), core.status.borrow().peers.clone());
+    let members = group.voters.len();
+    // A standby compares itself with the voters, and outvotes none of them.
+    let others = peers
+        .into_iter()
+        .filter(|peer| !group.is_standby(peer.id))
+        .filter_map(|peer| peer.client_addr);
     let mut asked: FuturesUnordered<_> =
         others.map(|address| ask(core, address, index, own)).collect();
     let mut answers = Vec::new();

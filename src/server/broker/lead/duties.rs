@@ -119,7 +119,7 @@ fn sample(core: &Core) {
 /// Reacts to changes of this member's role.
 pub async fn follow_role(core: Arc<Core>) {
     let mut status = core.status.clone();
-    let mut members = core.replica.members();
+    let mut members = core.replica.group_members();
     let mut before = (false, None, raft_log::Term(0));
     loop {
         let now = {

@@ -1,49 +1,81 @@
-//! An operator's request to add, remove or replace members of the group.
+//! An operator's request to add, remove or replace members of the group, or to switch to its standbys.
 //!
 //! The leader answers when the goal is committed. Whoever leads then finishes the change, without the operator.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_log::GroupMembers;
 use raftmq_config::{PeerAddress, Setting as _};
 use raftmq_engine::state::level;
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_replication::{ChangeError, MemberChange, MemberName};
+use raftmq_protocol::code::request;
+use raftmq_replication::{ChangeError, MemberName, Reconfiguration};
 
 use super::feature_level;
 use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::audit;
 use crate::broker::core::Core;
 
-/// Begins the change. The field `add` has the form of `dLegerPeers`, and `remove` has names with semicolons.
+/// Begins the change. The field `add` has the form of `dLegerPeers`; `remove` and `voters` have names with semicolons.
 pub async fn change_on_request(core: &Core, command: &RemotingCommand) -> Outcome {
-    feature_level::require(core.view.level(), level::MEMBERSHIP, "a change of members")?;
-    let field = |name| command.ext_fields.get(name).unwrap_or_default();
-    let change = parse(field("add"), field("remove")).map_err(Failure::invalid)?;
+    match command.code {
+        request::CHANGE_MEMBERS => {
+            feature_level::require(core.view.level(), level::MEMBERSHIP, "a change of members")?
+        }
+        _ => feature_level::require(core.view.level(), level::STANDBYS, "a standby")?,
+    }
+    let change = parse(command).map_err(Failure::invalid)?;
     let before = core.members();
-    let after = core.replica.change_members(change).await.map_err(|error| match error {
+    let after = core.replica.reconfigure(change).await.map_err(|error| match error {
         ChangeError::Refused(refusal) => core.why_failed(refusal.into()),
         ChangeError::Unfit(reason) => Failure::invalid(reason),
     })?;
-    if after.goal != before.goal {
-        let [before, after] =
-            [&before, &after].map(|members| Some(MemberName::list(&members.goal)));
-        audit::note(core, format!("Members:{}", core.config.broker_name), before, after).await;
+    let (old, new) = (goal_text(&before), goal_text(&after));
+    if old != new {
+        audit::note(core, format!("Members:{}", core.config.broker_name), Some(old), Some(new))
+            .await;
     }
     let mut answer = success();
     answer.ext_fields.insert("members", after.encode().as_str());
     Ok(answer)
 }
 
-fn parse(add: &str, remove: &str) -> Result<MemberChange, String> {
-    let mut change = MemberChange::default();
+fn goal_text(members: &GroupMembers) -> String {
+    let voters = MemberName::list(&members.goal);
+    match members.standbys.is_empty() {
+        true => voters,
+        false => format!("{voters}; standbys {}", MemberName::list(&members.standbys)),
+    }
+}
+
+fn parse(command: &RemotingCommand) -> Result<Reconfiguration, String> {
+    let field = |name| command.ext_fields.get(name).unwrap_or_default();
+    Ok(match command.code {
+        request::ADD_STANDBYS => Reconfiguration::AddStandbys(addresses(field("add"))?),
+        request::SWITCH_SITE => Reconfiguration::Switch(ids(field("voters"))?),
+        _ => Reconfiguration::Members {
+            add: addresses(field("add"))?,
+            remove: ids(field("remove"))?,
+        },
+    })
+}
+
+fn addresses(peers: &str) -> Result<BTreeMap<u64, String>, String> {
+    let mut addresses = BTreeMap::new();
     for new in
-        Vec::<PeerAddress>::parse(add).map_err(|form| format!("write new members as {form}"))?
+        Vec::<PeerAddress>::parse(peers).map_err(|form| format!("write new members as {form}"))?
     {
-        if change.add.insert(new.raft_id(), new.address()).is_some() {
+        if addresses.insert(new.raft_id(), new.address()).is_some() {
             return Err(format!("{} is named twice: give each member its own number", new.name));
         }
     }
-    for name in remove.split(';').map(str::trim).filter(|name| !name.is_empty()) {
+    Ok(addresses)
+}
+
+fn ids(names: &str) -> Result<BTreeSet<u64>, String> {
+    let id = |name| {
         let unknown = || format!("{name} is not a member; members have names such as n0");
-        change.remove.insert(MemberName::parse(name).ok_or_else(unknown)?.0);
-    }
-    Ok(change)
+        Ok(MemberName::parse(name).ok_or_else(unknown)?.0)
+    };
+    names.split(';').map(str::trim).filter(|name| !name.is_empty()).map(id).collect()
 }

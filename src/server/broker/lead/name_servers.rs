@@ -63,7 +63,7 @@ async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, fo
     mistake!(RegistersAfterPausesOnly => return);
     loop {
         sleep(HEARTBEAT_PERIOD).await;
-        if !core.registrar.heartbeats.lock().contains_key(address) || !core.is_member() {
+        if !core.registrar.heartbeats.lock().contains_key(address) || !core.is_routed() {
             continue;
         }
         let heartbeat = identified(core, request::BROKER_HEARTBEAT, broker_id(core));
@@ -96,14 +96,14 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
     let mut retry = RETRY_MIN;
     let mut failing = false;
     let mut told = Told::default();
-    let (own, mut members) = (core.config.raft_id(), core.replica.members());
+    let mut members = core.replica.group_members();
     let mut history = core.replica.lineage().watch();
     loop {
         if history.borrow_and_update().fenced_by.is_some() {
             return report_fenced(&core, address).await;
         }
-        // A broker outside of its group gets no messages, so routes must not name it.
-        if !members.borrow_and_update().is_member(own) {
+        members.mark_unchanged();
+        if !core.is_routed() {
             unregister_at(&core, address).await;
             told = Told::default();
             tokio::select! {

@@ -81,6 +81,7 @@ pub fn raft_status(core: &Core) -> Outcome {
     let role = match status.member {
         _ if core.replica.lineage().is_fenced() => "Fenced".to_owned(),
         own if members.votes(own) => format!("{:?}", status.role),
+        own if members.is_standby(own) => "Standby".to_owned(),
         own if members.is_member(own) => "Learner".to_owned(),
         own if members.has_removed(own) => "Removed".to_owned(),
         _ => "Joining".to_owned(),
@@ -124,6 +125,12 @@ pub async fn transfer_leader(core: &Core, asked: &TransferLeaderHeader) -> Outco
         return Ok(answer);
     }
     let members = core.members();
+    if let Some(standby) = target.filter(|id| members.is_standby(*id)) {
+        return Err(Failure::invalid(format!(
+            "{} is a standby: run raftmq admin switchSite",
+            MemberName(standby)
+        )));
+    }
     if let Some(learner) = target.filter(|id| members.is_member(*id) && !members.votes(*id)) {
         let name = MemberName(learner);
         return Err(Failure::unavailable(format!(

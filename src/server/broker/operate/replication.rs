@@ -17,6 +17,8 @@ use crate::broker::core::Core;
 
 /// The most terms in an answer; the newest are listed.
 const TERMS_MAX: usize = 64;
+/// So much of the log is searched for a store timestamp. Entries that open terms or change members have none.
+const TIME_SEARCH_BYTES: usize = 64 << 10;
 
 /// A leader reports how far its followers are behind, and a follower how far it is itself.
 pub fn ha_status(core: &Core) -> Outcome {
@@ -67,10 +69,18 @@ pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
         let learners = members.goal.difference(&members.voters);
         info.insert("raftLearners".to_owned(), MemberName::list(learners));
     }
+    if !members.standbys.is_empty() {
+        let standbys = members.standbys.iter().filter(|id| members.is_standby(**id));
+        info.insert("raftStandbys".to_owned(), MemberName::list(standbys));
+    }
+    for (id, behind_ms) in standbys_behind_ms(core) {
+        info.insert(format!("raftStandbyBehindMs.{}", MemberName(id)), behind_ms.to_string());
+    }
     let status = core.status.borrow().clone();
     let yielding =
         status.peers.iter().filter(|peer| status.serving && peer.connected && !peer.may_lead);
-    let yielding = Vec::from_iter(yielding.map(|peer| peer.id));
+    let yielding =
+        Vec::from_iter(yielding.map(|peer| peer.id).filter(|id| !members.is_standby(*id)));
     if !yielding.is_empty() {
         info.insert("raftUnfitToLead".to_owned(), MemberName::list(&yielding));
     }
@@ -81,6 +91,27 @@ pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
         }
     }
     info
+}
+
+/// For each standby, the age of the oldest applied entry that it lacks. Only the leader knows that.
+pub fn standbys_behind_ms(core: &Core) -> Vec<(u64, i64)> {
+    let (members, status) = (core.members(), core.status.borrow().clone());
+    let behind = |peer: &PeerStatus| {
+        // A new leader has no progress of a member that is away.
+        let is_unknown = !peer.connected && peer.matched == LogIndex(0);
+        let held = if is_unknown { core.replica.claimed_by(peer.id) } else { peer.matched };
+        let lacked = (held < status.applied).then(|| position_behind(core, &status, held));
+        let stored_ms = lacked.and_then(|at| {
+            core.view.stored_ms_from(at.max(status.first_position), TIME_SEARCH_BYTES)
+        });
+        (peer.id, stored_ms.map_or(0, |ms| (core.replica.now_ms() - ms).max(0)))
+    };
+    status
+        .peers
+        .iter()
+        .filter(|peer| status.serving && members.is_standby(peer.id))
+        .map(behind)
+        .collect()
 }
 
 fn connection(core: &Core, status: &ReplicaStatus, peer: &PeerStatus) -> HaConnectionInfo {

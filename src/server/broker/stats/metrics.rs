@@ -25,6 +25,7 @@ use raftmq_replication::{MemberName, ReplicaStatus, Role};
 use crate::broker::clients::manager::Member;
 use crate::broker::consume::backlog::{self, Progress};
 use crate::broker::core::Core;
+use crate::broker::operate::replication::standbys_behind_ms;
 
 const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
@@ -453,8 +454,17 @@ fn peers(core: &Core, own: Labels<'_>, page: &mut Page) {
     let learners = members.goal.difference(&members.voters).count();
     let help = "Members of the group, as far as this member knows.";
     let mut family = page.family("raftmq_raft_members", Gauge, help, own);
-    family.sample(&[("kind", "voter")], members.members().len() - learners);
+    family.sample(&[("kind", "voter")], (&members.voters | &members.outgoing).len());
     family.sample(&[("kind", "learner")], learners);
+    family.sample(
+        &[("kind", "standby")],
+        members.standbys.iter().filter(|id| members.is_standby(**id)).count(),
+    );
+    let help = "Age of the oldest entry that a standby lacks, as far as the leader knows.";
+    let mut family = page.family("raftmq_standby_behind_seconds", Gauge, help, own);
+    for (id, behind_ms) in standbys_behind_ms(core) {
+        family.sample(&[("peer", &name(id))], behind_ms as f64 / 1_000.0);
+    }
     let help = "Entries that another member does not have yet, as far as the leader knows.";
     let mut family = page.family("raftmq_raft_peer_lag_entries", Gauge, help, own);
     for peer in status.peers.iter().filter(|_| status.role == Role::Leader) {

@@ -35,10 +35,11 @@ pub(super) async fn who_lists(
 /// Why members must not remove what a run has; none if a majority sees the run, and no member says otherwise. A
 /// directory that only this machine has would be the only copy.
 pub async fn doubt_of_members(core: &Core, run: &str) -> Option<String> {
-    let answers = who_lists(core, SEEN_RUNS, run).await;
+    let mut answers = who_lists(core, SEEN_RUNS, run).await;
     if let Some((member, _)) = answers.iter().find(|(_, sees)| *sees == Some(false)) {
         return Some(format!("{member} does not see the leader's archive"));
     }
+    answers.retain(|(member, _)| !core.members().is_standby(member.0));
     let seeing = 1 + answers.iter().filter(|(_, sees)| sees.is_some()).count();
     (2 * seeing <= answers.len() + 1)
         .then(|| "too few members say that they see the archive".to_owned())

@@ -100,6 +100,8 @@ const HEADINGS: [(&str, &[&str]); 8] = [
             "addMember",
             "removeMember",
             "replaceMember",
+            "addStandby",
+            "switchSite",
             "raiseFeatureLevel",
             "getBrokerEpoch",
             "getSyncStateSet",

@@ -160,6 +160,12 @@ pub enum AdminCommand {
     RemoveMember(RemoveMemberArgs),
     /// Puts a new member in the place of one, as soon as the new one has the log.
     ReplaceMember(ReplaceMemberArgs),
+    /// Adds members that get the whole log and have no vote, as for a second site.
+    ///
+    /// Start each of them with an empty directory and raftJoinsGroup=true.
+    AddStandby(AddMemberArgs),
+    /// Makes standbys the voters of their group, and the voters standbys.
+    SwitchSite(SwitchSiteArgs),
     /// Creates a user.
     CreateUser(CreateUserArgs),
     /// Changes a user's password, type or status.
@@ -250,7 +256,8 @@ impl AdminCommand {
             C::RaftStatus(a) => (&a.common.namesrv, &a.broker),
             C::TransferLeader(a) => (&a.common.namesrv, &a.broker),
             C::RaiseFeatureLevel(a) => (&a.common.namesrv, &a.place.broker),
-            C::AddMember(a) => (&a.change.common.namesrv, &None),
+            C::SwitchSite(a) => (&a.change.common.namesrv, &None),
+            C::AddMember(a) | C::AddStandby(a) => (&a.change.common.namesrv, &None),
             C::RemoveMember(a) => (&a.change.common.namesrv, &None),
             C::ReplaceMember(a) => (&a.old.change.common.namesrv, &None),
             C::UpdateSubGroup(a) => (&a.common.namesrv, &a.place.broker),

@@ -17,7 +17,7 @@ pub struct ChangeArgs {
     pub no_wait: bool,
 }
 
-/// Arguments of `addMember`.
+/// Arguments of `addMember` and `addStandby`.
 #[derive(Debug, Clone, Args)]
 pub struct AddMemberArgs {
     #[command(flatten)]
@@ -45,4 +45,14 @@ pub struct ReplaceMemberArgs {
     /// The new member with its Raft address, such as n3-host:40911; several with semicolons.
     #[arg(long = "with", value_name = "MEMBER-ADDR")]
     pub with: String,
+}
+
+/// Arguments of `switchSite`.
+#[derive(Debug, Clone, Args)]
+pub struct SwitchSiteArgs {
+    #[command(flatten)]
+    pub change: ChangeArgs,
+    /// The members that vote afterwards, such as 'n3;n4;n5'.
+    #[arg(long = "to", value_name = "MEMBERS")]
+    pub to: String,
 }

@@ -123,6 +123,7 @@ pub(super) fn examine(facts: &Facts) -> Vec<Finding> {
         group.members(&mut findings);
         group.links(&mut findings);
         group.change(&mut findings);
+        group.standbys(&mut findings);
         group.leader(&mut findings);
         group.progress(&mut findings);
         group.clocks(&mut findings);

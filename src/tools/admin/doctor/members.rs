@@ -1,11 +1,13 @@
-//! Findings about changes of members: one that is under way, and one that is due.
+//! Findings about changes of members: one that is under way, and one that is due. Also those about standbys.
 
 use raftmq_replication::MemberName;
 
-use super::examine::{Finding, Group, information};
+use super::examine::{Finding, Group, information, warning};
 
 /// A restart of a machine takes less.
 const GONE_AFTER_S: u64 = 15 * 60;
+/// A standby that keeps up lacks about one round trip.
+const STANDBY_LATE_MS: u64 = 10_000;
 
 impl Group<'_> {
     /// The values that the members report under a key.
@@ -18,10 +20,51 @@ impl Group<'_> {
         self.reported("raftMembersVersion").any(|version| version != "0")
     }
 
-    /// Whether a member does not count for a majority yet.
-    pub(super) fn is_learner(&self, member: u64) -> bool {
-        let mut names = self.reported("raftLearners").flat_map(|names| names.split(", "));
+    /// Whether a list names a member. A member that is cut off may not know of a switch, so the newest list counts.
+    fn is_among(&self, key: &str, member: u64) -> bool {
+        let all = self.said.values().map(|(_, said)| &said.runtime);
+        let newest = all.max_by_key(|it| {
+            it.get("raftMembersVersion").and_then(|text| text.parse::<u64>().ok())
+        });
+        let mut names =
+            newest.and_then(|it| it.get(key)).into_iter().flat_map(|names| names.split(", "));
         names.any(|name| MemberName::parse(name) == Some(MemberName(member)))
+    }
+
+    pub(super) fn is_standby(&self, member: u64) -> bool {
+        self.is_among("raftStandbys", member)
+    }
+
+    /// Whether a member does not count for a majority.
+    pub(super) fn is_learner(&self, member: u64) -> bool {
+        self.is_among("raftLearners", member) || self.is_standby(member)
+    }
+
+    pub(super) fn standbys(&self, findings: &mut Vec<Finding>) {
+        for member in self.members.iter().copied().filter(|member| self.is_standby(*member)) {
+            let key = format!("raftStandbyBehindMs.{}", MemberName(member));
+            let Some(behind_ms) =
+                self.reported(&key).filter_map(|text| text.parse::<u64>().ok()).max()
+            else {
+                continue;
+            };
+            let what = format!(
+                "is a standby, and lacks the last {:.1} s of the log",
+                behind_ms as f64 / 1_000.0
+            );
+            findings.push(match behind_ms < STANDBY_LATE_MS {
+                true => information(
+                    self.place(member),
+                    what,
+                    "so much would be lost with the voters' site",
+                ),
+                false => warning(
+                    self.place(member),
+                    what,
+                    "check the standby, and the network between the sites",
+                ),
+            });
+        }
     }
 
     pub(super) fn change(&self, findings: &mut Vec<Finding>) {

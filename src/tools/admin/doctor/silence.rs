@@ -163,7 +163,9 @@ impl Group<'_> {
                 continue;
             }
             let advice = self.advice_for(facts, member, why.map(Cause::of));
-            findings.push(if left >= quorum {
+            findings.push(if self.is_standby(member) {
+                warning(place, "is a standby, and does not answer", advice)
+            } else if left >= quorum {
                 let all = self.voters_among(self.members.iter());
                 let what = format!(
                     "does not answer: {left} of {all} members are left, and {quorum} must be"

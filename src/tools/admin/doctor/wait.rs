@@ -149,14 +149,22 @@ impl<'a> Look<'a> {
                 "{name} has no member {stopping}: it has {members}"
             )));
         }
-        if group.members.len() <= quorum {
+        if group.is_standby(member) {
+            return Ok(());
+        }
+        if group.voters_among(group.members.iter()) <= quorum {
             let why = format!(
                 "{name} has no majority without {stopping}: add members first, or accept the pause"
             );
             return Err(Missing::ForGood(why));
         }
         let (mut staying, mut missing) = (Vec::new(), None);
-        for other in group.members.iter().copied().filter(|other| *other != member) {
+        for other in group
+            .members
+            .iter()
+            .copied()
+            .filter(|other| *other != member && !group.is_standby(*other))
+        {
             match self.counts(&group, leader, other) {
                 Ok(()) => staying.push(other),
                 Err(why) => missing = Some(why),
@@ -181,13 +189,15 @@ impl<'a> Look<'a> {
         let committed = self.committed_before.get(group.name).copied().unwrap_or(group.committed());
         if said.is_stopping() {
             lacks("is stopping")
-        } else if !matches!(&*said.status.role, "Leader" | "Follower") {
+        } else if !matches!(&*said.status.role, "Leader" | "Follower" | "Standby") {
             lacks(&format!("has the role {}", said.status.role.to_lowercase()))
         } else if !group.are_linked(leader, member) {
             lacks("is not connected with the leader")
         } else if said.status.applied < committed {
             lacks(&format!("is {} entries behind", committed - said.status.applied))
-        } else if !self.facts.listed.iter().all(|addresses| addresses.contains(*address)) {
+        } else if !group.is_standby(member)
+            && !self.facts.listed.iter().all(|addresses| addresses.contains(*address))
+        {
             lacks("is not registered with every name server")
         } else {
             Ok(())

@@ -1,7 +1,7 @@
-//! `addMember`, `removeMember` and `replaceMember`: begin a change of members, and wait for its end.
+//! The commands that begin a change of members, and wait for its end.
 
 use parking_lot::Mutex;
-use raft_log::Membership;
+use raft_log::GroupMembers;
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::body::RaftStatus;
 use raftmq_protocol::code::response;
@@ -10,7 +10,7 @@ use serde_json::json;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::{leader_of, member_name};
-use crate::admin::arguments::ChangeArgs;
+use crate::admin::arguments::{AddMemberArgs, ChangeArgs, SwitchSiteArgs};
 use crate::admin::common::{AdminError, print};
 use crate::progress;
 
@@ -24,17 +24,46 @@ pub(in crate::admin) async fn change(
     add: &str,
     remove: &str,
 ) -> Result<(), AdminError> {
+    let begin =
+        |leader: String| async move { admin.change_group_members(&leader, add, remove).await };
+    carry_out(admin, arguments, begin).await
+}
+
+pub(in crate::admin) async fn add_standbys(
+    admin: &Admin,
+    arguments: &AddMemberArgs,
+) -> Result<(), AdminError> {
+    let begin =
+        |leader: String| async move { admin.add_standbys(&leader, &arguments.member).await };
+    carry_out(admin, &arguments.change, begin).await
+}
+
+pub(in crate::admin) async fn switch_site(
+    admin: &Admin,
+    arguments: &SwitchSiteArgs,
+) -> Result<(), AdminError> {
+    let begin = |leader: String| async move { admin.switch_site(&leader, &arguments.to).await };
+    carry_out(admin, &arguments.change, begin).await
+}
+
+async fn carry_out<F: Future<Output = Result<GroupMembers, ClientError>>>(
+    admin: &Admin,
+    arguments: &ChangeArgs,
+    begin: impl Fn(String) -> F,
+) -> Result<(), AdminError> {
     let group = &arguments.broker_name;
-    let begin = |leader: String| async move { admin.change_members(&leader, add, remove).await };
     let mut members = at_leader(admin, group, begin).await?;
     if !arguments.no_wait {
         let doing = Mutex::new(String::new());
         let line = || format!("admin: {}", doing.lock());
         members = progress::during(await_end(admin, group, members, &doing), line).await?;
     }
-    let (names, peers) = (MemberName::list(&members.goal), peers_setting(&members));
+    let (mut names, peers) = (MemberName::list(&members.goal), peers_setting(&members));
+    if !members.standbys.is_empty() {
+        names += &format!(" and the standbys {}", MemberName::list(&members.standbys));
+    }
     let text = || {
-        let has_peers = members.goal.len() > 1;
+        let has_peers = members.goal.len() + members.standbys.len() > 1;
         let has = if members.is_changing() { "is changing to" } else { "has" };
         format!(
             "{group} {has} the members {names}. Write this into their files; no restart is needed:\n\
@@ -45,6 +74,7 @@ pub(in crate::admin) async fn change(
         json!({
             "brokerName": group,
             "members": Vec::from_iter(members.goal.iter().copied().map(member_name)),
+            "standbys": Vec::from_iter(members.standbys.iter().copied().map(member_name)),
             "finished": !members.is_changing(),
             "dLegerPeers": peers,
         })
@@ -56,13 +86,13 @@ pub(in crate::admin) async fn change(
 async fn await_end(
     admin: &Admin,
     group: &str,
-    mut members: Membership,
+    mut members: GroupMembers,
     doing: &Mutex<String>,
-) -> Result<Membership, AdminError> {
+) -> Result<GroupMembers, AdminError> {
     let goal = members.goal.clone();
     while members.is_changing() {
         sleep(POLL_PERIOD).await;
-        let look = |leader: String| async move { admin.members(&leader).await };
+        let look = |leader: String| async move { admin.group_members(&leader).await };
         let (status, told) = at_leader(admin, group, look).await?;
         // During an election a follower answers, which may be behind.
         if told.version > members.version {
@@ -95,8 +125,11 @@ pub(in crate::admin) async fn at_leader<T, F: Future<Output = Result<T, ClientEr
     }
 }
 
-fn describe(members: &Membership, status: &RaftStatus) -> String {
-    let learners = status.peers.iter().filter(|peer| !members.votes(peer.member));
+fn describe(members: &GroupMembers, status: &RaftStatus) -> String {
+    let learners = status
+        .peers
+        .iter()
+        .filter(|peer| members.goal.contains(&peer.member) && !members.votes(peer.member));
     let Some(last) = learners.min_by_key(|peer| (peer.connected, peer.matched)) else {
         return format!("waiting for a majority of {}", MemberName::list(&members.goal));
     };
@@ -107,7 +140,10 @@ fn describe(members: &Membership, status: &RaftStatus) -> String {
     }
 }
 
-fn peers_setting(members: &Membership) -> String {
-    let of_goal = members.addresses.iter().filter(|(id, _)| members.goal.contains(id));
+fn peers_setting(members: &GroupMembers) -> String {
+    let of_goal = members
+        .addresses
+        .iter()
+        .filter(|(id, _)| members.goal.contains(id) || members.standbys.contains(id));
     Vec::from_iter(of_goal.map(|(id, address)| format!("{}-{address}", MemberName(*id)))).join(";")
 }

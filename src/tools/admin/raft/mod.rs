@@ -58,6 +58,9 @@ pub(super) async fn status(admin: &Admin, arguments: &RaftStatusArgs) -> Result<
             }
         }
     }
+    if arguments.broker.is_none() {
+        members.extend(standbys_of(admin, &members).await);
+    }
     members.sort_by(|a, b| {
         let key = |member: &Member| (member.status.broker_name.clone(), member.status.member);
         key(a).cmp(&key(b))
@@ -78,6 +81,24 @@ pub(super) async fn status(admin: &Admin, arguments: &RaftStatusArgs) -> Result<
         members.iter().map(member).collect()
     };
     complete(silent).and(print(&arguments.common, || render(&STATUS, &rows), json))
+}
+
+/// Name servers list no standbys, so their leaders say where they are.
+async fn standbys_of(admin: &Admin, listed: &[Member]) -> Vec<Member> {
+    let peers = listed
+        .iter()
+        .filter(|member| leads(&member.status))
+        .flat_map(|leader| &leader.status.peers);
+    let mut standbys = Vec::new();
+    for address in peers.filter(|peer| peer.connected).filter_map(|peer| peer.client_addr.clone()) {
+        if listed.iter().chain(&standbys).all(|member| member.address != address)
+            && let Ok(status) = admin.raft_status(&address).await
+            && status.role == "Standby"
+        {
+            standbys.push(Member { address, status });
+        }
+    }
+    standbys
 }
 
 /// Every member that answered, and those that only their leader speaks of.
