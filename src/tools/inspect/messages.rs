@@ -51,14 +51,14 @@ pub fn list(
 }
 
 /// The body before its producer compressed it, or as it is stored if it cannot be decompressed.
-fn plain_body(record: &RecordView<'_>) -> Bytes {
+pub fn plain_body(record: &RecordView<'_>) -> Bytes {
     let compression = record.sys_flag & sysflag::COMPRESSION_TYPE_MASK;
     let is_compressed = record.sys_flag & sysflag::COMPRESSED != 0;
     let plain = is_compressed.then(|| decompressed(record.body, compression)).flatten();
     plain.unwrap_or_else(|| Bytes::copy_from_slice(record.body))
 }
 
-fn text(replayed: &Replayed, record: &RecordView<'_>, body: &Bytes) -> String {
+pub fn text(replayed: &Replayed, record: &RecordView<'_>, body: &Bytes) -> String {
     let pairs = properties::iter(record.properties);
     let pairs: Vec<_> =
         pairs.map(|(name, value)| format!("{}: {}", quoted(name), quoted(value))).collect();
@@ -75,7 +75,7 @@ fn text(replayed: &Replayed, record: &RecordView<'_>, body: &Bytes) -> String {
     )
 }
 
-fn json(replayed: &Replayed, topic: &str, record: &RecordView<'_>, body: &Bytes) -> Value {
+pub fn json(replayed: &Replayed, topic: &str, record: &RecordView<'_>, body: &Bytes) -> Value {
     let lossy = |bytes| String::from_utf8_lossy(bytes).into_owned();
     let pairs = properties::iter(record.properties);
     let pairs: Map<_, _> = pairs.map(|(name, value)| (lossy(name), lossy(value).into())).collect();

@@ -4,6 +4,7 @@
 //! entry and the group's state, however long the log is.
 
 mod entries;
+mod lost;
 mod messages;
 mod overview;
 mod replay;
@@ -46,6 +47,9 @@ pub struct InspectArgs {
     /// Lists the messages of this topic.
     #[arg(short = 't', long, value_name = "TOPIC")]
     topic: Option<String>,
+    /// Lists the messages of all topics that a recovery has lost. raftmq recover prints the value.
+    #[arg(long, value_name = "TERM:INDEX", conflicts_with_all = ["list", "check"])]
+    lost_after: Option<lost::LogEnd>,
     /// Only the messages of this queue.
     #[arg(long, value_name = "ID", requires = "topic")]
     queue: Option<i32>,
@@ -89,6 +93,10 @@ enum InspectError {
     Key(LogIndex, KeyError),
     #[error("the log has no topic {0}, and no message of it; --entries shows what it holds")]
     NoTopic(String),
+    #[error(
+        "the list is incomplete: this log begins behind entry {0}; try another member, or the archive"
+    )]
+    BeginsLate(LogIndex),
     #[error(transparent)]
     Output(#[from] Unwritten),
 }
@@ -138,7 +146,9 @@ fn inspect(arguments: &InspectArgs, flaws: &mut u64) -> Result<(), InspectError>
     }
     let log = StoppedLog::open(SpreadDisk::to_read(RealDisk::new(), &directory)?, &directory)?;
     let mut terminal = Terminal::new(arguments.output);
-    let printed = if arguments.entries || arguments.topic.is_some() {
+    let printed = if let Some(end) = arguments.lost_after {
+        lost::list(&log, &keys, end, flaws, &mut terminal)
+    } else if arguments.entries || arguments.topic.is_some() {
         let from = LogIndex(arguments.from_index.unwrap_or(0));
         let replay = Replay::new(&log, &keys, from, flaws)?;
         let limit = arguments.limit.unwrap_or(u64::MAX);

@@ -1,0 +1,82 @@
+//! Lists the messages of a replaced history that a forced recovery has lost.
+//!
+//! Invariant: every committed message that the recovered log lacks is listed, or the command fails.
+
+use std::str::FromStr;
+
+use raft_log::{LogIndex, StoredEntry, Term};
+use raftmq_encryption::Keys;
+use raftmq_protocol::record::records;
+
+use super::replay::Replay;
+use super::terminal::{Terminal, quoted};
+use super::{InspectError, Log, messages};
+
+/// The last entry of the recovered log.
+#[derive(Debug, Clone, Copy)]
+pub struct LogEnd {
+    term: Term,
+    index: LogIndex,
+}
+
+impl LogEnd {
+    /// The recovered log may end with entries that a later leader has replaced, so the index alone does not decide.
+    fn lacks(self, entry: &StoredEntry) -> bool {
+        entry.index > self.index || entry.term > self.term
+    }
+}
+
+impl FromStr for LogEnd {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<LogEnd, Self::Err> {
+        let numbers = text
+            .split_once(':')
+            .and_then(|(term, index)| term.parse().ok().zip(index.parse().ok()));
+        let (term, index) = numbers
+            .ok_or("write term and index as raftmq recover has printed them, such as 4:81230")?;
+        Ok(LogEnd { term: Term(term), index: LogIndex(index) })
+    }
+}
+
+pub fn list(
+    log: &Log,
+    keys: &Keys,
+    end: LogEnd,
+    flaws: &mut u64,
+    out: &mut Terminal,
+) -> Result<(), InspectError> {
+    let mut replay = Replay::new(log, keys, end.index, flaws)?;
+    let mut next = replay.next_entry()?;
+    if next.as_ref().is_none_or(|it| end.lacks(&it.entry)) {
+        replay = Replay::new(log, keys, LogIndex(0), flaws)?;
+        next = replay.next_entry()?;
+    }
+    let begins_late =
+        next.as_ref().is_none_or(|it| end.lacks(&it.entry) && it.entry.index > LogIndex(1));
+    while let Some(replayed) = next {
+        // Carried messages have no runs: they are copies of older ones.
+        let is_lost = end.lacks(&replayed.entry)
+            && !replayed.runs.is_empty()
+            && replayed.is_void() != Some(true);
+        for record in replayed
+            .payload
+            .iter()
+            .filter(|_| is_lost)
+            .flat_map(|it| records(&it.records))
+            .flatten()
+        {
+            let body = messages::plain_body(&record);
+            let text = || {
+                vec![format!(
+                    "topic={} {}",
+                    quoted(record.topic.as_bytes()),
+                    messages::text(&replayed, &record, &body)
+                )]
+            };
+            out.print(text, || messages::json(&replayed, record.topic, &record, &body))?;
+        }
+        next = replay.next_entry()?;
+    }
+    if begins_late { Err(InspectError::BeginsLate(end.index)) } else { Ok(()) }
+}
