@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use raft::Storage as _;
-use raft::eraftpb::HardState;
+use raft::eraftpb::{Entry, HardState};
 use raft_log::{Disk, GroupMembers, History, HistoryRecord, HistoryState, Log, LogIndex, Standing};
 
 use super::history::random_id;
@@ -19,17 +20,21 @@ use super::{has_entries, identity_of, membership_of};
 const LEAP: u64 = 1_000;
 
 /// Makes the log the beginning of a new history. `address` is where the member's peers will reach it.
+/// `first_payload` becomes the history's first entry.
 pub async fn begin_successor<D: Disk>(
     log: &mut Log<D>,
     options: &ReplicaOptions,
     address: String,
+    first_payload: Option<Bytes>,
 ) -> Result<History, StartError> {
     let former = log.history_file().load()?.map(|record| record.history);
     let earliest_ms =
         former.as_ref().and_then(History::begun_ms).map_or(0, |ms| ms.saturating_add(1));
     let now_ms = raftmq_base::clock::now_ms().max(earliest_ms);
-    begin(log, options, address, |id| History::successor_of(former.as_ref(), id).begun_at(now_ms))
-        .await
+    begin(log, options, address, first_payload, |id| {
+        History::successor_of(former.as_ref(), id).begun_at(now_ms)
+    })
+    .await
 }
 
 /// As [`begin_successor`], with the history that `named` makes of a random id.
@@ -37,6 +42,7 @@ pub async fn begin<D: Disk>(
     log: &mut Log<D>,
     options: &ReplicaOptions,
     address: String,
+    first_payload: Option<Bytes>,
     named: impl FnOnce(u64) -> History,
 ) -> Result<History, StartError> {
     debug_assert!(log.last_index() > LogIndex(0), "an empty log has nothing to recover");
@@ -47,6 +53,11 @@ pub async fn begin<D: Disk>(
     let hard_state = log.initial_state()?.hard_state;
     log.set_hard_state(HardState { term: hard_state.term + LEAP, vote: 0, ..hard_state });
     log.begin_sync().await?;
+    if let Some(data) = first_payload {
+        let (index, term) = (log.last_index().0 + 1, hard_state.term + LEAP);
+        log.append(&[Entry { index, term, data, ..Entry::default() }])?;
+        log.begin_sync().await?;
+    }
     log.set_standing(Standing::Voter)?;
     let mut alone =
         GroupMembers::first([options.member].into(), [(options.member, address)].into());

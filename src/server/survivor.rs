@@ -4,17 +4,22 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use raft_log::{
-    Disk, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, SpreadDisk, Standing, Term,
+    Disk, EntryKind, History, HistoryRecord, HistoryState, Log, LogError, LogIndex, SpreadDisk,
+    Standing, StoredEntry, Term,
 };
 use raftmq_config::BrokerConfig;
+use raftmq_encryption::{Envelope, KeyError, Keys};
 use raftmq_engine::host::Host;
 use raftmq_engine::store_timestamp_ms;
 use raftmq_net::tls::{Members, TlsError};
 use raftmq_replication::{Listen, ReplicaOptions, StartError, forced};
 
 use crate::store::KeyFile;
+use crate::store::restore::mark_payload;
 
 /// So many entries at the log's end are searched for a store timestamp. Entries that open terms have none.
 const TIMESTAMP_ENTRIES_MAX: usize = 1024;
@@ -35,6 +40,9 @@ pub enum RecoverError {
          raftmq inspect reads the messages here"
     )]
     Fenced(PathBuf, History),
+    /// The entry that sends consumers back cannot be encrypted.
+    #[error("the recovery of a group with standbys needs its key file: {0}")]
+    Key(#[from] KeyError),
     /// The log cannot be opened or written.
     #[error(transparent)]
     Log(#[from] StartError),
@@ -52,11 +60,12 @@ impl From<LogError> for RecoverError {
 /// The store of a stopped member that has entries.
 pub struct Survivor<D: Disk> {
     log: Log<SpreadDisk<D>>,
-    /// None if the key file cannot be used. A recovery needs no key.
+    /// None if the key file cannot be used. Only a group with standbys needs its keys for a recovery.
     keys: Option<KeyFile<D>>,
     options: ReplicaOptions,
     address: String,
     record: Option<HistoryRecord>,
+    has_standbys: bool,
 }
 
 impl<D: Disk> Survivor<D> {
@@ -83,6 +92,10 @@ impl<D: Disk> Survivor<D> {
         let mut options = config.replica_options(Listen::Address(address.clone()));
         options.tls = Members::of_rules(config.member_tls_rules())?;
         Ok(Survivor {
+            has_standbys: log
+                .members_file()
+                .read()?
+                .is_some_and(|members| !members.standbys.is_empty()),
             log,
             keys: KeyFile::open(host.disk(), config).ok(),
             options,
@@ -91,9 +104,21 @@ impl<D: Disk> Survivor<D> {
         })
     }
 
-    /// The term and index of the last entry. Of two logs of one history, the greater pair is the further.
+    /// The term and index of the last entry that the group wrote. Of two logs of one history, the greater pair is the
+    /// further.
     pub fn end(&self) -> (Term, LogIndex) {
-        (self.log.last_term(), self.log.last_index())
+        if !self.is_marked() {
+            return (self.log.last_term(), self.log.last_index());
+        }
+        let start = self.log.reader().start();
+        self.newest_first()
+            .nth(1)
+            .map_or((start.term, start.index), |entry| (entry.term, entry.index))
+    }
+
+    /// Whether the group has standbys. They are always somewhat behind, so consumers go back as after a restore.
+    pub fn has_standbys(&self) -> bool {
+        self.has_standbys
     }
 
     /// The log's committed history.
@@ -109,12 +134,41 @@ impl<D: Disk> Survivor<D> {
 
     /// The store timestamp of the last entry that has one.
     pub fn last_stored_ms(&self) -> Option<i64> {
+        self.newest_first().find_map(|entry| store_timestamp_ms(&self.keys(), &entry).ok()?)
+    }
+
+    fn keys(&self) -> Arc<Keys> {
+        self.keys.as_ref().map(|file| Arc::clone(file.keys())).unwrap_or_default()
+    }
+
+    fn newest_first(&self) -> impl Iterator<Item = StoredEntry> {
         let reader = self.log.reader();
-        let newest_first = (reader.first_index().0..=reader.last_index().0).rev().map(LogIndex);
-        newest_first.take(TIMESTAMP_ENTRIES_MAX).find_map(|index| {
-            let entry = reader.entries_between(index, index, 0).ok()?.pop()?;
-            store_timestamp_ms(self.keys.as_ref()?.keys(), &entry).ok()?
+        let indexes = (reader.first_index().0..=reader.last_index().0).rev().map(LogIndex);
+        indexes
+            .take(TIMESTAMP_ENTRIES_MAX)
+            .filter_map(move |index| reader.entries_between(index, index, 0).ok()?.pop())
+    }
+
+    /// The mark of a restore as the entry with this index. It has the time and the key of the last payload.
+    fn mark(&self, index: u64) -> Result<Bytes, KeyError> {
+        let plain = mark_payload(self.last_stored_ms().unwrap_or_else(raftmq_base::clock::now_ms));
+        let seal = match self
+            .newest_first()
+            .find(|it| it.kind == EntryKind::Normal && !it.payload.is_empty())
+        {
+            Some(last) => Envelope::of(&last.payload).ok().map(|it| it.seal),
+            None => self.keys.as_ref().and_then(KeyFile::seal),
+        };
+        seal.map_or(Ok(plain.clone()), |seal| {
+            self.keys().encrypt(seal, index, &plain).map(Bytes::from)
         })
+    }
+
+    /// Whether an interrupted recovery has appended the mark already.
+    fn is_marked(&self) -> bool {
+        let is_mark =
+            |last: StoredEntry| self.mark(last.index.0).is_ok_and(|mark| mark == last.payload);
+        self.has_standbys && self.newest_first().next().is_some_and(is_mark)
     }
 
     /// The Raft ids and addresses of the group's other members that run and have entries.
@@ -127,7 +181,10 @@ impl<D: Disk> Survivor<D> {
     /// # Errors
     /// Of the disk. The call can be repeated.
     pub async fn recover(mut self) -> Result<History, RecoverError> {
-        Ok(forced::begin_successor(&mut self.log, &self.options, self.address).await?)
+        let needs_mark = self.has_standbys && !self.is_marked();
+        mistake!(RecoversStandbyUnmarked => let needs_mark = false);
+        let mark = needs_mark.then(|| self.mark(self.log.last_index().0 + 1)).transpose()?;
+        Ok(forced::begin_successor(&mut self.log, &self.options, self.address, mark).await?)
     }
 }
 

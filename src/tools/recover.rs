@@ -136,14 +136,22 @@ async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
     if !arguments.yes {
         confirm(group)?;
     }
+    let ((term, index), had_standbys) = (survivor.end(), survivor.has_standbys());
     let history = survivor.recover().await?;
     output::announce(format_args!(
         "Recovered: the new history is {history}, generation {}.\n\
          1. Start {member}.\n\
          2. Start the other members with empty directories.\n\
-         3. Run raftmq admin addMember -g {} -m 'NAME-HOST:PORT;NAME-HOST:PORT'.",
+         3. Run raftmq admin addMember -g {} -m 'NAME-HOST:PORT;NAME-HOST:PORT'.\n\
+         If a lost member's data comes back, raftmq inspect --lost-after {term}:{index} lists the lost messages.",
         history.generation, config.broker_name
     ));
+    if had_standbys {
+        let quiet_ms = config.restore_quiet_ms;
+        output::announce(format_args!(
+            "For {quiet_ms} ms after the start, sends are refused while consumers go back (restoreQuietMs)."
+        ));
+    }
     Ok(())
 }
 

@@ -106,6 +106,8 @@ mistakes! {
     KeepsWholeTail = "keeps-whole-tail",
     /// The voters of a group change in one step.
     SkipsJointConsensus = "skips-joint-consensus",
+    /// A standby becomes the group, and consumers that were ahead of it are not sent back.
+    RecoversStandbyUnmarked = "recovers-standby-unmarked",
     /// A member stores the membership that it had, instead of the one that it adopts.
     ForgetsMembers = "forgets-members",
     /// Records leave their files unchecked.

@@ -61,7 +61,7 @@ async fn a_recovery_that_loses_power_at_any_call_never_leads_the_old_history_alo
     for call in 1.. {
         let mut log = cluster.open_log(1);
         cluster.disk(1).power_off_at_call(call);
-        let recovered = begin_successor(&mut log, &options, "host:1".to_owned()).await;
+        let recovered = begin_successor(&mut log, &options, "host:1".to_owned(), None).await;
         drop(log);
         cluster.lose_power(1, Loss::All);
         let log = cluster.open_log(1);

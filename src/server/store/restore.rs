@@ -258,7 +258,7 @@ async fn write<H: Host>(
         Purpose::Replace => plan.successor(id, now_ms),
         Purpose::Rehearse => History::rehearsal(id).begun_at(now_ms),
     };
-    Ok(forced::begin(&mut log, &options, address, named).await?)
+    Ok(forced::begin(&mut log, &options, address, None, named).await?)
 }
 
 /// Appends the entries that the log lacks from a block on, and saves the snapshots between them.
@@ -323,14 +323,18 @@ fn ends_at(head: &Head, index: u64, flaw: ArchiveError) -> RestoreError {
     }
 }
 
-/// The entry that marks the restore. The only member runs this program and has the newest key. So the level may rise,
-/// and a key that was retired after the restored moment encrypts nothing new.
-fn last_payload(plan: &Plan<'_>, keys: &Keys, index: u64) -> Result<Bytes, KeyError> {
+/// The plain payload of the entry that marks a restore. The only member runs this program, so the level may rise.
+pub(crate) fn mark_payload(store_timestamp_ms: i64) -> Bytes {
     let commands = vec![Command::raise_level(LEVEL), Kind::MarkRestored(MarkRestored {}).into()];
-    let store_timestamp_ms = plan.cut.moment().stored_ms.max(plan.head.whole_from.stored_ms);
     let mut bytes = BytesMut::new();
     payload::begin(&CommandBatch { commands, store_timestamp_ms }, 0, &mut bytes);
-    let Some(seal) = plan.cut.seal else { return Ok(bytes.freeze()) };
+    bytes.freeze()
+}
+
+/// The mark under the newest key, so that a key that was retired after the restored moment encrypts nothing new.
+fn last_payload(plan: &Plan<'_>, keys: &Keys, index: u64) -> Result<Bytes, KeyError> {
+    let bytes = mark_payload(plan.cut.moment().stored_ms.max(plan.head.whole_from.stored_ms));
+    let Some(seal) = plan.cut.seal else { return Ok(bytes) };
     keys.follow(seal, []);
     keys.encrypt(keys.newest().unwrap_or(seal), index, &bytes).map(Bytes::from)
 }
