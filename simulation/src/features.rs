@@ -111,6 +111,12 @@ features! {
     Restore = "restore", Needs(3, |it| it.has(Archive) && it.epilogue.is_some());
     /// The epilogue deletes everything.
     Cleanup = "cleanup", Needs(4, |it| !it.has(Restore) && it.epilogue.is_some());
+    /// The operator who changes members also adds standbys, and switches to them.
+    Standbys = "standbys", Needs(2, Parameters::changes_members);
+    /// The epilogue makes some machines standbys, loses all voters, and recovers a standby.
+    LostSite = "lost-site", Needs(3, |it| {
+        it.epilogue.is_some() && !(it.flush_async || it.has(Restore) || it.has(Cleanup))
+    });
 }
 
 /// See [`Feature::Turnover`].
@@ -194,6 +200,7 @@ impl Parameters {
                 Feature::Turnover => self.thresholds.push((HourMs, HOUR_MS)),
                 Feature::RaisedLevel => self.thresholds.push((FoundingLevel, FOUNDING_LEVEL)),
                 Feature::Restore => self.epilogue = Some(Kind::Restore),
+                Feature::LostSite => self.epilogue = Some(Kind::Recovery),
                 Feature::Cleanup => self.epilogue = Some(Kind::Cleanup),
                 _ => {}
             }

@@ -34,7 +34,8 @@ impl Cluster {
     pub fn followers(&self, leader: usize, count: usize) -> Vec<usize> {
         let (machines, group) = (self.members.len(), self.memberships.newest());
         let others = (1..machines).map(|next| (leader + next) % machines);
-        others.filter(|number| group.is_member(*number as u64 + 1)).take(count).collect()
+        let follows = |id| group.is_member(id) && !group.is_standby(id);
+        others.filter(|number| follows(*number as u64 + 1)).take(count).collect()
     }
 
     /// So many followers without room leave no majority that can store a message.

@@ -1,4 +1,4 @@
-//! An operator adds, removes and replaces members while other faults strike. Such a run has one group.
+//! An operator changes members and switches to standbys while other faults strike. Such a run has one group.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use super::nemesis::Nemesis;
 use crate::clients;
 use crate::cluster::{self, Cluster};
 use crate::dice::Dice;
+use crate::features::Feature;
 
 const GROUP: usize = 0;
 const ASK_AGAIN: Duration = Duration::from_millis(500);
@@ -31,11 +32,25 @@ pub fn members_request(present: &GroupMembers, wanted: &BTreeSet<usize>) -> Remo
         .with_ext("remove", remove.join(";").as_str())
 }
 
+/// The next request on the way to these voters, with all other members as standbys.
+pub fn switch_request(present: &GroupMembers, wanted: &BTreeSet<usize>) -> RemotingCommand {
+    let outside = wanted.iter().filter(|number| !present.is_member(**number as u64 + 1));
+    let add = Vec::from_iter(outside.map(|number| cluster::peer(GROUP, *number))).join(";");
+    let voters = Vec::from_iter(wanted.iter().map(|number| format!("n{number}"))).join(";");
+    match add.is_empty() {
+        true => RemotingCommand::request(request::SWITCH_SITE).with_ext("voters", voters.as_str()),
+        false => RemotingCommand::request(request::ADD_STANDBYS).with_ext("add", add.as_str()),
+    }
+}
+
 impl Cluster {
     /// Asks a machine to make these machines the group's members. The request may be refused or have no effect.
     pub fn ask_for_members(&self, asked: usize, wanted: &BTreeSet<usize>) {
         self.trace.tell(format_args!("n{asked} is asked for the members {wanted:?}"));
-        let command = members_request(&self.memberships.newest(), wanted);
+        self.ask(asked, members_request(&self.memberships.newest(), wanted));
+    }
+
+    fn ask(&self, asked: usize, command: RemotingCommand) {
         let operator = Handle::current().get_node(self.operator).expect("it was made");
         drop(operator.spawn(async move {
             let client = clients::remoting();
@@ -84,6 +99,11 @@ impl Nemesis {
             while wanted.len() < count {
                 wanted.insert(self.any(dice));
             }
+        }
+        if self.parameters.has(Feature::Standbys) && !dice.one_in(4) {
+            let (asked, present) = (self.any(dice), self.cluster.memberships.newest());
+            self.cluster.trace.tell(format_args!("n{asked} is asked to switch to {wanted:?}"));
+            return self.cluster.ask(asked, switch_request(&present, &wanted));
         }
         self.cluster.ask_for_members(self.any(dice), &wanted);
     }

@@ -22,7 +22,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 pub use flips::Flips;
-pub use members::members_request;
+pub use members::{members_request, switch_request};
 pub use nemesis::{heal, torment, trouble_storage};
 pub use rot::{Rot, lose_pages, rot};
 

@@ -41,6 +41,11 @@ impl Memberships {
         self.look().values().next_back().cloned().unwrap_or_default()
     }
 
+    /// Whether voters have become standbys.
+    pub fn has_switched(&self) -> bool {
+        self.look().values().any(|members| !members.outgoing.is_disjoint(&members.standbys))
+    }
+
     /// Whether these machines may hold all committed entries. The newest membership was committed by the one before.
     pub fn is_quorum(&self, counts: impl Fn(usize) -> bool) -> bool {
         self.look().values().rev().take(2).any(|members| is_quorum_of(members, &counts))

@@ -268,6 +268,7 @@ impl Inspector {
             (Feature::Archive, !objects.is_empty()),
             (Feature::LostObjects, !cluster.object_store.spoiled.lock().is_empty()),
             (Feature::Pruning, objects.iter().any(|name| name.ends_with("/floor"))),
+            (Feature::Standbys, cluster.memberships.has_switched()),
             (Feature::Disks, cluster.members.iter().any(is_spread)),
             (
                 Feature::Members,

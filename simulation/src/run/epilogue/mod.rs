@@ -19,6 +19,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle};
+use raft_log::GroupMembers;
+use raftmq_net::remoting::RemotingCommand;
 use raftmq_server::config::TieredStorageLevel;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -211,7 +213,17 @@ impl Epilogue<'_> {
 
     /// Asks the leader among some machines for these members, for a limited time. Returns whether they are the voters.
     async fn change_members(&self, among: &Machines, wanted: &Machines, limit: Duration) -> bool {
-        self.world.trace.tell(format_args!("the operator wants the members {wanted:?}"));
+        self.change_by(faults::members_request, among, wanted, limit).await
+    }
+
+    async fn change_by(
+        &self,
+        request: fn(&GroupMembers, &Machines) -> RemotingCommand,
+        among: &Machines,
+        wanted: &Machines,
+        limit: Duration,
+    ) -> bool {
+        self.world.trace.tell(format_args!("the operator wants the voters {wanted:?}"));
         let goal: BTreeSet<u64> = wanted.iter().map(|number| *number as u64 + 1).collect();
         let began = Instant::now();
         while began.elapsed() < limit && self.world.findings.is_empty() {
@@ -222,7 +234,7 @@ impl Epilogue<'_> {
                 if present.voters == goal && !present.is_changing() {
                     return true;
                 }
-                let command = faults::members_request(&present, wanted);
+                let command = request(&present, wanted);
                 drop(self.client.spawn(async move {
                     let client = clients::remoting();
                     // The request may be refused.

@@ -1,5 +1,5 @@
 //! A majority of the machines is lost. The operator makes the furthest log that is left the group's. Then the lost
-//! machines come back with their old data.
+//! machines come back with their old data. If a site is lost, those that are left are standbys.
 //!
 //! Invariant: the old members can always reach the survivor or the name server. If they reach neither, nothing tells
 //! them of the recovery.
@@ -9,18 +9,33 @@ use std::time::Duration;
 use raftmq_server::survivor::Survivor;
 use tokio::time::sleep;
 
-use super::{Epilogue, GROUP, Machines, QUIET};
+use super::{ASK_AGAIN, CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET};
+use crate::dice::Dice;
+use crate::faults::switch_request;
 use crate::features::Feature;
 use crate::invariants::has_route;
 
 /// For so long the old members run beside the recovered group.
 const BESIDE: Duration = Duration::from_secs(6);
+/// More calls to the disk than the recovery of a standby makes. Power goes at one of them.
+const RECOVERY_CALLS: u64 = 40;
 
 impl Epilogue<'_> {
     pub(super) async fn recover(&mut self) -> Option<()> {
         let all = self.all();
-        let survivors = self.dice.between(1, (all.len() as u64 - 1) / 2) as usize;
+        let are_standbys = self.world.parameters.has(Feature::LostSite);
+        let survivors =
+            self.dice.between(1, (all.len() as u64 - 1) / if are_standbys { 1 } else { 2 })
+                as usize;
         let left = self.some(survivors);
+        if are_standbys {
+            self.commit_first_offset().await?;
+            if !self.change_by(switch_request, &all, &(&all - &left), CHANGE_LIMIT).await {
+                return self.fail("the switch does not end");
+            }
+            self.acknowledges(&(&all - &left)).await?;
+            sleep(QUIET).await;
+        }
         if self.dice.one_in(2) {
             // The survivors lack entries then, and one that led has some that the group has replaced.
             self.cut_off(&left, false);
@@ -38,6 +53,10 @@ impl Epilogue<'_> {
         self.start(&new);
         self.acknowledges(&new).await?;
         self.cluster.work.did(Feature::Recovery);
+        if are_standbys {
+            self.judge_consumer().await?;
+            self.cluster.work.did(Feature::LostSite);
+        }
         let routed = has_route::comes(self.world.findings.clone(), GROUP, survivor);
         self.client.spawn(routed).await.ok()?;
         match self.dice.below(3) {
@@ -66,7 +85,31 @@ impl Epilogue<'_> {
         }
         let (number, survivor) = opened.into_iter().max_by_key(|(_, survivor)| survivor.end())?;
         let (term, last) = survivor.end();
-        if let Err(error) = survivor.recover().await {
+        let (member, is_interrupted) = (&self.cluster.members[number], survivor.has_standbys());
+        if is_interrupted {
+            let call = Dice::of(self.world.parameters.seed, "interrupted recovery")
+                .between(1, RECOVERY_CALLS);
+            member.machine.disk.power_off_at_call(call);
+        }
+        let mut outcome = survivor.recover().await;
+        member.machine.disk.keep_power();
+        if is_interrupted {
+            sleep(ASK_AGAIN).await;
+            member.machine.lose_power();
+        }
+        if is_interrupted && outcome.is_err() {
+            outcome = match Survivor::open(&member.machine.boot(), &member.config(GROUP)) {
+                Ok(again) if again.has_standbys() && again.end() != (term, last) => {
+                    return self.fail(&format!(
+                        "a repeated recovery ends at {:?}, not at {last}",
+                        again.end()
+                    ));
+                }
+                Ok(again) => again.recover().await,
+                Err(error) => Err(error),
+            };
+        }
+        if let Err(error) = outcome {
             return self.fail(&format!("n{number} is not recovered: {error}"));
         }
         left.iter().for_each(|number| self.cluster.members[*number].machine.process_ended());

@@ -24,17 +24,9 @@ const CONSUMERS: &str = "witnesses";
 impl Epilogue<'_> {
     pub(super) async fn restore(&mut self) -> Option<()> {
         let all = self.all();
-        self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, TESTIMONY, 0), 0).await)
-            .await?;
+        self.commit_first_offset().await?;
         let mut number = self.lose_and_restore(self.acknowledges(&all).await?).await?;
-        let pull = message::pull(CONSUMERS, TESTIMONY, 0, 1);
-        let codes = [response::PULL_OFFSET_MOVED, response::PULL_NOT_FOUND];
-        let answer =
-            self.operate(async move |clients| clients.insist(GROUP, pull, &codes).await).await?;
-        let told = (answer.code, answer.ext_fields.get("nextBeginOffset"));
-        if told != (response::PULL_OFFSET_MOVED, Some("0")) {
-            self.world.findings.report(GOES_BACK, format!("its pull gets {told:?}"));
-        }
+        self.judge_consumer().await?;
         for _ in 0..self.dice.below(3) {
             self.operate_restored(number).await?;
             number = self.lose_and_restore(number).await?;
@@ -44,6 +36,25 @@ impl Epilogue<'_> {
             .filter(|other| **other != number)
             .for_each(|other| self.cluster.rewrite_file(*other, &listing));
         self.start(&all);
+        Some(())
+    }
+
+    pub(super) async fn commit_first_offset(&self) -> Option<()> {
+        self.operate(async |clients| clients.commit(CONSUMERS, (GROUP, TESTIMONY, 0), 0).await)
+            .await?;
+        Some(())
+    }
+
+    /// Pulls ahead of that offset, as a consumer that has run on.
+    pub(super) async fn judge_consumer(&self) -> Option<()> {
+        let pull = message::pull(CONSUMERS, TESTIMONY, 0, 1);
+        let codes = [response::PULL_OFFSET_MOVED, response::PULL_NOT_FOUND];
+        let answer =
+            self.operate(async move |clients| clients.insist(GROUP, pull, &codes).await).await?;
+        let told = (answer.code, answer.ext_fields.get("nextBeginOffset"));
+        if told != (response::PULL_OFFSET_MOVED, Some("0")) {
+            self.world.findings.report(GOES_BACK, format!("its pull gets {told:?}"));
+        }
         Some(())
     }
 
