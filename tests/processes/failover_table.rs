@@ -1,7 +1,7 @@
 //! What Java clients notice when one of three nodes with three groups is killed, is paused until its
 //! watchdog kills it, or is stopped. `tests/official/failover-table N` repeats each fault N times and prints
 //! the table; the tests run each fault once, on a busy machine and with stock clients on an idle one. Another
-//! test replaces all three nodes.
+//! test replaces all three nodes, and one switches to their standbys.
 //!
 //! Whatever the times are, no acknowledged message is lost. A message is stored twice only if its producer did
 //! not learn the outcome of its first attempt.
@@ -91,6 +91,42 @@ fn all_nodes_are_replaced_while_leaders_die() {
         replace(&mut fleet, old);
         for (side, figures) in ask(&mut clients, "report", "ROUND") {
             rounds.entry(("replaced", side)).or_default().push(figures);
+        }
+    }
+    judge(&mut clients, &rounds);
+}
+
+#[test]
+fn stock_producers_fail_no_send_when_the_site_is_switched() {
+    let Some(home) = official::prepared_java() else { return };
+    let times = std::env::var("RAFTMQ_FAILOVERS").map_or(1, |times| times.parse().unwrap());
+    let mut fleet = Fleet::found(&GROUPS, 3);
+    for side in SIDES {
+        fleet.order(&format!("updateTopic -c RaftCluster -t FailoverTable-{side} -r 2 -w 2"));
+    }
+    (3..6).for_each(|machine| fleet.start(machine));
+    for group in GROUPS {
+        fleet.order(&format!("addStandby -g {group} -m {}", fleet.peers(group, 3..6)));
+    }
+    fleet.order("waitUntilBack");
+    let mut clients = start_clients(
+        &home,
+        fleet.directory(),
+        &fleet.name_servers(),
+        3 * times,
+        &[("FAILOVER_STOCK", "true")],
+    );
+    let mut rounds = Rounds::new();
+    for site in ["n3;n4;n5", "n0;n1;n2"].iter().cycle().take(times) {
+        clients.say("mark");
+        clients.await_line("MARKED", ANSWER_LIMIT);
+        for group in GROUPS {
+            fleet.order(&format!("switchSite -g {group} --to {site}"));
+        }
+        poll::until_time(Instant::now() + ROUTES_RENEWED);
+        for (side, figures) in ask(&mut clients, "report", "ROUND") {
+            assert_eq!(figures["failed"], 0, "{side}\n{}", clients.tail());
+            rounds.entry(("switched", side)).or_default().push(figures);
         }
     }
     judge(&mut clients, &rounds);

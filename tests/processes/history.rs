@@ -11,14 +11,14 @@ use crate::support::load::{Acknowledged, Load};
 use crate::support::poll;
 use crate::support::wire::{SUCCESS, Wire};
 
-const GROUP: &str = "broker-a";
-const TOPIC: &str = "History";
-const QUEUES: i32 = 4;
-const LIMIT: Duration = Duration::from_secs(120);
+pub const GROUP: &str = "broker-a";
+pub const TOPIC: &str = "History";
+pub const QUEUES: i32 = 4;
+pub const LIMIT: Duration = Duration::from_secs(120);
 const IS_LOST: &str = "this member's directory is new, but its group is not";
 
 /// A group with the messages that it has acknowledged, and that all of its members hold.
-fn served(founders: usize) -> (Fleet, Acknowledged) {
+pub fn served(founders: usize) -> (Fleet, Acknowledged) {
     let fleet = Fleet::found(&[GROUP], founders);
     fleet.order(&format!("updateTopic -c RaftCluster -t {TOPIC} -r {QUEUES} -w {QUEUES}"));
     let mut acknowledged = Acknowledged::default();
@@ -28,7 +28,7 @@ fn served(founders: usize) -> (Fleet, Acknowledged) {
 }
 
 /// Sends some hundred messages to the leader.
-fn send(fleet: &Fleet, round: usize, acknowledged: &mut Acknowledged) {
+pub fn send(fleet: &Fleet, round: usize, acknowledged: &mut Acknowledged) {
     let load = Load::start(fleet.address(GROUP, fleet.await_leader(GROUP)), TOPIC, QUEUES, round);
     poll::until("sends are acknowledged", LIMIT, || (load.acknowledged() >= 200).then_some(()));
     load.finish(acknowledged);
@@ -42,13 +42,13 @@ fn status(fleet: &Fleet, machine: usize, field: &str) -> u64 {
 }
 
 /// Waits until a member has applied all that is committed now.
-fn await_copy(fleet: &Fleet, machine: usize) {
+pub fn await_copy(fleet: &Fleet, machine: usize) {
     let commit = status(fleet, fleet.await_leader(GROUP), "commit");
     let has_all = || (status(fleet, machine, "applied") >= commit).then_some(());
     poll::until("the member has the log", LIMIT, has_all);
 }
 
-fn assert_served(fleet: &Fleet, machines: &[usize], acknowledged: &Acknowledged) {
+pub fn assert_served(fleet: &Fleet, machines: &[usize], acknowledged: &Acknowledged) {
     let leader = fleet.address(GROUP, fleet.await_members(GROUP, machines));
     acknowledged.assert_stored(&mut Wire::connect(leader).unwrap(), TOPIC, QUEUES);
 }
@@ -61,7 +61,7 @@ fn store(fleet: &Fleet, machine: usize) -> PathBuf {
     fleet.directory().join(format!("n{machine}"))
 }
 
-fn lose_disk(fleet: &mut Fleet, machine: usize) {
+pub fn lose_disk(fleet: &mut Fleet, machine: usize) {
     fleet.kill(machine);
     std::fs::remove_dir_all(store(fleet, machine)).unwrap();
 }
@@ -72,7 +72,7 @@ fn founders(fleet: &Fleet, machines: &[usize]) -> String {
 }
 
 /// Runs a subcommand on the files of some machines. Returns its success and all that it printed.
-fn run(fleet: &Fleet, words: &str, machines: &[usize], typed: &str) -> (bool, String) {
+pub fn run(fleet: &Fleet, words: &str, machines: &[usize], typed: &str) -> (bool, String) {
     let mut command = Command::new(built());
     command.args(words.split(' '));
     for machine in machines {
@@ -88,7 +88,11 @@ fn run(fleet: &Fleet, words: &str, machines: &[usize], typed: &str) -> (bool, St
 
 /// The messages in the store of a stopped member.
 fn inspected(fleet: &Fleet, machine: usize) -> Acknowledged {
-    let (is_done, said) = run(fleet, &format!("inspect -t {TOPIC} -o json"), &[machine], "");
+    listed(fleet, machine, &format!("-t {TOPIC}"))
+}
+
+pub fn listed(fleet: &Fleet, machine: usize, flags: &str) -> Acknowledged {
+    let (is_done, said) = run(fleet, &format!("inspect {flags} -o json"), &[machine], "");
     assert!(is_done, "{said}");
     let mut held = Acknowledged::default();
     for line in said.lines().filter(|line| line.starts_with('{')) {

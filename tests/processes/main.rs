@@ -64,6 +64,7 @@ mod rolling_upgrade;
 mod rust_client;
 mod rust_producer;
 mod search;
+mod standby;
 mod storage;
 #[path = "../support/mod.rs"]
 mod support;

@@ -17,7 +17,7 @@ const IN_FLIGHT: usize = 16;
 const BODY_BYTES: usize = 1024;
 
 /// The acknowledged bodies by queue and offset.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 pub struct Acknowledged(BTreeMap<(i32, i64), Vec<u8>>);
 
 pub struct Load {
