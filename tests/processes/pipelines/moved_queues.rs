@@ -126,4 +126,12 @@ fn a_move_keeps_the_rules_of_its_topic_or_changes_nothing() {
     move_queue(a, b, "Audit");
     let moved = String::from_utf8(settings(b, "Audit").body).unwrap();
     assert!(moved.contains(r#""reserve.time":"1000""#), "{moved}");
+    let compacted = json!({
+        "topic": "Audit", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6",
+        "attributes": "+cleanup.policy=COMPACTION,-reserve.time",
+    });
+    for wire in [a, b] {
+        let refusal = wire.call(request::UPDATE_AND_CREATE_TOPIC, compacted.clone(), b"").unwrap();
+        assert!(refusal.remark.contains("has moved"), "{refusal:?}");
+    }
 }

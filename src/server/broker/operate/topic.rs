@@ -154,9 +154,20 @@ fn check(
     asker: &Asker,
 ) -> Result<(), Failure> {
     check_settings(core, config, given, asker)?;
+    let was_compacted =
+        core.view.topic(&config.topic_name).is_some_and(|known| known.config.is_compacted());
     match core.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
         Some(_) if config.has_priorities() => {
             Err(Failure::invalid("a static topic cannot have priorities"))
+        }
+        Some(mapping)
+            if config.is_compacted()
+                && !was_compacted
+                && mapping.hosted_queues.values().any(|items| items.len() > 1) =>
+        {
+            Err(Failure::invalid(
+                "a queue of this topic has moved, so deleted keys would come back: compact a new topic instead",
+            ))
         }
         Some(mapping) => mapping
             .check(config.read_queue_nums.min(config.write_queue_nums))
