@@ -160,6 +160,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "encryption,key-change,archive,lost-objects,tiers,pruning,restore",
         "a restore refused a whole tier, because its run had lost the newest piece of its tail",
     ),
+    (
+        8_000_008,
+        "archive,lost-objects,accounts,group-settings,long-time,mqtt,bystander,cleanup",
+        "retention stood still at segments that a full disk had left without snapshots",
+    ),
 ];
 
 #[test]

@@ -339,6 +339,12 @@ fn full_segments<D: Disk>(core: &Core, log: &LogReader<D>) -> Vec<SegmentAge> {
     let (mut segments, segment_bytes) = (Vec::new(), core.config.mapped_file_size_commit_log);
     let last = log.segment_start(core.view.max_position());
     let mut end = Position(log.segment_start(log.first_position()).0 + segment_bytes);
+    // A log begins only at a snapshot, and a full disk leaves segments without one. Those that were given up already
+    // stay until a later one goes, so they must not use up the number.
+    let given_up = core.view.with_state(|state| state.local_position());
+    while end <= given_up && log.snapshots().contains(end).is_ok_and(|has| !has) {
+        end.0 += segment_bytes;
+    }
     while end <= last && segments.len() < SEGMENTS_AT_ONCE {
         // The next segment's first message is not older than this segment's last.
         let newest_ms = core.view.stored_ms_from(end, TIME_SEARCH_BYTES).unwrap_or(i64::MAX);
