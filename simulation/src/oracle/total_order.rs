@@ -279,6 +279,14 @@ mod tests {
         assert!(findings.is_empty(), "{:?}", findings.all());
     }
 
+    /// The user time of this thread. The gate runs these tests at the lowest priority, so they mostly wait.
+    fn cpu_time() -> Duration {
+        let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+        let ticks: u64 =
+            stat.rsplit_once(") ").unwrap().1.split(' ').nth(11).unwrap().parse().unwrap();
+        Duration::from_millis(10 * ticks)
+    }
+
     #[test]
     fn a_million_messages_take_seconds() {
         const MESSAGES: u64 = 1_000_000;
@@ -295,8 +303,9 @@ mod tests {
         let deliveries: Vec<Delivery> = (0..MESSAGES)
             .map(|message| delivery(message, place(message).0, place(message).1))
             .collect();
-        let began = std::time::Instant::now();
+        let before = cpu_time();
         assert!(found(&sends, &deliveries, &log).is_empty());
-        assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+        let taken = cpu_time() - before;
+        assert!(taken < Duration::from_secs(10), "{taken:?}");
     }
 }
