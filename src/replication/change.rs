@@ -62,10 +62,10 @@ impl Reconfiguration {
         if (&goal, &standbys) == (&current.goal, &current.standbys) {
             return Ok(None);
         }
+        let changes_goal = goal != current.goal;
         let (goal, standbys) = self.applied_to(&current.voters, &standbys_before(current));
         // A request that the present voters fulfil takes the change back, unless it concerns only standbys.
-        let takes_back = goal == current.voters
-            && self.applied_to(&current.goal, &current.standbys).0 != current.goal;
+        let takes_back = changes_goal && goal == current.voters;
         if current.is_changing() && (current.is_joint() || !takes_back) {
             return Err(format!(
                 "the members are being changed to {}: wait for that, or take it back by removing a learner",

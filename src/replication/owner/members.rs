@@ -145,7 +145,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let current = &self.members.current;
         if !current.voters.contains(&self.options.member) {
-            // The last step takes this leader's vote, so its successor takes it.
+            // This leader has no vote after the last step, so its successor proposes that step.
             self.start_transfer(None, None);
         } else if current.is_joint() || committed.is_some_and(|index| self.goal_holds(index)) {
             self.propose_members(&change::next_step(current));
