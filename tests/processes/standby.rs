@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use raftmq_protocol::code::request::UPDATE_CONSUMER_OFFSET;
+use raftmq_protocol::code::response::PULL_OFFSET_MOVED;
 use serde_json::json;
 
 use crate::every_feature::{self, Leader};
@@ -16,8 +18,6 @@ use crate::support::wire::Wire;
 
 const EAST: [usize; 3] = [0, 1, 2];
 const WEST: [usize; 3] = [3, 4, 5];
-const UPDATE_CONSUMER_OFFSET: i32 = 15;
-const PULL_OFFSET_MOVED: i32 = 21;
 
 fn two_sites() -> (Fleet, Acknowledged) {
     let (mut fleet, acknowledged) = served(3);
