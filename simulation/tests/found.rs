@@ -165,6 +165,11 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "archive,lost-objects,accounts,group-settings,long-time,mqtt,bystander,cleanup",
         "retention stood still at segments that a full disk had left without snapshots",
     ),
+    (
+        8_000_399,
+        "turnover,accounts,tuning,retirement,added-group,long-time,dedup-keys,outputs,deferred-writes,bystander",
+        "a member whose first snapshot and first entry were both damaged ended after the first repair",
+    ),
 ];
 
 #[test]

@@ -47,20 +47,23 @@ pub async fn open_log<D: Disk>(
     };
     let stage = Stage::new(options, members, history)?;
     let listener = listen(options).await?;
-    // The position before which everything was found whole or repaired.
+    // The position before which everything was found whole or repaired, and whether the first snapshot was. That
+    // snapshot and the first entry have one position.
     let mut whole_to = None;
     loop {
         let reached = match &opened {
             Opened::Whole(_) => None,
-            Opened::Headless(log) => Some((log.position(), log.error())),
-            Opened::Damaged(log) => Some((log.damage().before.position, log.damage().error())),
+            Opened::Headless(log) => Some(((log.position(), false), log.error())),
+            Opened::Damaged(log) => {
+                Some(((log.damage().before.position, true), log.damage().error()))
+            }
         };
-        if let Some((position, error)) = reached {
+        if let Some((place, error)) = reached {
             // Repaired entries are damaged again: this disk does not keep what is written.
-            if whole_to.is_some_and(|before| position <= before) {
+            if whole_to.is_some_and(|before| place <= before) {
                 return Err(error.into());
             }
-            whole_to = Some(position);
+            whole_to = Some(place);
         }
         opened = match opened {
             Opened::Whole(log) => {
