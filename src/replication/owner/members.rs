@@ -162,7 +162,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let current = &self.members.current;
         match change.begin(current, |id| self.is_connected(id)).map_err(ChangeError::Unfit)? {
             None => Ok(GroupMembers::clone(current)),
-            // After a loss of power the voters would lack entries that a standby has applied.
+            // Standbys make every member sync, which must not surprise an operator who has chosen otherwise.
             Some(next)
                 if self.options.flush_mode == FlushMode::Async
                     && next.standbys.len() > current.standbys.len() =>

@@ -85,7 +85,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if !entries.is_empty() {
             self.append(&entries).await?;
             self.persist.mark_dirty();
-            need = match self.options.flush_mode {
+            need = match self.flush_mode() {
                 FlushMode::Sync => Need::Durable,
                 FlushMode::Async => Need::Written,
             };
@@ -101,6 +101,15 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             mistake!(VotesBeforeSync => need = Need::Nothing);
         }
         Ok(need)
+    }
+
+    /// A group with standbys always syncs, also if a member's file was changed later. Otherwise, after a loss of
+    /// power, the voters would lack entries that a standby has applied.
+    pub(super) fn flush_mode(&self) -> FlushMode {
+        match self.members.current.standbys.is_empty() {
+            true => self.options.flush_mode,
+            false => FlushMode::Sync,
+        }
     }
 
     /// Sends answers to heartbeats at once if their term is durable, because they promise nothing

@@ -82,7 +82,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 impl<D: Disk, S: Sequencer> Owner<D, S> {
     /// A sync that makes entries durable begins.
     pub(super) fn pace_sync(&mut self, now: Instant) {
-        if self.leading.is_some() && self.options.flush_mode == FlushMode::Sync {
+        if self.leading.is_some() && self.flush_mode() == FlushMode::Sync {
             self.pace.began(now, self.raft.store().last_index().0);
         }
     }

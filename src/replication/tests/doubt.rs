@@ -10,7 +10,7 @@ use super::cluster::{Cluster, Settings, within};
 use super::lost_disk::{all_have, stands_in_vain};
 use super::proxy::Link;
 use super::{append_many, values};
-use crate::{FlushMode, Role};
+use crate::{ChangeError, FlushMode, Reconfiguration, Role};
 
 /// A leader and one follower acknowledged 200 values, of which the third member has half. The follower lost power and
 /// is stopped, and the leader is cut off.
@@ -144,4 +144,34 @@ async fn when_all_lose_power_they_go_on_with_what_is_left() {
     }
     assert!(cluster.fatal.lock().is_empty());
     assert!((1..=3).all(|id| cluster.handle(id).status().borrow().role != Role::Recovering));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_with_a_standby_syncs_whatever_its_members_are_set_to() {
+    let mut cluster = Cluster::running_on(Settings::default(), |_| SimDisk::new()).await;
+    let switch = async |cluster: &Cluster<SimDisk>, voters: &[u64]| loop {
+        let change = Reconfiguration::Switch(voters.iter().copied().collect());
+        match cluster.handle(cluster.leader().await).reconfigure(change).await {
+            Err(ChangeError::Refused(_)) => {}
+            answer => return answer,
+        }
+    };
+    within("the switch", switch(&cluster, &[1, 2])).await.unwrap();
+    for id in 1..=3 {
+        let mut members = cluster.handle(id).group_members();
+        let is_done = members.wait_for(|it| it.is_standby(3) && !it.is_changing());
+        within("its last step", is_done).await.unwrap();
+    }
+    cluster.kill_all().await;
+    cluster.settings.flush_mode = FlushMode::Async;
+    cluster.start_all().await;
+    let refusal = within("the refusal", switch(&cluster, &[1])).await.unwrap_err();
+    assert!(refusal.to_string().contains("SYNC_FLUSH"), "{refusal}");
+
+    let (acknowledged, _) = cluster.append(cluster.leader().await, 0, 100).await.unwrap();
+    cluster.kill_all().await;
+    for id in 1..=2 {
+        cluster.lose_power(id, Loss::All);
+        assert!(cluster.open_log(id).last_index() >= acknowledged, "member {id}");
+    }
 }
