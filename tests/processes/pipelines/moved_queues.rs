@@ -126,11 +126,14 @@ fn a_move_keeps_the_rules_of_its_topic_or_changes_nothing() {
     move_queue(a, b, "Audit");
     let moved = String::from_utf8(settings(b, "Audit").body).unwrap();
     assert!(moved.contains(r#""reserve.time":"1000""#), "{moved}");
+    let attributes = "+cleanup.policy=COMPACTION,-reserve.time";
     let compacted = json!({
         "topic": "Audit", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6",
-        "attributes": "+cleanup.policy=COMPACTION,-reserve.time",
+        "attributes": attributes,
     });
-    for wire in [a, b] {
+    for (wire, group) in [(a, "a"), (b, "b")] {
+        let refusal = map(wire, group, "Audit", Some(MOVED_AT), attributes);
+        assert!(refusal.remark.contains("has moved"), "{refusal:?}");
         let refusal = wire.call(request::UPDATE_AND_CREATE_TOPIC, compacted.clone(), b"").unwrap();
         assert!(refusal.remark.contains("has moved"), "{refusal:?}");
     }

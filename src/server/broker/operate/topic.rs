@@ -19,6 +19,7 @@ use raftmq_protocol::names;
 use raftmq_protocol::queue::MessageQueue;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 use raftmq_protocol::route::TopicList;
+use raftmq_protocol::static_topic::Mapping;
 use raftmq_protocol::topic::{TopicConfig, TopicFilterType, permission};
 use serde_json::json;
 use tokio::sync::MutexGuard;
@@ -154,29 +155,38 @@ fn check(
     asker: &Asker,
 ) -> Result<(), Failure> {
     check_settings(core, config, given, asker)?;
-    let was_compacted =
-        core.view.topic(&config.topic_name).is_some_and(|known| known.config.is_compacted());
     match core.view.rules(&config.topic_name).as_ref().and_then(|rules| rules.mapping.as_ref()) {
         Some(_) if config.has_priorities() => {
             Err(Failure::invalid("a static topic cannot have priorities"))
         }
-        Some(mapping)
-            if config.is_compacted()
-                && !was_compacted
-                && mapping.hosted_queues.values().any(|items| items.len() > 1) =>
-        {
-            Err(Failure::invalid(
-                "a queue of this topic has moved, so deleted keys would come back: compact a new topic instead",
-            ))
+        Some(mapping) => {
+            refuse_compaction_after_move(core, config, mapping)?;
+            mapping
+                .check(config.read_queue_nums.min(config.write_queue_nums))
+                .map_err(Failure::invalid)
         }
-        Some(mapping) => mapping
-            .check(config.read_queue_nums.min(config.write_queue_nums))
-            .map_err(Failure::invalid),
         None if config.queue_nums() == 0 => {
             Err(Failure::invalid("a topic needs at least one queue"))
         }
         None => Ok(()),
     }
+}
+
+/// A group compacts only its own part of a logical queue.
+pub fn refuse_compaction_after_move(
+    core: &Core,
+    config: &TopicConfig,
+    mapping: &Mapping,
+) -> Result<(), Failure> {
+    let was_compacted =
+        core.view.topic(&config.topic_name).is_some_and(|known| known.config.is_compacted());
+    let has_moved = mapping.hosted_queues.values().any(|items| items.len() > 1);
+    if config.is_compacted() && !was_compacted && has_moved {
+        return Err(Failure::invalid(
+            "a queue of this topic has moved, so deleted keys would come back: compact a new topic instead",
+        ));
+    }
+    Ok(())
 }
 
 /// Checks what holds for ordinary and for static topics.

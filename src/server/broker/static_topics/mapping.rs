@@ -74,6 +74,9 @@ pub async fn update(
         }
         None => {}
     }
+    if !is_forced {
+        topic::refuse_compaction_after_move(core, &config, &mapping)?;
+    }
     mapping.check(config.read_queue_nums.min(config.write_queue_nums)).map_err(Failure::invalid)?;
     store(core, &config, rules, &mapping).await?;
     drop(turn);
