@@ -113,6 +113,27 @@ fn damage_is_named_and_the_messages_around_it_are_listed() {
 }
 
 #[test]
+fn an_export_of_lost_messages_fails_unless_the_log_spans_the_recovered_end() {
+    let (_folder, store) = unpacked(&fixtures().join("store-level-4.tar.gz"));
+    let last = objects(&inspect(&store, "--entries -o json")).pop().unwrap();
+    let [term, index] = ["term", "index"].map(|key| last[key].as_u64().unwrap());
+    let export = |term, index| inspect(&store, &format!("--lost-after {term}:{index}"));
+    let nothing = export(term, index);
+    assert!(nothing.success() && nothing.printed.is_empty(), "{nothing:?}");
+    for failed in [export(term, index + 1), export(term + 1, index)] {
+        assert!(failed.code == 1 && failed.problem.contains("ends before"), "{failed:?}");
+    }
+    assert!(export(term, 2).success());
+    for file in fs::read_dir(store.join("dledger-n0")).unwrap().map(Result::unwrap) {
+        if file.file_name().to_string_lossy().starts_with(&"0".repeat(20)) {
+            fs::remove_file(file.path()).unwrap();
+        }
+    }
+    let failed = export(term, 2);
+    assert!(failed.code == 1 && failed.problem.contains("incomplete"), "{}", failed.problem);
+}
+
+#[test]
 fn void_and_uncommitted_entries_are_marked() {
     let folder = tempfile::tempdir().unwrap();
     let options = LogOptions { prepare_ahead_bytes: 0, ..LogOptions::new("c", "g", "n0", vec![1]) };

@@ -54,7 +54,9 @@ pub fn list(
     }
     let begins_late =
         next.as_ref().is_none_or(|it| end.lacks(&it.entry) && it.entry.index > LogIndex(1));
+    let mut is_reached = false;
     while let Some(replayed) = next {
+        is_reached |= (replayed.entry.term, replayed.entry.index) >= (end.term, end.index);
         // Carried messages have no runs: they are copies of older ones.
         let is_lost = end.lacks(&replayed.entry)
             && !replayed.runs.is_empty()
@@ -78,5 +80,8 @@ pub fn list(
         }
         next = replay.next_entry()?;
     }
-    if begins_late { Err(InspectError::BeginsLate(end.index)) } else { Ok(()) }
+    if begins_late {
+        return Err(InspectError::BeginsLate(end.index));
+    }
+    if is_reached { Ok(()) } else { Err(InspectError::EndsEarly(end.term, end.index)) }
 }

@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{ArgGroup, Args, ValueEnum};
-use raft_log::{Depth, LogError, LogIndex, RealDisk, SpreadDisk, StoppedLog, is_log_in_use};
+use raft_log::{Depth, LogError, LogIndex, RealDisk, SpreadDisk, StoppedLog, Term, is_log_in_use};
 use raftmq_base::output::{self, Unwritten};
 use raftmq_encryption::KeyError;
 use raftmq_server::config::{BrokerConfig, ConfigError, Configuration as _};
@@ -97,6 +97,10 @@ enum InspectError {
         "the list is incomplete: this log begins behind entry {0}; try another member, or the archive"
     )]
     BeginsLate(LogIndex),
+    #[error(
+        "this log ends before {0}:{1}; compare the numbers with those of raftmq recover, or try another member"
+    )]
+    EndsEarly(Term, LogIndex),
     #[error(transparent)]
     Output(#[from] Unwritten),
 }
