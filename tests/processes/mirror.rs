@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
+use raftmq_protocol::exactly_once::DEDUP_KEY;
 use serde_json::{Value, json};
 
 use crate::support::accounts::{self, User};
@@ -385,6 +386,24 @@ fn a_topic_with_marks_or_compacted_on_both_sides_is_incomplete_until_it_is_accep
         );
     }
     await_bodies(&mut west, "Limits", "output");
+}
+
+#[test]
+fn the_target_deduplicates_by_the_keys_of_copies() {
+    let sites = Sites::start("", "");
+    let (mut east, mut west) = (leader(&sites.east), leader(&sites.west));
+    sites.east.admin(&["updateTopic", "-c", "RaftCluster", "-t", TOPIC, "-a", "+dedup=true"]);
+    let pay = |wire: &mut Wire, id: &str| {
+        let keys = [("UNIQ_KEY", id), (DEDUP_KEY, "invoice-7")];
+        wire.request_send_with(TOPIC, 0, &keys, b"payment").unwrap();
+        wire.receive().unwrap().succeeded().unwrap();
+    };
+    pay(&mut east, "first");
+    let _mirror = sites.mirror(&[]);
+    await_bodies(&mut west, TOPIC, "payment");
+    pay(&mut west, "second");
+    send(&mut west, "next");
+    await_bodies(&mut west, TOPIC, "payment next");
 }
 
 #[test]
