@@ -46,6 +46,12 @@ fn field<'a>(death: &'a Table, name: &str) -> Option<&'a str> {
     death.get(name).and_then(arguments::text)
 }
 
+/// The keys with which a message was published, but for those in BCC.
+fn routing_keys(content: &Content) -> Vec<String> {
+    [vec![content.routing_key.clone()], publish::keys_in(content, "CC").unwrap_or_default()]
+        .concat()
+}
+
 /// The message's deaths with this one, the newest first. Those in the same queue for the same reason are counted.
 fn deaths(content: &Content, queue: &str, reason: &str, now_ms: i64) -> Vec<Table> {
     let earlier = content.header_named(DEATHS).and_then(AMQPValue::as_array).into_iter().flatten();
@@ -55,11 +61,12 @@ fn deaths(content: &Content, queue: &str, reason: &str, now_ms: i64) -> Vec<Tabl
         .iter()
         .position(|it| (field(it, "queue"), field(it, "reason")) == (Some(queue), Some(reason)));
     let mut death = same.map(|at| deaths.remove(at)).unwrap_or_else(|| {
+        let keys = Vec::from_iter(routing_keys(content).iter().map(|key| text(key)));
         let fields = [
             ("queue", text(queue)),
             ("reason", text(reason)),
             ("exchange", text(&content.exchange)),
-            ("routing-keys", FieldArray::from(vec![text(&content.routing_key)]).into()),
+            ("routing-keys", FieldArray::from(keys).into()),
             ("time", AMQPValue::Timestamp(now_ms.unsigned_abs() / 1_000)),
         ];
         let expiration = content
@@ -76,9 +83,12 @@ fn deaths(content: &Content, queue: &str, reason: &str, now_ms: i64) -> Vec<Tabl
 }
 
 /// Gives a message the headers of a dead letter. The oldest deaths are left out if they have no room.
-fn mark(content: &mut Content, mut deaths: Vec<Table>) -> Option<()> {
+fn mark(content: &mut Content, mut deaths: Vec<Table>, has_new_key: bool) -> Option<()> {
     let mut headers =
         content.properties.headers().as_ref().map(|it| it.inner().clone()).unwrap_or_default();
+    if has_new_key {
+        headers.remove("CC");
+    }
     for name in ["queue", "reason", "exchange"] {
         let value = deaths.first()?.get(name).cloned().unwrap_or(AMQPValue::Void);
         headers.entry(short(&format!("x-first-death-{name}"))).or_insert(value);
@@ -141,12 +151,23 @@ impl Amqp {
         let Some(exchange) = &row.rules.dead_letter_exchange else { return Ok(()) };
         let mut content = Content::of_record(stored);
         let deaths = deaths(&content, &row.name, death.reason(), context.host.now_ms());
-        let key = row.rules.dead_letter_key.clone().unwrap_or_else(|| content.routing_key.clone());
-        let mut queues = self.route(
-            (&row.virtual_host, exchange),
-            &[&key],
-            content.properties.headers().as_ref(),
-        );
+        let too_large = |context: &mut Context| {
+            context.warn(&format!(
+                "a dead letter of the AMQP queue {} is too large, so the message stays",
+                row.name
+            ));
+            Stuck
+        };
+        mark(&mut content, deaths.clone(), row.rules.dead_letter_key.is_some())
+            .ok_or_else(|| too_large(context))?;
+        content.exchange.clone_from(exchange);
+        if let Some(key) = &row.rules.dead_letter_key {
+            content.routing_key.clone_from(key);
+        }
+        let keys = routing_keys(&content);
+        let keys = Vec::from_iter(keys.iter().map(String::as_str));
+        let mut queues =
+            self.route((&row.virtual_host, exchange), &keys, content.properties.headers().as_ref());
         // A message that went round without any consumer's rejection would go round for ever.
         let unattended =
             deaths.iter().take_while(|it| field(it, "reason") != Some(Death::Rejected.reason()));
@@ -164,7 +185,6 @@ impl Amqp {
         {
             return Err(Stuck);
         }
-        (content.exchange, content.routing_key) = (exchange.clone(), key);
         let first = stored.property(RETRY_TOPIC).filter(|_| stored.topic == COPIES_TOPIC);
         let born_host = User::vouched("", "").address;
         let route = Route {
@@ -173,16 +193,9 @@ impl Amqp {
             mqtt_topic: None,
             born_host,
         };
-        let records = mark(&mut content, deaths).and_then(|()| content.records(&route, &queues));
-        let Some(records) =
-            records.filter(|it| publish::weight(it) <= context.limits.work_bytes_max)
-        else {
-            context.warn(&format!(
-                "a dead letter of the AMQP queue {} is too large, so the message stays",
-                row.name
-            ));
-            return Err(Stuck);
-        };
+        let fits = |records: &Vec<_>| publish::weight(records) <= context.limits.work_bytes_max;
+        let records =
+            content.records(&route, &queues).filter(fits).ok_or_else(|| too_large(context))?;
         self.enqueue(context, records);
         Ok(())
     }

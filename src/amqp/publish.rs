@@ -63,7 +63,7 @@ struct Routed {
 }
 
 /// The keys in a header of RabbitMQ's sender-selected distribution.
-fn keys_in(content: &Content, header: &str) -> Result<Vec<String>, Error> {
+pub fn keys_in(content: &Content, header: &str) -> Result<Vec<String>, Error> {
     match content.header_named(header) {
         None => Ok(Vec::new()),
         Some(AMQPValue::FieldArray(keys)) => {

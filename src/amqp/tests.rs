@@ -1,5 +1,9 @@
 //! Clients against a machine whose leader changes, whose messages expire, and whose broker refuses.
 
+mod dead_letters;
+
+use amq_protocol::protocol::basic::AMQPProperties;
+use amq_protocol::types::{AMQPValue, FieldTable};
 use bytes::Buf as _;
 use raftmq_gateway::ConnectionId;
 use raftmq_gateway::testing::Rig;
@@ -80,6 +84,13 @@ fn bodies(events: &[Event]) -> Vec<String> {
         _ => None,
     };
     events.iter().filter_map(body).collect()
+}
+
+/// Encoded properties with one header.
+fn with_header(name: &str, value: AMQPValue) -> Vec<u8> {
+    let mut headers = FieldTable::default();
+    headers.insert(frames::short(name), value);
+    frames::header(&AMQPProperties::default().with_headers(headers)).unwrap().into()
 }
 
 fn tx(number: u8) -> Vec<u8> {

@@ -99,7 +99,16 @@ pub fn declare_queue(name: &str, flags: u8, arguments: Arguments<'_>) -> Vec<u8>
 
 /// queue.bind
 pub fn bind(queue: &str, exchange: &str, key: &str) -> Vec<u8> {
-    method(50, 20, &[&[0, 0], &short(queue), &short(exchange), &short(key), &[0], &table(&[])])
+    bind_with(queue, exchange, key, &[])
+}
+
+/// queue.bind, with arguments.
+pub fn bind_with(queue: &str, exchange: &str, key: &str, arguments: Arguments<'_>) -> Vec<u8> {
+    method(
+        50,
+        20,
+        &[&[0, 0], &short(queue), &short(exchange), &short(key), &[0], &table(arguments)],
+    )
 }
 
 /// queue.purge
@@ -124,9 +133,13 @@ pub fn consume(queue: &str) -> Vec<u8> {
 
 /// basic.publish, mandatory, with its content.
 pub fn publish(exchange: &str, key: &str, body: impl AsRef<[u8]>) -> Vec<u8> {
-    let body = body.as_ref();
+    publish_with(exchange, key, &[0, 0], body.as_ref())
+}
+
+/// As [`publish`], with encoded properties.
+pub fn publish_with(exchange: &str, key: &str, properties: &[u8], body: &[u8]) -> Vec<u8> {
     let publish = method(60, 40, &[&[0, 0], &short(exchange), &short(key), &[1]]);
-    let header = frame(2, 1, &[&[0, 60, 0, 0], &(body.len() as u64).to_be_bytes(), &[0, 0]]);
+    let header = frame(2, 1, &[&[0, 60, 0, 0], &(body.len() as u64).to_be_bytes(), properties]);
     let parts = body.chunks(100_000).map(|part| frame(3, 1, &[part]));
     [publish, header].into_iter().chain(parts).flatten().collect()
 }
