@@ -6,6 +6,7 @@ use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
 use raftmq_gateway::Context;
 
+use crate::dead_letters::{Death, Obstacle};
 use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, NOT_IMPLEMENTED, PRECONDITION_FAILED};
 use crate::frames::{self, short};
 use crate::{Amqp, Place, arguments};
@@ -177,7 +178,7 @@ impl Amqp {
         match how {
             Settling::Requeue => queue.deliveries.give_back(unacked.offset),
             Settling::Reject if queue.row.rules.dead_letter_exchange.is_some() => {
-                _ = queue.rejected.insert(unacked.offset)
+                queue.owe(Obstacle::Broker, unacked.offset, Death::Rejected)
             }
             Settling::Accept | Settling::Reject => queue.deliveries.settle(unacked.offset),
         }

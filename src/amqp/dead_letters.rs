@@ -1,7 +1,7 @@
 //! Messages that expire, are rejected, or leave a queue that is too long. They go to the queue's dead letter exchange.
 //!
 //! Invariant: a message leaves its queue by the step that stores its dead letter. While that cannot be stored, the
-//! message stays.
+//! message stays open, and holds up only the dead letters that have the same obstacle.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +34,17 @@ impl Death {
             Death::Overflow => "maxlen",
         }
     }
+}
+
+/// Why a dead letter is not stored yet. They are tried in this order, so those that have waited for a queue come first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Obstacle {
+    /// This target refuses messages at its length limit.
+    Full(u64),
+    /// It was not tried yet, it cannot be read, or the group takes no messages.
+    Broker,
+    /// Its records do not fit a step.
+    Size,
 }
 
 type Table = BTreeMap<ShortString, AMQPValue>;
@@ -108,34 +119,62 @@ fn mark(content: &mut Content, mut deaths: Vec<Table>, has_new_key: bool) -> Opt
 }
 
 impl Amqp {
-    /// Takes the first waiting message out of a queue.
+    /// Takes the first waiting message out of a queue. It stays open while its dead letter cannot be stored.
     pub(crate) fn bury_first(
         &mut self,
         context: &mut Context,
         id: u64,
         stored: &Stored,
         death: Death,
-    ) -> Result<(), Stuck> {
-        self.store_dead_letter(context, id, stored, death)?;
-        let deliveries = &mut self.changing(context, id).expect("it is being served").deliveries;
-        deliveries.take(stored.offset);
-        deliveries.settle(stored.offset);
-        Ok(())
+    ) {
+        let outcome = self.store_dead_letter(context, id, stored, death);
+        let queue = self.changing(context, id).expect("it is being served");
+        queue.deliveries.take(stored.offset);
+        match outcome {
+            Ok(()) => queue.deliveries.settle(stored.offset),
+            Err(obstacle) => queue.owe(obstacle, stored.offset, death),
+        }
     }
 
-    /// Takes the messages out of a queue that consumers have rejected.
-    pub(crate) fn bury_rejected(&mut self, context: &mut Context, id: u64) -> Result<(), Stuck> {
-        while !context.is_full()
-            && let Some(&offset) = self.queues[&id].rejected.first()
-        {
-            let (_, found) = context.read(id, offset, 1).ok_or(Stuck)?;
-            match found.first().filter(|stored| stored.offset == offset) {
-                Some(stored) => self.store_dead_letter(context, id, stored, Death::Rejected)?,
-                None => context.note_removed(1, &self.queues[&id].row.name),
+    /// Stores the dead letters that a queue owes. Fails if some are left.
+    pub(crate) fn store_owed(&mut self, context: &mut Context, id: u64) -> Result<(), Stuck> {
+        for obstacle in Vec::from_iter(self.queues[&id].owed.keys().copied()) {
+            while !context.is_full()
+                && !self.is_still_full(context, obstacle)
+                && let Some((&offset, &death)) = self.queues[&id].owed[&obstacle].first_key_value()
+            {
+                let outcome = self.store_owed_at(context, id, offset, death);
+                if outcome == Err(obstacle) {
+                    break;
+                }
+                let queue = self.changing(context, id).expect("it is being served");
+                queue.owed.entry(obstacle).or_default().remove(&offset);
+                match outcome {
+                    Ok(()) => queue.deliveries.settle(offset),
+                    Err(other) => queue.owe(other, offset, death),
+                }
             }
-            let queue = self.changing(context, id).expect("it is being served");
-            queue.rejected.remove(&offset);
-            queue.deliveries.settle(offset);
+        }
+        let owed = &mut self.queues.get_mut(&id).expect("it is being served").owed;
+        owed.retain(|_, letters| !letters.is_empty());
+        if owed.is_empty() { Ok(()) } else { Err(Stuck) }
+    }
+
+    fn is_still_full(&self, context: &Context, obstacle: Obstacle) -> bool {
+        matches!(obstacle, Obstacle::Full(id) if self.queues.contains_key(&id) && !self.has_room_in(context, id))
+    }
+
+    fn store_owed_at(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+        offset: i64,
+        death: Death,
+    ) -> Result<(), Obstacle> {
+        let (_, found) = context.read(id, offset, 1).ok_or(Obstacle::Broker)?;
+        match found.first().filter(|stored| stored.offset == offset) {
+            Some(stored) => self.store_dead_letter(context, id, stored, death)?,
+            None => context.note_removed(1, &self.queues[&id].row.name),
         }
         Ok(())
     }
@@ -146,7 +185,7 @@ impl Amqp {
         id: u64,
         stored: &Stored,
         death: Death,
-    ) -> Result<(), Stuck> {
+    ) -> Result<(), Obstacle> {
         let row = &self.queues[&id].row;
         let Some(exchange) = &row.rules.dead_letter_exchange else { return Ok(()) };
         let mut content = Content::of_record(stored);
@@ -156,7 +195,7 @@ impl Amqp {
                 "a dead letter of the AMQP queue {} is too large, so the message stays",
                 row.name
             ));
-            Stuck
+            Obstacle::Size
         };
         mark(&mut content, deaths.clone(), row.rules.dead_letter_key.is_some())
             .ok_or_else(|| too_large(context))?;
@@ -180,10 +219,11 @@ impl Amqp {
             ));
             return Ok(());
         }
-        if !context.host.takes_copies()
-            || !queues.iter().all(|queue| self.has_room_in(context, *queue))
-        {
-            return Err(Stuck);
+        if !context.host.takes_copies() {
+            return Err(Obstacle::Broker);
+        }
+        if let Some(full) = queues.iter().find(|queue| !self.has_room_in(context, **queue)) {
+            return Err(Obstacle::Full(*full));
         }
         let first = stored.property(RETRY_TOPIC).filter(|_| stored.topic == COPIES_TOPIC);
         let born_host = User::vouched("", "").address;

@@ -37,7 +37,7 @@ impl Amqp {
             return self.remove_queue(context, id);
         }
         // A dead letter that cannot be stored does not hold up the other messages.
-        let turn = self.bury_rejected(context, id).and(self.hand_out(context, id));
+        let turn = self.store_owed(context, id).and(self.hand_out(context, id));
         let Some(queue) = self.queues.get(&id) else { return };
         let head = queue.head.filter(|(offset, _)| *offset == queue.deliveries.head());
         let next_ms = if turn.is_ok() {
@@ -75,15 +75,13 @@ impl Amqp {
             let is_at_once = expires_ms == stored.stored_ms && consumer.is_some();
             match consumer {
                 _ if expires_ms <= now_ms && !is_at_once => {
-                    self.bury_first(context, id, &stored, Death::Expired)?
+                    self.bury_first(context, id, &stored, Death::Expired)
                 }
                 Some((turn, _)) if !self.deliver_to(context, (id, turn), &stored, &content) => {
                     break;
                 }
                 Some(_) => {}
-                None if number < excess => {
-                    self.bury_first(context, id, &stored, Death::Overflow)?
-                }
+                None if number < excess => self.bury_first(context, id, &stored, Death::Overflow),
                 None => {
                     self.queues.get_mut(&id).expect("it is being served").head =
                         Some((stored.offset, expires_ms));
@@ -219,10 +217,8 @@ impl Amqp {
             };
             let content = Content::of_record(stored);
             if self.expires_ms(id, stored, &content) <= now_ms {
-                match self.bury_first(context, id, stored, Death::Expired) {
-                    Ok(()) => continue,
-                    Err(Stuck) => break,
-                }
+                self.bury_first(context, id, stored, Death::Expired);
+                continue;
             }
             require(context, &self.connections[&place.connection].user, Right::Read(stored))?;
             let delivery = Unacked { queue: id, offset: stored.offset, consumer: 0 };

@@ -179,7 +179,7 @@ fn rejected_expired_and_excess_messages_become_dead_letters_and_wait_while_the_b
     broker.0.fail_over();
     broker.0.world.lock().is_full = true;
     broker.0.pass(2_000);
-    assert_eq!([broker.look("q"), broker.look("dead")], [Event::Declared(1), Event::Declared(2)]);
+    assert_eq!([broker.look("q"), broker.look("dead")], [Event::Declared(0), Event::Declared(2)]);
     broker.0.world.lock().is_full = false;
     broker.0.pass(200);
     let heard = broker.ask(&[amqp::consume("dead")]);

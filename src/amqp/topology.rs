@@ -9,6 +9,7 @@ use prost::Message as _;
 use raftmq_gateway::{ConnectionId, Context, Deliveries, Host};
 use raftmq_protocol::gateway::{self, AMQP_TOPIC, Gateway, Routes};
 
+use crate::dead_letters::{Death, Obstacle};
 use crate::rows::{self, BindingRow, ExchangeRow, QueueRow};
 use crate::{Amqp, arguments, frames};
 
@@ -92,8 +93,8 @@ pub struct Queue {
     pub bindings: BTreeSet<u64>,
     /// The first one has the next turn.
     pub consumers: VecDeque<u64>,
-    /// Open messages that were rejected, and become dead letters. A new leader delivers them again instead.
-    pub rejected: BTreeSet<i64>,
+    /// Open messages whose dead letters are not stored yet, by offset. A new leader requeues them instead.
+    pub owed: BTreeMap<Obstacle, BTreeMap<i64, Death>>,
     /// Where the queue ends with the messages that are not applied yet, if it refuses overflow.
     pub expected_end: i64,
     /// The offset of the first waiting message and when that expires, if it was read.
@@ -113,7 +114,7 @@ impl Queue {
             owner: None,
             bindings: BTreeSet::new(),
             consumers: VecDeque::new(),
-            rejected: BTreeSet::new(),
+            owed: BTreeMap::new(),
             expected_end: 0,
             head: None,
             timer_ms: None,
@@ -123,6 +124,11 @@ impl Queue {
 
     pub fn save(&self, context: &mut Context, id: u64) {
         context.put(format!("{}{id}", rows::QUEUES), self.row.encode_to_vec());
+    }
+
+    /// Notes that an open message has to become a dead letter.
+    pub fn owe(&mut self, obstacle: Obstacle, offset: i64, death: Death) {
+        self.owed.entry(obstacle).or_default().insert(offset, death);
     }
 
     /// Notes that it is used, so that it does not expire yet.

@@ -21,3 +21,24 @@ fn a_dead_letter_is_routed_by_its_death_and_by_the_keys_in_cc() {
         assert_eq!(broker.consume(target), ["m"], "{target}");
     }
 }
+
+#[test]
+fn a_full_target_holds_up_only_its_own_dead_letters() {
+    let mut broker = Broker::new();
+    broker.declare("full", &[("x-max-length", "1"), ("x-overflow", "reject-publish")]);
+    broker.declare("free", &[]);
+    broker.declare("q", &[("x-dead-letter-exchange", ""), ("x-message-ttl", "1000")]);
+    let publish = |key, body| amqp::publish("amq.fanout", key, body);
+    broker.ask(&[
+        amqp::bind("q", "amq.fanout", ""),
+        ["0", "1", "2"].map(|body| publish("full", body)).concat(),
+    ]);
+    broker.0.pass(1_000);
+    broker.0.fail_over();
+    let heard = broker.ask(&[publish("free", "next"), amqp::get("q"), amqp::reject(1, false)]);
+    assert_eq!([bodies(&heard), broker.consume("free")], [["next"]; 2]);
+    for body in ["0", "1", "2"] {
+        assert_eq!(bodies(&broker.ask(&[amqp::get("full")])), [body]);
+        broker.0.pass(200);
+    }
+}
