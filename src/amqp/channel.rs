@@ -1,6 +1,7 @@
 //! Channels: finds the operation for each frame, and opens and closes them.
 //!
-//! Invariant: a method that looks at a queue sees the messages that its connection has published before.
+//! Invariant: a method that looks at a queue sees the messages that its connection has published before, and
+//! none that the queue's limits take out.
 
 use std::collections::BTreeMap;
 
@@ -59,9 +60,12 @@ impl Amqp {
         place: Place,
         frame: &Frame,
     ) -> Result<Done, Error> {
-        let connection = self.connection(place.connection);
-        let (is_applied, state) =
-            (context.is_applied(connection.published_in), connection.channels.get(&place.channel));
+        if let Frame::Method(method) = frame
+            && !self.prepare_queue(context, place, method)
+        {
+            return Ok(Done::Later);
+        }
+        let state = self.connection(place.connection).channels.get(&place.channel);
         let method = match (frame, state) {
             (Frame::Method(method), _) if let AMQPClass::Channel(method) = &**method => {
                 return self.handle_channel(context, place, method).map(|()| Done::Now);
@@ -82,16 +86,6 @@ impl Amqp {
             (Frame::Method(method), _) => &**method,
         };
         let answer = match method {
-            AMQPClass::Queue(
-                queue::AMQPMethod::Declare(_)
-                | queue::AMQPMethod::Purge(_)
-                | queue::AMQPMethod::Delete(_),
-            )
-            | AMQPClass::Basic(basic::AMQPMethod::Get(_))
-                if !is_applied =>
-            {
-                return Ok(Done::Later);
-            }
             AMQPClass::Basic(basic::AMQPMethod::Get(get)) => return self.get(context, place, get),
             AMQPClass::Basic(method) => {
                 self.handle_basic(context, place, method)?.map(AMQPClass::Basic)
@@ -122,6 +116,28 @@ impl Amqp {
         };
         answer.into_iter().for_each(|answer| frames::send(context, place, answer));
         Ok(Done::Now)
+    }
+
+    /// Brings the queue up to date at which a method looks. False if the method has to wait for a step.
+    fn prepare_queue(&mut self, context: &mut Context, place: Place, method: &AMQPClass) -> bool {
+        let name = match method {
+            AMQPClass::Queue(queue::AMQPMethod::Declare(it)) => &it.queue,
+            AMQPClass::Queue(queue::AMQPMethod::Purge(it)) => &it.queue,
+            AMQPClass::Queue(queue::AMQPMethod::Delete(it)) => &it.queue,
+            AMQPClass::Basic(basic::AMQPMethod::Get(it)) => &it.queue,
+            AMQPClass::Basic(basic::AMQPMethod::Consume(it)) => &it.queue,
+            _ => return true,
+        };
+        let connection = &self.connections[&place.connection];
+        let Some(channel) = connection.channels.get(&place.channel) else { return true };
+        if !context.is_applied(connection.published_in) {
+            return false;
+        }
+        let name = if name.is_empty() { &channel.last_queue } else { name.as_str() };
+        let Some(&id) = self.hosts[&connection.virtual_host].queues.get(name) else { return true };
+        let now_ms = context.host.now_ms();
+        // A queue that cannot be read can still be deleted.
+        self.apply_limits(context, id, now_ms).is_ok() || !context.is_full()
     }
 
     fn handle_channel(

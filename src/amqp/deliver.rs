@@ -4,7 +4,7 @@
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
-use raftmq_gateway::{Context, Right, Stored};
+use raftmq_gateway::{ConnectionId, Context, Right, Stored};
 
 use crate::channel::Done;
 use crate::consume::Unacked;
@@ -17,6 +17,8 @@ use crate::{Amqp, Place};
 
 /// The most messages of one queue in one turn.
 const TURN_MAX: usize = 64;
+/// The credit of a consumer without a prefetch count: the messages of two full steps.
+const CREDIT_MAX: usize = 1_024;
 /// The pause before a queue goes on whose message could not be read, or stored as a dead letter.
 const RETRY_MS: i64 = 200;
 /// Class and method of basic.consume.
@@ -37,29 +39,45 @@ impl Amqp {
             return self.remove_queue(context, id);
         }
         // A dead letter that cannot be stored does not hold up the other messages.
-        let turn = self.store_owed(context, id).and(self.hand_out(context, id));
+        let turn = self.store_owed(context, id).and(self.hand_out(context, id, now_ms));
         let Some(queue) = self.queues.get(&id) else { return };
-        let head = queue.head.filter(|(offset, _)| *offset == queue.deliveries.head());
-        let next_ms = if turn.is_ok() {
-            head.map(|(_, expires_ms)| expires_ms)
-        } else {
-            Some(now_ms + RETRY_MS)
-        };
+        let next_ms = if turn.is_ok() { queue.head_expires_ms() } else { Some(now_ms + RETRY_MS) };
         self.set_timer(id, next_ms.into_iter().chain(ends_ms).filter(|it| *it < i64::MAX).min());
     }
 
-    fn hand_out(&mut self, context: &mut Context, id: u64) -> Result<(), Stuck> {
-        let (queue, now_ms) = (&self.queues[&id], context.host.now_ms());
-        let (rules, waiting) = (&queue.row.rules, queue.deliveries.waiting(context.host.end(id)));
-        let excess = rules
-            .length_max
-            .filter(|_| !rules.refuses_overflow)
-            .map_or(0, |max| waiting.saturating_sub(max));
+    /// Takes out the messages that have expired by a time, and those beyond the length limit. Fails if some may be
+    /// left. Consumers get their share first, so the queue may be gone afterwards.
+    pub(crate) fn apply_limits(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+        now_ms: i64,
+    ) -> Result<(), Stuck> {
+        let mut before = None;
+        while let Some(queue) = self.queues.get(&id) {
+            let (waiting, head) =
+                (queue.deliveries.waiting(context.host.end(id)), queue.deliveries.head());
+            let stays =
+                queue.head_expires_ms() > Some(now_ms) || self.next_consumer(context, id).is_some();
+            if waiting == 0 || (stays && queue.excess(waiting) == 0) {
+                break;
+            }
+            if context.is_full() || before.replace(head) == Some(head) {
+                return Err(Stuck);
+            }
+            self.hand_out(context, id, now_ms)?;
+        }
+        Ok(())
+    }
+
+    fn hand_out(&mut self, context: &mut Context, id: u64, now_ms: i64) -> Result<(), Stuck> {
+        let queue = &self.queues[&id];
+        let waiting = queue.deliveries.waiting(context.host.end(id));
+        let excess = queue.excess(waiting);
         let room = self.next_consumer(context, id).map_or(0, |(_, room)| room);
-        let head = queue.head.filter(|(offset, _)| *offset == queue.deliveries.head());
-        let count = match head {
+        let count = match queue.head_expires_ms() {
             _ if waiting == 0 => return Ok(()),
-            Some((_, expires_ms)) if expires_ms <= now_ms => TURN_MAX,
+            Some(expires_ms) if expires_ms <= now_ms => TURN_MAX,
             Some(_) if room == 0 && excess == 0 => return Ok(()),
             _ => room.max(excess as usize),
         };
@@ -111,21 +129,27 @@ impl Amqp {
         lives_ms.into_iter().flatten().min().map_or(i64::MAX, |life_ms| stored.stored_ms + life_ms)
     }
 
-    /// The place in the queue's list of the next consumer that has room, and for how many messages.
-    fn next_consumer(&self, context: &mut Context, id: u64) -> Option<(usize, usize)> {
+    /// The connection of each active consumer, and how many more messages its prefetch counts allow.
+    pub(crate) fn credits(&self, id: u64) -> impl Iterator<Item = (ConnectionId, usize)> {
         let queue = &self.queues[&id];
         let active = if queue.row.rules.has_single_consumer { 1 } else { usize::MAX };
-        queue.consumers.iter().take(active).enumerate().find_map(|(turn, consumer)| {
+        queue.consumers.iter().take(active).map(|consumer| {
             let consumer = &self.consumers[consumer];
             let channel =
                 &self.connections[&consumer.place.connection].channels[&consumer.place.channel];
             let left = |max: usize, used| {
-                if max == 0 || consumer.no_ack { TURN_MAX } else { max.saturating_sub(used) }
+                if max == 0 || consumer.no_ack { CREDIT_MAX } else { max.saturating_sub(used) }
             };
-            let room = left(consumer.prefetch, consumer.unacked)
+            let credit = left(consumer.prefetch, consumer.unacked)
                 .min(left(channel.prefetch, channel.unacked.len()));
-            let has_room = room > 0 && context.connections.has_room(consumer.place.connection);
-            has_room.then_some((turn, room))
+            (consumer.place.connection, credit)
+        })
+    }
+
+    /// The place in the queue's list of the next consumer that has room, and for how many messages.
+    fn next_consumer(&self, context: &mut Context, id: u64) -> Option<(usize, usize)> {
+        self.credits(id).enumerate().find_map(|(turn, (connection, credit))| {
+            (credit > 0 && context.connections.has_room(connection)).then_some((turn, credit))
         })
     }
 

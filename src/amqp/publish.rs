@@ -281,12 +281,17 @@ impl Amqp {
         })
     }
 
-    /// Whether a queue takes another message.
+    /// Whether a queue takes another message. Those that consumers are about to get do not count for its length.
     pub(crate) fn has_room_in(&self, context: &Context, id: u64) -> bool {
         let queue = &self.queues[&id];
         let length_max = queue.row.rules.length_max.filter(|_| queue.row.rules.refuses_overflow);
         length_max.is_none_or(|max| {
-            queue.deliveries.waiting(context.host.end(id).max(queue.expected_end)) < max
+            let waiting = queue.deliveries.waiting(context.host.end(id).max(queue.expected_end));
+            let ready = self
+                .credits(id)
+                .filter(|(connection, _)| !context.connections.is_congested(*connection));
+            waiting < max
+                || waiting.saturating_sub(ready.map(|(_, credit)| credit as u64).sum()) < max
         })
     }
 

@@ -245,6 +245,22 @@ fn only_a_stored_message_is_confirmed() {
 }
 
 #[test]
+fn a_length_limit_treats_a_burst_like_single_messages() {
+    let burst = || Vec::from_iter((0..100).flat_map(|n| amqp::publish("", "q", n.to_string())));
+    for reading in [amqp::get("q"), amqp::consume("q")] {
+        let mut broker = Broker::new();
+        broker.declare("q", &[("x-max-length", "1")]);
+        assert_eq!(bodies(&broker.ask(&[burst(), reading])), ["99"]);
+    }
+    for (prefetch, delivered, waiting) in [(0, 100, 0), (3, 3, 2)] {
+        let mut broker = Broker::new();
+        broker.declare("q", &[("x-max-length", "2"), ("x-overflow", "reject-publish")]);
+        let heard = broker.ask(&[amqp::prefetch(prefetch), amqp::consume("q"), burst()]);
+        assert_eq!((bodies(&heard).len(), broker.look("q")), (delivered, Event::Declared(waiting)));
+    }
+}
+
+#[test]
 fn damage_delays_a_queue_and_loses_nothing() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);

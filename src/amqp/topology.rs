@@ -131,6 +131,19 @@ impl Queue {
         self.owed.entry(obstacle).or_default().insert(offset, death);
     }
 
+    /// When the first waiting message expires, if it was read.
+    pub fn head_expires_ms(&self) -> Option<i64> {
+        self.head
+            .filter(|(offset, _)| *offset == self.deliveries.head())
+            .map(|(_, expires_ms)| expires_ms)
+    }
+
+    /// How many of so many waiting messages have to leave for the length limit.
+    pub fn excess(&self, waiting: u64) -> u64 {
+        let length_max = self.row.rules.length_max.filter(|_| !self.row.rules.refuses_overflow);
+        length_max.map_or(0, |max| waiting.saturating_sub(max))
+    }
+
     /// Notes that it is used, so that it does not expire yet.
     pub fn touch(&mut self, now_ms: i64) {
         self.ends_ms = self.row.rules.expires_ms.map(|expires_ms| now_ms + expires_ms);

@@ -120,6 +120,11 @@ impl Connections {
         has_room
     }
 
+    /// Whether a client was refused a message for lack of room, and has read nothing since.
+    pub fn is_congested(&self, id: ConnectionId) -> bool {
+        self.congested.contains(&id)
+    }
+
     /// Ends a connection behind what was written to it.
     pub fn close(&mut self, id: ConnectionId) {
         let Some(connection) = self.open.remove(&id) else { return };
