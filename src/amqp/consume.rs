@@ -175,6 +175,9 @@ impl Amqp {
             self.wake_channel(place);
         }
         let Some(queue) = self.changing(context, unacked.queue) else { return };
+        if queue.row.tombstone.is_some() {
+            return;
+        }
         match how {
             Settling::Requeue => queue.deliveries.give_back(unacked.offset),
             Settling::Reject if queue.row.rules.dead_letter_exchange.is_some() => {

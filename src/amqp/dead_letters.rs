@@ -161,7 +161,8 @@ impl Amqp {
     }
 
     fn is_still_full(&self, context: &Context, obstacle: Obstacle) -> bool {
-        matches!(obstacle, Obstacle::Full(id) if self.queues.contains_key(&id) && !self.has_room_in(context, id))
+        let exists = |id| self.queues.get(&id).is_some_and(|queue| queue.row.tombstone.is_none());
+        matches!(obstacle, Obstacle::Full(id) if exists(id) && !self.has_room_in(context, id))
     }
 
     fn store_owed_at(
@@ -189,11 +190,11 @@ impl Amqp {
         let row = &self.queues[&id].row;
         let Some(exchange) = &row.rules.dead_letter_exchange else { return Ok(()) };
         let mut content = Content::of_record(stored);
-        let deaths = deaths(&content, &row.name, death.reason(), context.host.now_ms());
+        let name = row.tombstone.as_ref().map_or(&row.name, |it| &it.name);
+        let deaths = deaths(&content, name, death.reason(), context.host.now_ms());
         let too_large = |context: &mut Context| {
             context.warn(&format!(
-                "a dead letter of the AMQP queue {} is too large, so the message stays",
-                row.name
+                "a dead letter of the AMQP queue {name} is too large, so the message stays"
             ));
             Obstacle::Size
         };
@@ -214,8 +215,7 @@ impl Amqp {
         queues.retain(|queue| !passed.contains(&&*self.queues[queue].row.name));
         if queues.is_empty() {
             context.warn(&format!(
-                "a dead letter of the AMQP queue {} reaches no queue, and is dropped",
-                row.name
+                "a dead letter of the AMQP queue {name} reaches no queue, and is dropped"
             ));
             return Ok(());
         }

@@ -255,6 +255,7 @@ impl Amqp {
             is_auto_delete: declare.auto_delete,
             rules,
             was_consumed: false,
+            tombstone: None,
         };
         let mut queue = Queue::new(row, Deliveries::new(0), context.host.now_ms());
         if declare.exclusive {

@@ -20,7 +20,7 @@ const TURN_MAX: usize = 64;
 /// The credit of a consumer without a prefetch count: the messages of two full steps.
 const CREDIT_MAX: usize = 1_024;
 /// The pause before a queue goes on whose message could not be read, or stored as a dead letter.
-const RETRY_MS: i64 = 200;
+pub const RETRY_MS: i64 = 200;
 /// Class and method of basic.consume.
 const CONSUME: (u16, u16) = (60, 20);
 
@@ -33,6 +33,9 @@ impl Amqp {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         queue.is_on_agenda = false;
         context.weigh(0);
+        if let Some(deleted_ms) = queue.row.tombstone.as_ref().map(|it| it.deleted_ms) {
+            return self.finish_deletion(context, id, deleted_ms);
+        }
         let (now_ms, ends_ms) =
             (context.host.now_ms(), queue.ends_ms.filter(|_| queue.consumers.is_empty()));
         if ends_ms.is_some_and(|ends_ms| ends_ms <= now_ms) {
@@ -53,6 +56,8 @@ impl Amqp {
         id: u64,
         now_ms: i64,
     ) -> Result<(), Stuck> {
+        // Those that are owed are older. The ones that have to wait hold nothing up.
+        let _ = self.store_owed(context, id);
         let mut before = None;
         while let Some(queue) = self.queues.get(&id) {
             let (waiting, head) =

@@ -21,6 +21,7 @@ mod consume;
 mod content;
 mod dead_letters;
 mod declare;
+mod deletion;
 mod deliver;
 mod error;
 mod frames;

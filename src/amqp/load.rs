@@ -45,6 +45,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         let (_, deliveries) = own.ok_or_else(|| BadRow(gateway::queue_key(id)))?;
         let (now_ms, was_consumed) = (host.now_ms(), row.was_consumed);
         let mut queue = Queue::new(row, deliveries, now_ms);
+        queue.load_owed();
         if queue.row.is_exclusive {
             // Its connection has ended.
             queue.ends_ms = Some(i64::MIN);

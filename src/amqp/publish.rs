@@ -300,7 +300,7 @@ impl Amqp {
         for record in records {
             for id in &record.queues {
                 if let Some(queue) =
-                    self.queues.get_mut(id).filter(|it| it.row.rules.refuses_overflow)
+                    self.queues.get_mut(id).filter(|it| it.row.rules.length_max.is_some())
                 {
                     queue.expected_end = context.host.end(*id).max(queue.expected_end) + 1;
                 }

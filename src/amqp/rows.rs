@@ -49,6 +49,27 @@ pub struct QueueRow {
     /// Whether it has had a consumer. Noted only if it is deleted with its last one.
     #[prost(bool, tag = "7")]
     pub was_consumed: bool,
+    /// Set if it is deleted, and may still owe dead letters. The row is then exclusive and has a reserved name, so
+    /// that a leader of 0b3e144 removes it and does not take it for a queue of the former name.
+    #[prost(message, optional, tag = "8")]
+    pub tombstone: Option<Tombstone>,
+}
+
+/// What the dead letters of a deleted queue need.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Tombstone {
+    /// The name with which the queue was declared.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(int64, tag = "2")]
+    pub deleted_ms: i64,
+    /// The offsets of the dead letters that it owed then, by their reasons.
+    #[prost(int64, repeated, tag = "3")]
+    pub rejected: Vec<i64>,
+    #[prost(int64, repeated, tag = "4")]
+    pub expired: Vec<i64>,
+    #[prost(int64, repeated, tag = "5")]
+    pub overflowed: Vec<i64>,
 }
 
 /// The arguments with which a queue was declared.

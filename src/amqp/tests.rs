@@ -93,6 +93,16 @@ fn with_header(name: &str, value: AMQPValue) -> Vec<u8> {
     frames::header(&AMQPProperties::default().with_headers(headers)).unwrap().into()
 }
 
+fn properties_of(event: &Event) -> AMQPProperties {
+    let Event::Delivery(delivery) = event else { panic!("{event:?}") };
+    frames::properties(&delivery.header).unwrap()
+}
+
+fn text_of(event: &Event, header: &str) -> String {
+    let headers = properties_of(event).headers().clone().unwrap();
+    crate::arguments::text(&headers.inner()[header]).unwrap().to_owned()
+}
+
 fn tx(number: u8) -> Vec<u8> {
     amqp::method(90, number, &[])
 }
@@ -185,9 +195,7 @@ fn rejected_expired_and_excess_messages_become_dead_letters_and_wait_while_the_b
     let heard = broker.ask(&[amqp::consume("dead")]);
     assert_eq!(bodies(&heard), ["excess", "rejected", "expired"]);
     for (event, reason) in heard[1..].iter().zip(["maxlen", "rejected", "expired"]) {
-        let Event::Delivery(delivery) = event else { panic!("{event:?}") };
-        let headers = frames::properties(&delivery.header).unwrap().headers().clone().unwrap();
-        assert_eq!(crate::arguments::text(&headers.inner()["x-first-death-reason"]), Some(reason));
+        assert_eq!(text_of(event, "x-first-death-reason"), reason);
     }
 }
 

@@ -95,7 +95,7 @@ pub struct Queue {
     pub consumers: VecDeque<u64>,
     /// Open messages whose dead letters are not stored yet, by offset. A new leader requeues them instead.
     pub owed: BTreeMap<Obstacle, BTreeMap<i64, Death>>,
-    /// Where the queue ends with the messages that are not applied yet, if it refuses overflow.
+    /// Where the queue ends with the messages that are not applied yet, if it has a length limit.
     pub expected_end: i64,
     /// The offset of the first waiting message and when that expires, if it was read.
     pub head: Option<(i64, i64)>,
@@ -227,7 +227,10 @@ impl Amqp {
     }
 
     pub(crate) fn add_queue(&mut self, id: u64, queue: Queue) {
-        self.host_mut(&queue.row.virtual_host).queues.insert(queue.row.name.clone(), id);
+        let host = self.host_mut(&queue.row.virtual_host);
+        if queue.row.tombstone.is_none() {
+            host.queues.insert(queue.row.name.clone(), id);
+        }
         self.queues.insert(id, queue);
         self.wake(id);
     }
@@ -312,19 +315,5 @@ impl Amqp {
         };
         context.remove(format!("{}{}", rows::EXCHANGES, exchange.id));
         exchange.bindings.into_values().flatten().chain(exchange.incoming).collect()
-    }
-
-    /// Removes a queue with its messages, its bindings and its consumers.
-    pub(crate) fn remove_queue(&mut self, context: &mut Context, id: u64) {
-        self.set_timer(id, None);
-        let Some(queue) = self.queues.remove(&id) else { return };
-        self.host_mut(&queue.row.virtual_host).queues.remove(&queue.row.name);
-        context.remove(format!("{}{id}", rows::QUEUES));
-        context.remove(gateway::queue_key(id));
-        if let Some(owner) = queue.owner.and_then(|owner| self.connections.get_mut(&owner)) {
-            owner.queues.remove(&id);
-        }
-        queue.consumers.into_iter().for_each(|consumer| self.cancel_by_server(context, consumer));
-        self.remove_bindings(context, queue.bindings.into_iter().collect());
     }
 }

@@ -156,6 +156,11 @@ impl Deliveries {
         self.returned.remove(&offset);
     }
 
+    /// Settles some of the messages that are with consumers.
+    pub fn settle_in_flight(&mut self, is_settled: impl Fn(i64) -> bool) {
+        self.open.retain(|offset| self.returned.contains(offset) || !is_settled(*offset));
+    }
+
     /// Settles all messages that wait for a consumer, if the queue ends at this offset.
     pub fn purge(&mut self, end: i64) {
         for offset in std::mem::take(&mut self.returned) {

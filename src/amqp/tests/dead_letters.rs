@@ -42,3 +42,61 @@ fn a_full_target_holds_up_only_its_own_dead_letters() {
         broker.0.pass(200);
     }
 }
+
+#[test]
+fn a_queue_that_ends_in_any_way_first_stores_the_dead_letters_that_it_owes() {
+    let rules = [&DEAD_LETTERS[..], &[("x-message-ttl", "1000"), ("x-expires", "2000")]].concat();
+    let expired = Vec::from_iter((0..100).map(|number| number.to_string()));
+    let ways =
+        [("delete", DURABLE), ("expiry", DURABLE), ("close", EXCLUSIVE), ("close", AUTO_DELETE)];
+    for ((way, flags), fails_over) in ways.into_iter().flat_map(|way| [(way, false), (way, true)]) {
+        let mut broker = Broker::new();
+        broker.declare("dead", &[]);
+        let rows = broker.0.world.lock().rows.len();
+        let client = broker.connect_as("");
+        broker.say(client, &[amqp::declare_queue("q", flags, &rules)]);
+        broker.publish("q", &Vec::from_iter(expired.iter().map(String::as_str)));
+        let reading = if flags == AUTO_DELETE { amqp::consume("q") } else { amqp::get("q") };
+        broker.say(client, &[amqp::prefetch(1), reading]);
+        // The broker stands still until both times have passed.
+        broker.0.world.lock().now_ms += if way == "expiry" { 3_000 } else { 1_500 };
+        broker.0.world.lock().is_full = fails_over;
+        let end = match way {
+            "delete" => amqp::delete_queue("q"),
+            "close" => amqp::method(10, 50, &[&[0; 7]]),
+            _ => Vec::new(),
+        };
+        broker.say(client, &[amqp::reject(1, false), end]);
+        if fails_over {
+            broker.0.fail_over();
+            broker.0.world.lock().is_full = false;
+        }
+        assert_eq!(broker.look("q"), Event::Closed(404), "{way}");
+        broker.0.pass(200);
+        let heard = broker.ask(&[amqp::consume("dead")]);
+        assert_eq!(bodies(&heard), expired, "{way} {flags} {fails_over}");
+        assert_eq!(text_of(&heard[1], "x-first-death-reason"), "rejected");
+        assert_eq!(text_of(&heard[100], "x-first-death-queue"), "q");
+        assert_eq!(broker.0.world.lock().rows.len(), rows);
+    }
+}
+
+#[test]
+fn a_deleted_queue_takes_its_other_messages_along_and_spares_its_successor() {
+    let mut broker = Broker::new();
+    broker.declare("dead", &[("x-max-length", "1"), ("x-overflow", "reject-publish")]);
+    broker.declare("q", &[&DEAD_LETTERS[..], &[("x-message-ttl", "1000")]].concat());
+    broker.publish("dead", &["filling"]);
+    broker.publish("q", &["rejected", "taken", "waiting"]);
+    let [first, second] = [1, 2].map(|tag| amqp::reject(tag, false));
+    broker.ask(&[amqp::get("q"), amqp::get("q"), first, amqp::delete_queue("q"), second]);
+    broker.declare("q", &[]);
+    broker.publish("q", &["new"]);
+    broker.0.fail_over();
+    let client = broker.connect_as("");
+    broker.0.pass(2_000);
+    broker.0.send(client, Some(&amqp::consume("dead")));
+    broker.0.pass(2_000);
+    assert_eq!(bodies(&broker.heard(client)), ["filling", "rejected"]);
+    assert_eq!((broker.consume("q"), broker.0.report().queue_count), (vec!["new".to_owned()], 2));
+}

@@ -1,0 +1,93 @@
+//! Deletes queues: on request, at their expiry, and with their last consumer or their connection.
+//!
+//! Invariant: the name is free at once. The rows stay, with a tombstone, until the dead letters are stored of all
+//! messages that were rejected, expired or beyond the length limit at that moment.
+
+use std::collections::BTreeSet;
+
+use raftmq_gateway::Context;
+use raftmq_protocol::gateway;
+
+use crate::Amqp;
+use crate::dead_letters::{Death, Obstacle};
+use crate::deliver::RETRY_MS;
+use crate::rows::{self, Tombstone};
+use crate::topology::Queue;
+
+impl Queue {
+    fn tombstone(&self, now_ms: i64) -> Tombstone {
+        let owed = |reason: Death| {
+            let all = self.owed.values().flatten();
+            all.filter(|(_, death)| **death == reason).map(|(offset, _)| *offset).collect()
+        };
+        Tombstone {
+            name: self.row.name.clone(),
+            deleted_ms: now_ms,
+            rejected: owed(Death::Rejected),
+            expired: owed(Death::Expired),
+            overflowed: owed(Death::Overflow),
+        }
+    }
+
+    /// Takes over the dead letters of a deleted queue from a former leader. No consumer could reject them again.
+    pub fn load_owed(&mut self) {
+        let Some(Tombstone { rejected, expired, overflowed, .. }) = self.row.tombstone.clone()
+        else {
+            return;
+        };
+        for (offsets, death) in
+            [(rejected, Death::Rejected), (expired, Death::Expired), (overflowed, Death::Overflow)]
+        {
+            for offset in offsets {
+                if self.deliveries.has_unsettled(offset..=offset) {
+                    self.deliveries.keep(offset);
+                    self.owe(Obstacle::Broker, offset, death);
+                }
+            }
+        }
+    }
+}
+
+impl Amqp {
+    /// Removes a queue with its messages, its bindings and its consumers.
+    pub(crate) fn remove_queue(&mut self, context: &mut Context, id: u64) {
+        let Some(queue) = self.queues.get_mut(&id).filter(|it| it.row.tombstone.is_none()) else {
+            return;
+        };
+        if let Some(host) = self.hosts.get_mut(&queue.row.virtual_host) {
+            host.queues.remove(&queue.row.name);
+        }
+        if let Some(owner) = queue.owner.and_then(|owner| self.connections.get_mut(&owner)) {
+            owner.queues.remove(&id);
+        }
+        let now_ms = context.host.now_ms();
+        queue.row.tombstone = Some(queue.tombstone(now_ms));
+        (queue.row.name, queue.row.is_exclusive) = (format!("amq.deleted-{id}"), true);
+        let owed = BTreeSet::from_iter(queue.owed.values().flat_map(|it| it.keys().copied()));
+        queue.deliveries.settle_in_flight(|offset| !owed.contains(&offset));
+        let (consumers, bindings) =
+            (std::mem::take(&mut queue.consumers), std::mem::take(&mut queue.bindings));
+        consumers.into_iter().for_each(|consumer| self.cancel_by_server(context, consumer));
+        self.remove_bindings(context, bindings.into_iter().collect());
+        self.finish_deletion(context, id, now_ms);
+        if let Some(queue) = self.changing(context, id) {
+            queue.save(context, id);
+        }
+    }
+
+    /// Stores the dead letters of a deleted queue, and removes its rows when none is left.
+    pub(crate) fn finish_deletion(&mut self, context: &mut Context, id: u64, deleted_ms: i64) {
+        let queue = &self.queues[&id];
+        if queue.row.rules.dead_letter_exchange.is_some() {
+            let is_applied = queue.expected_end <= context.host.end(id);
+            let stored = self.apply_limits(context, id, deleted_ms);
+            if !is_applied || stored.is_err() || !self.queues[&id].owed.is_empty() {
+                return self.set_timer(id, Some(context.host.now_ms() + RETRY_MS));
+            }
+        }
+        self.set_timer(id, None);
+        self.queues.remove(&id);
+        context.remove(format!("{}{id}", rows::QUEUES));
+        context.remove(gateway::queue_key(id));
+    }
+}
