@@ -21,10 +21,15 @@ use crate::arguments::{self, TIME_MS_MAX};
 use crate::frames;
 use crate::topology::SHARED_EXCHANGE;
 
-/// The longest properties of a published message. The rest of a record's room is for the headers of dead letters.
+/// The longest properties of a published message in a group without long headers. The rest of a record's room is for
+/// the headers of dead letters.
 pub const HEADER_BYTES_MAX: usize = 8 << 10;
-/// The longest properties of a dead letter. In base64 they fit a record beside names of any length.
+/// The longest properties that fit those of a record, in base64 and beside names of any length.
 pub const STORED_HEADER_BYTES_MAX: usize = 11_000;
+/// With a number, this stands for a longer header: so many bytes at the beginning of the record's body.
+const IN_BODY: &str = "body:";
+/// A header without properties.
+const EMPTY_HEADER: [u8; 2] = [0; 2];
 const PERSISTENT: u8 = 2;
 
 /// A message.
@@ -42,18 +47,11 @@ impl Content {
     /// The message in a record. One of another protocol came through `amq.topic`, and has its properties as headers.
     pub fn of_record(stored: &Stored) -> Content {
         let text = |name| stored.property(name).unwrap_or_default().to_owned();
-        let header = stored.property(AMQP_HEADER).and_then(|text| STANDARD.decode(text).ok());
-        if let Some((properties, header)) =
-            header.and_then(|it| Some((frames::properties(&it)?, it)))
+        if let Some((header, body)) = header_and_body(stored)
+            && let Some(properties) = frames::properties(&header)
         {
             let (exchange, routing_key) = (text(AMQP_EXCHANGE), text(AMQP_ROUTING_KEY));
-            return Content {
-                exchange,
-                routing_key,
-                properties,
-                header: header.into(),
-                body: stored.payload(),
-            };
+            return Content { exchange, routing_key, properties, header, body };
         }
         let mut headers = FieldTable::default();
         for (name, value) in stored.users_properties() {
@@ -86,24 +84,35 @@ impl Content {
     }
 
     /// The records that bring it into these queues. The first one is stored in `topic`. Further ones are needed for
-    /// many queues, and are copies. None if its names cannot be stored.
+    /// many queues, and are copies. Only copies have a long header, so that other protocols get the body as it was
+    /// sent. None if its names cannot be stored.
     pub fn records(&self, route: &Route<'_>, queues: &[u64]) -> Option<Vec<Publication>> {
-        let parts = queues.chunks(QUEUES_MAX).chain(queues.is_empty().then_some(queues));
+        let is_long = self.header.len() > STORED_HEADER_BYTES_MAX;
+        let without_queues =
+            (queues.is_empty() || (is_long && !route.is_copy)).then_some(&queues[..0]);
+        let long_body = is_long.then(|| Bytes::from([&self.header[..], &self.body].concat()));
+        let parts = without_queues.into_iter().chain(queues.chunks(QUEUES_MAX));
         let record = |(number, queues): (usize, &[u64])| {
             let is_copy = route.is_copy || number > 0;
-            let mut own = BytesMut::with_capacity(256 + 2 * self.header.len());
+            let (header, body) = match (&long_body, is_copy) {
+                (None, _) => (STANDARD.encode(&self.header), self.body.clone()),
+                (Some(_), false) => (STANDARD.encode(EMPTY_HEADER), self.body.clone()),
+                (Some(body), true) => (format!("{IN_BODY}{}", self.header.len()), body.clone()),
+            };
+            let mut own = BytesMut::with_capacity(256 + 2 * header.len());
             append(&mut own, AMQP_EXCHANGE, &self.exchange);
             append(&mut own, AMQP_ROUTING_KEY, &self.routing_key);
-            append(&mut own, AMQP_HEADER, &STANDARD.encode(&self.header));
+            append(&mut own, AMQP_HEADER, &header);
             match (is_copy, &route.mqtt_topic) {
                 (true, _) => append(&mut own, RETRY_TOPIC, route.topic),
                 (false, Some(topic)) => append(&mut own, ORIGIN_TOPIC, topic),
                 (false, None) => {}
             }
-            let headers = self.properties.headers().iter().flatten();
+            let headers =
+                self.properties.headers().iter().filter(|_| !(is_long && is_copy)).flatten();
             let texts =
                 headers.filter_map(|(name, value)| Some((name.as_str(), arguments::text(value)?)));
-            let (properties, body) = complete(own, texts, self.body.clone())?;
+            let (properties, body) = complete(own, texts, body)?;
             let topic = Arc::from(if is_copy { COPIES_TOPIC } else { route.topic });
             let (spread, born_host) = (spread(&self.routing_key), route.born_host);
             Some(Publication {
@@ -117,6 +126,16 @@ impl Content {
         };
         parts.enumerate().map(record).collect()
     }
+}
+
+/// None for a record of another protocol.
+fn header_and_body(stored: &Stored) -> Option<(Bytes, Bytes)> {
+    let text = stored.property(AMQP_HEADER)?;
+    let Some(digits) = text.strip_prefix(IN_BODY) else {
+        return Some((STANDARD.decode(text).ok()?.into(), stored.payload()));
+    };
+    let bytes: usize = digits.parse().ok().filter(|bytes| *bytes <= stored.body.len())?;
+    Some((stored.body.slice(..bytes), stored.body.slice(bytes..)))
 }
 
 /// Where a message is stored.

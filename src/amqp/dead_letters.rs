@@ -93,8 +93,14 @@ fn deaths(content: &Content, queue: &str, reason: &str, now_ms: i64) -> Vec<Tabl
     deaths
 }
 
-/// Gives a message the headers of a dead letter. The oldest deaths are left out if they have no room.
-fn mark(content: &mut Content, mut deaths: Vec<Table>, has_new_key: bool) -> Option<()> {
+/// Gives a message the headers of a dead letter. The older half of the deaths is left out until they have room.
+/// With long headers the newest death always stays, also beyond `frame_max`, as in RabbitMQ.
+fn mark(
+    content: &mut Content,
+    mut deaths: Vec<Table>,
+    has_new_key: bool,
+    may_be_long: bool,
+) -> Option<()> {
     let mut headers =
         content.properties.headers().as_ref().map(|it| it.inner().clone()).unwrap_or_default();
     if has_new_key {
@@ -111,10 +117,13 @@ fn mark(content: &mut Content, mut deaths: Vec<Table>, has_new_key: bool) -> Opt
         headers.insert(short(DEATHS), FieldArray::from(list).into());
         content.properties = content::rebuilt(&content.properties, headers.clone().into(), false);
         content.header = frames::header(&content.properties)?;
-        if content.header.len() <= STORED_HEADER_BYTES_MAX {
+        let bytes_max =
+            if may_be_long { frames::PROPERTIES_BYTES_MAX } else { STORED_HEADER_BYTES_MAX };
+        if content.header.len() <= bytes_max || (may_be_long && deaths.len() == 1) {
             return Some(());
         }
-        deaths.pop()?;
+        deaths.first()?;
+        deaths.truncate(deaths.len() / 2);
     }
 }
 
@@ -198,8 +207,13 @@ impl Amqp {
             ));
             Obstacle::Size
         };
-        mark(&mut content, deaths.clone(), row.rules.dead_letter_key.is_some())
-            .ok_or_else(|| too_large(context))?;
+        mark(
+            &mut content,
+            deaths.clone(),
+            row.rules.dead_letter_key.is_some(),
+            context.host.takes_long_headers(),
+        )
+        .ok_or_else(|| too_large(context))?;
         content.exchange.clone_from(exchange);
         if let Some(key) = &row.rules.dead_letter_key {
             content.routing_key.clone_from(key);

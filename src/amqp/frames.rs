@@ -17,6 +17,8 @@ use crate::error::{Error, FRAME_ERROR, NOT_IMPLEMENTED};
 
 /// The largest frame that is offered, as RabbitMQ does.
 pub const FRAME_BYTES_MAX: usize = 128 << 10;
+/// The longest properties in a content header of that size.
+pub const PROPERTIES_BYTES_MAX: usize = FRAME_BYTES_MAX - 20;
 /// The smallest that a client may choose.
 pub const FRAME_BYTES_MIN: usize = 4 << 10;
 pub const HEARTBEAT: [u8; 8] = [8, 0, 0, 0, 0, 0, 0, END];

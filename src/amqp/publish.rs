@@ -104,9 +104,10 @@ impl Amqp {
             );
             return Err(PRECONDITION_FAILED.because(reason));
         };
-        if header.len() > HEADER_BYTES_MAX {
-            return Err(CONTENT_TOO_LARGE
-                .because(format!("properties and headers have at most {HEADER_BYTES_MAX} bytes")));
+        if header.len() > HEADER_BYTES_MAX && !context.host.takes_long_headers() {
+            return Err(CONTENT_TOO_LARGE.because(format!(
+                "headers have at most {HEADER_BYTES_MAX} bytes below feature level 13"
+            )));
         }
         let properties = frames::properties(header)
             .ok_or_else(|| FRAME_ERROR.because("the properties are malformed"))?;

@@ -269,6 +269,30 @@ fn a_length_limit_treats_a_burst_like_single_messages() {
 }
 
 #[test]
+fn headers_fill_a_frame_once_all_members_can_read_them() {
+    let mut broker = Broker::new();
+    broker.declare("dead", &[]);
+    broker.declare("q", &DEAD_LETTERS);
+    for (bytes, body) in [(10_900, "m"), (12_000, ""), (frames::PROPERTIES_BYTES_MAX - 17, "m")] {
+        let trace = "x".repeat(bytes);
+        let header = with_header("trace", AMQPValue::LongString(trace.as_str().into()));
+        for (has_old_members, answers) in [(true, vec![Event::Closed(311)]), (false, vec![])] {
+            broker.0.world.lock().has_old_members = has_old_members;
+            assert_eq!(
+                broker.ask(&[amqp::publish_with("", "q", &header, body.as_bytes())]),
+                answers
+            );
+        }
+        for queue in ["q", "dead"] {
+            broker.0.fail_over();
+            let heard = broker.ask(&[amqp::get(queue), amqp::reject(1, false)]);
+            assert_eq!(bodies(&heard), [body]);
+            assert!(text_of(&heard[0], "trace") == trace, "{bytes} in {queue}");
+        }
+    }
+}
+
+#[test]
 fn damage_delays_a_queue_and_loses_nothing() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);

@@ -108,6 +108,9 @@ pub trait Host: Send + Sync {
     /// Whether the group takes copies of messages now.
     fn takes_copies(&self) -> bool;
 
+    /// Whether all members can read a record of AMQP whose body begins with its content header.
+    fn takes_long_headers(&self) -> bool;
+
     /// Checks whether the gateway may have more rows.
     ///
     /// # Errors

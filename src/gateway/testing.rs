@@ -36,6 +36,8 @@ pub struct World {
     pub is_damaged: bool,
     /// No message is taken.
     pub is_full: bool,
+    /// The feature level is that of the last release.
+    pub has_old_members: bool,
     /// The users' topics.
     pub topics: BTreeSet<String>,
     /// Each user's name, with a topic or group to which it has no right.
@@ -81,6 +83,10 @@ impl Host for Mutex<World> {
 
     fn takes_copies(&self) -> bool {
         !self.lock().is_full
+    }
+
+    fn takes_long_headers(&self) -> bool {
+        !self.lock().has_old_members
     }
 
     fn may_grow(&self) -> Result<(), String> {

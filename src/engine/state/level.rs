@@ -112,3 +112,6 @@ pub const REPLACED_KEYS: u32 = 13;
 
 /// From this level on, a group can have standbys.
 pub const STANDBYS: u32 = 13;
+
+/// From this level on, every leader finds a long content header of AMQP in the body of its record.
+pub const LONG_HEADERS: u32 = 13;

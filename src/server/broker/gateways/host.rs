@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use raftmq_engine::access::{Asker, Denied, Reading};
+use raftmq_engine::state::level;
 use raftmq_engine::{FetchLimits, FetchStatus};
 use raftmq_front::grpc::plain_body;
 use raftmq_gateway::{Batch, Host, Refusal, Right, Stored, User};
@@ -133,6 +134,10 @@ impl Host for BrokerHost {
 
     fn takes_copies(&self) -> bool {
         self.core.admit(Origin::Redelivery, None).is_ok()
+    }
+
+    fn takes_long_headers(&self) -> bool {
+        self.core.view.level() >= level::LONG_HEADERS
     }
 
     fn may_grow(&self) -> Result<(), String> {
