@@ -211,7 +211,7 @@ impl Amqp {
             Err(error) => return Err(error),
         };
         let queue = self.queues.get_mut(&id).expect("it was found or created");
-        if !declare.passive {
+        if !declare.passive || queue.row.rules.expires_ms.is_some() {
             queue.touch(context.host.now_ms());
         }
         let answer = queue::DeclareOk {

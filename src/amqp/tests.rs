@@ -1,6 +1,7 @@
 //! Clients against a machine whose leader changes, whose messages expire, and whose broker refuses.
 
 mod dead_letters;
+mod frameworks;
 
 use amq_protocol::protocol::basic::AMQPProperties;
 use amq_protocol::types::{AMQPValue, FieldTable};
