@@ -296,9 +296,7 @@ impl Amqp {
             Method::Purge(it) => {
                 (it.nowait, Method::PurgeOk(self.purge_queue(context, place, it)?))
             }
-            Method::Delete(it) => {
-                (it.nowait, Method::DeleteOk(self.delete_queue(context, place, it)?))
-            }
+            Method::Delete(it) => return self.delete_queue(context, place, it).map(|()| None),
             Method::Bind(it) => {
                 let row = self.binding_to_queue(
                     context,

@@ -4,7 +4,7 @@
 //!
 //! Invariant: a method that is refused changes nothing.
 
-use amq_protocol::protocol::{exchange, queue};
+use amq_protocol::protocol::{AMQPClass, exchange, queue};
 use amq_protocol::types::{FieldTable, ShortString};
 use bytes::Bytes;
 use prost::Message as _;
@@ -287,10 +287,17 @@ impl Amqp {
         context: &mut Context,
         place: Place,
         delete: &queue::Delete,
-    ) -> Result<queue::DeleteOk, Error> {
+    ) -> Result<(), Error> {
+        let answer = |context: &mut Context, waiting| {
+            if !delete.nowait {
+                let answer = queue::DeleteOk { message_count: counted(waiting) };
+                frames::send(context, place, AMQPClass::Queue(queue::AMQPMethod::DeleteOk(answer)));
+            }
+        };
         let id = match self.queue(context, place, delete.queue.as_str()) {
             Err(error) if error.code == NOT_FOUND => {
-                return Ok(queue::DeleteOk { message_count: 0 });
+                answer(context, 0);
+                return Ok(());
             }
             found => found?,
         };
@@ -304,8 +311,10 @@ impl Amqp {
                 PRECONDITION_FAILED.because(format!("queue '{}' not empty", queue.row.name))
             );
         }
+        // Before its consumers are cancelled: kombu raises a cancel out of the call that waits for this answer.
+        answer(context, waiting);
         self.remove_queue(context, id);
-        Ok(queue::DeleteOk { message_count: counted(waiting) })
+        Ok(())
     }
 
     /// A binding to a queue, without its arguments, if the channel may change the queue.

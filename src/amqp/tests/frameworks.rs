@@ -13,3 +13,16 @@ fn a_passive_declare_renews_the_lease_of_a_queue() {
         assert_eq!(broker.look("q"), answer);
     }
 }
+
+#[test]
+fn a_delete_is_answered_before_the_consumers_are_cancelled() {
+    let mut broker = Broker::new();
+    broker.declare("q", &[]);
+    let properties = b"\0\0\0\x2b\x0ccapabilitiesF\0\0\0\x19\x16consumer_cancel_notifyt\x01";
+    let client = broker.0.connect();
+    broker.say(client, &[amqp::opening_with(properties, "PLAIN", b"\0\0"), amqp::consume("q")]);
+    assert_eq!(
+        broker.say(client, &[amqp::delete_queue("q")]),
+        [Event::Other(50, 41), Event::Other(60, 30)]
+    );
+}

@@ -73,8 +73,12 @@ pub fn method(class: u8, number: u8, fields: &[&[u8]]) -> Vec<u8> {
 
 /// The handshake without heartbeats, and the opening of channel 1.
 pub fn opening((name, password): (&str, &str)) -> Vec<u8> {
-    let response = long(format!("\0{name}\0{password}").as_bytes());
-    let start = method(10, 11, &[&table(&[]), &short("PLAIN"), &response, &short("en_US")]);
+    opening_with(&table(&[]), "PLAIN", format!("\0{name}\0{password}").as_bytes())
+}
+
+/// As [`opening`], with the client's encoded properties, and with its response for any mechanism.
+pub fn opening_with(properties: &[u8], mechanism: &str, response: &[u8]) -> Vec<u8> {
+    let start = method(10, 11, &[properties, &short(mechanism), &long(response), &short("en_US")]);
     let (tune, open) = (
         method(10, 31, &[&[0, 1], &FRAME_BYTES.to_be_bytes(), &[0, 0]]),
         method(10, 40, &[&short("/"), &[0, 0]]),
