@@ -100,15 +100,11 @@ impl Connection {
         let capabilities = told.get("capabilities").and_then(AMQPValue::as_field_table);
         let cancels = capabilities.and_then(|it| it.inner().get("consumer_cancel_notify"));
         self.takes_cancels = cancels == Some(&AMQPValue::Boolean(true));
-        let mut parts = start.response.as_bytes().splitn(3, |byte| *byte == 0).skip(1);
-        let (Some(Ok(name)), Some(password), "PLAIN") =
-            (parts.next().map(str::from_utf8), parts.next(), start.mechanism.as_str())
-        else {
-            return Err(ACCESS_REFUSED.because("sign in with the mechanism PLAIN"));
+        let Some((name, password)) = credentials(start) else {
+            return Err(ACCESS_REFUSED.because("sign in with the mechanism PLAIN or AMQPLAIN"));
         };
         if context.host.has_accounts() {
-            (self.user.name, self.user.password) =
-                (name.to_owned(), Some(Bytes::copy_from_slice(password)));
+            (self.user.name, self.user.password) = (name, Some(password));
         }
         if let Err(reason) = context.host.check(&self.user, Right::SignIn) {
             context.host.note_denied(&self.user, &reason);
@@ -135,6 +131,28 @@ impl Connection {
     }
 }
 
+/// The user name and the password in a client's response.
+fn credentials(start: &StartOk) -> Option<(String, Bytes)> {
+    let response = start.response.as_bytes();
+    match start.mechanism.as_str() {
+        "PLAIN" => {
+            let mut parts = response.splitn(3, |byte| *byte == 0).skip(1);
+            Some((
+                str::from_utf8(parts.next()?).ok()?.to_owned(),
+                Bytes::copy_from_slice(parts.next()?),
+            ))
+        }
+        // A field table without its length.
+        "AMQPLAIN" => {
+            let length = u32::try_from(response.len()).ok()?.to_be_bytes();
+            let table = frames::decode_table(&[&length, response].concat())?;
+            let field = |name: &str| Some(arguments::text(table.inner().get(name)?)?.to_owned());
+            Some((field("LOGIN")?, field("PASSWORD")?.into()))
+        }
+        _ => None,
+    }
+}
+
 fn send(context: &mut Context, connection: ConnectionId, method: Method) {
     frames::send(context, Place { connection, channel: 0 }, AMQPClass::Connection(method));
 }
@@ -150,7 +168,7 @@ fn start() -> Method {
         ("version", AMQPValue::LongString(env!("CARGO_PKG_VERSION").into())),
         ("capabilities", table(&CAPABILITIES.map(|name| (name, true.into()))).into()),
     ]);
-    let (mechanisms, locales) = ("PLAIN".into(), "en_US".into());
+    let (mechanisms, locales) = ("PLAIN AMQPLAIN".into(), "en_US".into());
     Method::Start(Start {
         version_major: 0,
         version_minor: 9,

@@ -129,5 +129,5 @@ pub fn encode_table(table: &FieldTable) -> Option<Vec<u8>> {
 
 /// What [`encode_table`] wrote.
 pub fn decode_table(bytes: &[u8]) -> Option<FieldTable> {
-    parse_field_table(bytes).ok().map(|(_, table)| table)
+    contained(|| parse_field_table(bytes).ok()).ok()?.map(|(_, table)| table)
 }

@@ -26,3 +26,20 @@ fn a_delete_is_answered_before_the_consumers_are_cancelled() {
         [Event::Other(50, 41), Event::Other(60, 30)]
     );
 }
+
+#[test]
+fn a_client_signs_in_with_amqplain() {
+    let mut broker = Broker::new();
+    broker.0.world.lock().denied.insert(("eve".to_owned(), String::new()));
+    for (name, answer) in [
+        ("ann", Event::Other(20, 11)),
+        ("eve", Event::Closed(403)),
+        ("malformed", Event::Closed(403)),
+    ] {
+        let response = format!("\x05LOGINS\0\0\0\x03{name}\x08PASSWORDS\0\0\0\x01p");
+        let client = broker.0.connect();
+        let heard =
+            broker.say(client, &[amqp::opening_with(&[0; 4], "AMQPLAIN", response.as_bytes())]);
+        assert_eq!(heard.last(), Some(&answer), "{name}");
+    }
+}
