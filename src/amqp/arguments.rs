@@ -73,6 +73,12 @@ pub fn of_queue(table: &FieldTable) -> Result<Rules, Error> {
             "x-queue-type" => _ = one_of(&["classic", "quorum"])?,
             "x-queue-mode" => _ = one_of(&["default", "lazy"])?,
             "x-queue-leader-locator" | "x-queue-master-locator" => _ = text(value)?,
+            "x-ha-policy" => _ = one_of(&["all"])?,
+            "x-queue-version" | "x-quorum-initial-group-size" => {
+                _ = integer(value).filter(|it| *it > 0)?
+            }
+            // A dead letter is stored exactly once.
+            "x-dead-letter-strategy" => _ = one_of(&["at-most-once", "at-least-once"])?,
             _ => return Some(false),
         }
         Some(true)
@@ -110,7 +116,12 @@ pub fn check_binding(table: &FieldTable, kind: &str) -> Result<(), Error> {
 
 /// Checks the arguments of a consumer.
 pub fn check_consumer(table: &FieldTable) -> Result<(), Error> {
-    each(table, |argument, value| Some(argument == "x-priority" && integer(value) == Some(0)))
+    each(table, |argument, value| match argument {
+        "x-priority" => Some(integer(value) == Some(0)),
+        // A failover ends the connection, so a consumer always learns of it.
+        "x-cancel-on-ha-failover" => value.as_bool().map(|_| true),
+        _ => Some(false),
+    })
 }
 
 /// Whether one header is enough for a binding, and whether those that begin with `x-` count.

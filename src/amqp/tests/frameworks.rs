@@ -43,3 +43,16 @@ fn a_client_signs_in_with_amqplain() {
         assert_eq!(heard.last(), Some(&answer), "{name}");
     }
 }
+
+#[test]
+fn arguments_that_hold_for_every_queue_are_accepted() {
+    let mut broker = Broker::new();
+    broker.declare("q", &[("x-ha-policy", "all"), ("x-queue-version", "2")]);
+    broker.declare(
+        "q",
+        &[("x-quorum-initial-group-size", "3"), ("x-dead-letter-strategy", "at-least-once")],
+    );
+    let consume =
+        amqp::method(60, 20, &[b"\0\0\x01q\0\0", b"\0\0\0\x1a\x17x-cancel-on-ha-failovert\0"]);
+    assert_eq!(broker.ask(&[consume]), [Event::Other(60, 21)]);
+}
