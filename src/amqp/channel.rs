@@ -44,6 +44,8 @@ pub struct Channel {
     pub last_delivery_tag: u64,
     /// The queue that an empty name stands for.
     pub last_queue: String,
+    /// Its last queue for direct reply-to, which may be gone.
+    pub reply_queue: Option<u64>,
 }
 
 impl Amqp {

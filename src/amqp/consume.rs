@@ -9,6 +9,7 @@ use raftmq_gateway::Context;
 use crate::dead_letters::{Death, Obstacle};
 use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, NOT_IMPLEMENTED, PRECONDITION_FAILED};
 use crate::frames::{self, short};
+use crate::replies::REPLY_TO;
 use crate::{Amqp, Place, arguments};
 
 /// The most consumers of one channel.
@@ -52,8 +53,11 @@ impl Amqp {
         if consume.no_local {
             return Err(NOT_IMPLEMENTED.because("no_local=true"));
         }
-        let id = self.queue(context, place, consume.queue.as_str())?;
         arguments::check_consumer(&consume.arguments)?;
+        let id = match consume.queue.as_str() {
+            REPLY_TO => self.create_reply_queue(context, place, consume)?,
+            name => self.queue(context, place, name)?,
+        };
         let queue = &self.queues[&id];
         if queue
             .consumers

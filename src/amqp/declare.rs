@@ -185,6 +185,9 @@ impl Amqp {
         declare: &queue::Declare,
     ) -> Result<queue::DeclareOk, Error> {
         let name = declare.queue.as_str();
+        if let Some(answer) = self.probe_replies(place, name) {
+            return Ok(answer);
+        }
         let found = match name {
             "" if !declare.passive => Err(NOT_FOUND.because("")),
             _ => self.queue(context, place, name),
@@ -206,7 +209,7 @@ impl Amqp {
                 check_same("queue", name, &parts).map(|()| id)?
             }
             Err(error) if error.code == NOT_FOUND && !declare.passive => {
-                self.create_queue(context, place, declare)?
+                self.create_queue(context, place, declare, "amq.gen-")?
             }
             Err(error) => return Err(error),
         };
@@ -223,11 +226,13 @@ impl Amqp {
         Ok(answer)
     }
 
-    fn create_queue(
+    /// A queue without a name gets `prefix` and its number.
+    pub(crate) fn create_queue(
         &mut self,
         context: &mut Context,
         place: Place,
         declare: &queue::Declare,
+        prefix: &str,
     ) -> Result<u64, Error> {
         let (given, connection) = (declare.queue.as_str(), &self.connections[&place.connection]);
         check_new_name("queue", given)?;
@@ -242,14 +247,14 @@ impl Amqp {
         }
         // Nobody else can use a private queue whose name the server chooses, so it needs no right.
         if !given.is_empty() || !declare.exclusive {
-            let name = if given.is_empty() { "amq.gen-" } else { given };
+            let name = if given.is_empty() { prefix } else { given };
             require(context, &connection.user, Right::Join(name))?;
         }
         may_grow(context)?;
         let id = context.new_id();
         let row = QueueRow {
             virtual_host: connection.virtual_host.clone(),
-            name: if given.is_empty() { format!("amq.gen-{id}") } else { given.to_owned() },
+            name: if given.is_empty() { format!("{prefix}{id}") } else { given.to_owned() },
             is_durable: declare.durable,
             is_exclusive: declare.exclusive,
             is_auto_delete: declare.auto_delete,

@@ -27,6 +27,7 @@ mod error;
 mod frames;
 mod load;
 mod publish;
+mod replies;
 mod report;
 mod rows;
 #[cfg(test)]

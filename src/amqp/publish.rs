@@ -240,6 +240,7 @@ impl Amqp {
                 content::rebuilt(&content.properties, FieldTable::from(headers), true);
             content.header = frames::header(&content.properties).unwrap_or(content.header);
         }
+        self.address_replies(place, &mut content)?;
         Ok(Checked { content, is_mandatory, more_keys, topic })
     }
 

@@ -1,6 +1,7 @@
 //! What clients and frameworks for RabbitMQ rely on.
 
 use super::*;
+use crate::replies::REPLY_TO;
 
 #[test]
 fn a_passive_declare_renews_the_lease_of_a_queue() {
@@ -55,4 +56,35 @@ fn arguments_that_hold_for_every_queue_are_accepted() {
     let consume =
         amqp::method(60, 20, &[b"\0\0\x01q\0\0", b"\0\0\0\x1a\x17x-cancel-on-ha-failovert\0"]);
     assert_eq!(broker.ask(&[consume]), [Event::Other(60, 21)]);
+}
+
+#[test]
+fn a_direct_reply_reaches_only_its_requester_and_leaves_nothing_behind() {
+    let mut broker = Broker::new();
+    broker.declare("calls", &[]);
+    let rows = broker.0.world.lock().rows.len();
+    let header =
+        frames::header(&AMQPProperties::default().with_reply_to(frames::short(REPLY_TO))).unwrap();
+    let request = || amqp::publish_with("", "calls", &header, b"ping");
+    let listen = || amqp::method(60, 20, &[&[0, 0, 21], REPLY_TO.as_bytes(), &[0, 2], &[0; 4]]);
+    for wrong in [request(), amqp::consume(REPLY_TO), listen().repeat(2)] {
+        assert_eq!(broker.ask(&[wrong]).last(), Some(&Event::Closed(406)));
+    }
+    let client = broker.connect_as("");
+    broker.say(client, &[listen(), request()]);
+    let address = properties_of(&broker.ask(&[amqp::get("calls")])[0])
+        .reply_to()
+        .clone()
+        .unwrap()
+        .to_string();
+    assert_eq!(
+        [broker.look(REPLY_TO), broker.look(&address)],
+        [Event::Declared(0), Event::Declared(0)]
+    );
+    assert_eq!(broker.ask(&[amqp::get(&address)]), [Event::Closed(405)]);
+    broker.publish(&address, &["pong"]);
+    assert_eq!(bodies(&broker.heard(client)), ["pong"]);
+    broker.say(client, &[amqp::method(20, 40, &[&[0; 7]])]);
+    assert_eq!(broker.look(&address), Event::Closed(404));
+    assert_eq!(broker.0.world.lock().rows.len(), rows);
 }
