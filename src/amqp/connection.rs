@@ -355,9 +355,7 @@ impl Amqp {
             let ((unheard_ms, untold_ms), beat_ms) =
                 (context.connections.silence_ms(id), i64::from(connection.heartbeat_s) * 1_000);
             let is_late = match connection.stage {
-                Stage::Anything => {
-                    beat_ms > 0 && unheard_ms > 2 * beat_ms && connection.waiting.is_none()
-                }
+                Stage::Anything => beat_ms > 0 && unheard_ms > 2 * beat_ms,
                 _ => context.connections.elapsed_ms() - connection.since_ms > PATIENCE_MS,
             };
             let is_checked = have_changed && connection.stage == Stage::Anything;

@@ -57,6 +57,8 @@ struct Connection {
     unsent_bytes: usize,
     heard_ms: i64,
     told_ms: i64,
+    /// The protocol has not handled all that came. The client cannot send more meanwhile.
+    is_unread: bool,
     is_at_end: bool,
 }
 
@@ -88,10 +90,21 @@ impl Connections {
         self.open.get(&id).map(|connection| connection.peer)
     }
 
-    /// For how long nothing came from a client, and for how long it got nothing.
+    /// For how long nothing came from a client, and for how long it got nothing. A client whose bytes wait for their
+    /// turn is not silent.
     pub fn silence_ms(&self, id: ConnectionId) -> (i64, i64) {
-        let since = |it: &Connection| (self.elapsed_ms - it.heard_ms, self.elapsed_ms - it.told_ms);
+        let since = |it: &Connection| {
+            (
+                if it.is_unread { 0 } else { self.elapsed_ms - it.heard_ms },
+                self.elapsed_ms - it.told_ms,
+            )
+        };
         self.open.get(&id).map_or((0, 0), since)
+    }
+
+    /// Whether bytes of a client wait for their turn.
+    pub fn is_unread(&self, id: ConnectionId) -> bool {
+        self.open.get(&id).is_some_and(|connection| connection.is_unread)
     }
 
     /// The time for limits on connections, in milliseconds since the gateway was loaded.
@@ -136,16 +149,24 @@ impl Connections {
 
     pub(crate) fn add(&mut self, id: ConnectionId, peer: SocketAddr) {
         let (heard_ms, told_ms, input) = (self.elapsed_ms, self.elapsed_ms, BytesMut::new());
-        let (held_bytes, unsent_bytes, is_at_end) = (0, 0, false);
-        let new =
-            Connection { peer, input, held_bytes, unsent_bytes, heard_ms, told_ms, is_at_end };
+        let (held_bytes, unsent_bytes, is_unread, is_at_end) = Default::default();
+        let new = Connection {
+            peer,
+            input,
+            held_bytes,
+            unsent_bytes,
+            heard_ms,
+            told_ms,
+            is_unread,
+            is_at_end,
+        };
         assert!(self.open.insert(id, new).is_none(), "no number is used twice");
     }
 
     /// Takes what a client has sent; none stands for the end of its bytes.
     pub(crate) fn receive(&mut self, id: ConnectionId, bytes: Option<Bytes>) {
         let Some(connection) = self.open.get_mut(&id) else { return };
-        connection.heard_ms = self.elapsed_ms;
+        (connection.heard_ms, connection.is_unread) = (self.elapsed_ms, true);
         match bytes {
             Some(bytes) if connection.input.is_empty() => connection.input = bytes.into(),
             Some(bytes) => connection.input.extend_from_slice(&bytes),
@@ -157,6 +178,7 @@ impl Connections {
     /// has to end: no more will come, or it takes too much memory.
     pub(crate) fn may_go_on(&mut self, id: ConnectionId, beside_bytes: usize) -> bool {
         let Some(connection) = self.open.get_mut(&id) else { return false };
+        (connection.heard_ms, connection.is_unread) = (self.elapsed_ms, false);
         if connection.input.is_empty() {
             connection.input = BytesMut::new();
         }

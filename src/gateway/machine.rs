@@ -145,10 +145,7 @@ impl Machine {
 
     /// [`TICK_MS`] have passed.
     pub fn tick(&mut self) {
-        // While clients' bytes wait to be read, their silence is the gateway's own.
-        if self.unread.is_empty() || !self.context.is_full() {
-            self.context.connections.elapsed_ms += TICK_MS;
-        }
+        self.context.connections.elapsed_ms += TICK_MS;
         for id in self.context.connections.relieved() {
             self.protocol.relieve(id);
         }

@@ -180,23 +180,40 @@ impl Rig {
         self.machine.report()
     }
 
-    fn settle(&mut self) {
-        loop {
+    /// A client's bytes arrive, and wait for the next step.
+    pub fn queue(&mut self, id: ConnectionId, bytes: &[u8]) {
+        self.machine.receive(id, Some(Bytes::copy_from_slice(bytes)));
+    }
+
+    /// Lets time pass on a busy machine: each step takes a tick.
+    pub fn pass_slowly(&mut self, time_ms: i64) {
+        for _ in 0..time_ms / TICK_MS {
             self.machine.read(drop);
-            let step = self.machine.take_step();
-            if step.has_changes() {
-                self.apply(&step);
-                self.machine.applied();
-            }
-            for output in step.outputs {
-                self.received(output.connection).extend_from_slice(&output.bytes);
-                self.machine.sent(output.connection, output.bytes.len());
-                if output.is_last {
-                    self.open.remove(&output.connection);
-                }
-            }
-            if !self.machine.has_work() {
-                return;
+            self.world.lock().now_ms += TICK_MS;
+            self.machine.tick();
+            self.step();
+        }
+    }
+
+    fn settle(&mut self) {
+        self.step();
+        while self.machine.has_work() {
+            self.step();
+        }
+    }
+
+    fn step(&mut self) {
+        self.machine.read(drop);
+        let step = self.machine.take_step();
+        if step.has_changes() {
+            self.apply(&step);
+            self.machine.applied();
+        }
+        for output in step.outputs {
+            self.received(output.connection).extend_from_slice(&output.bytes);
+            self.machine.sent(output.connection, output.bytes.len());
+            if output.is_last {
+                self.open.remove(&output.connection);
             }
         }
     }

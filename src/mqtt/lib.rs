@@ -162,8 +162,9 @@ impl Mqtt {
         let have_changed = std::mem::replace(&mut self.accounts_version, version) != version;
         let fault = |(id, connection): (&ConnectionId, &Connection)| {
             let Some(session) = connection.session else {
-                let is_late =
-                    context.connections.elapsed_ms() - connection.opened_ms > CONNECT_LIMIT_MS;
+                let is_late = context.connections.elapsed_ms() - connection.opened_ms
+                    > CONNECT_LIMIT_MS
+                    && !context.connections.is_unread(*id);
                 return is_late
                     .then(|| (*id, Fault::new(Reason::KeepAliveTimeout, "no CONNECT came")));
             };

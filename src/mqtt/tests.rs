@@ -1,5 +1,7 @@
 //! Clients against a machine whose leader changes, whose messages go, and whose broker refuses.
 
+mod fairness;
+
 use bytes::Buf as _;
 use raftmq_gateway::ConnectionId;
 use raftmq_gateway::testing::Rig;
