@@ -310,6 +310,20 @@ fn damage_delays_a_queue_and_loses_nothing() {
 }
 
 #[test]
+fn a_client_that_dies_while_its_get_waits_gives_its_deliveries_back() {
+    let mut broker = Broker::new();
+    broker.declare("q", &[]);
+    broker.publish("q", &["0", "1"]);
+    let client = broker.connect_as("");
+    broker.say(client, &[amqp::get("q")]);
+    broker.0.world.lock().is_damaged = true;
+    broker.say(client, &[amqp::get("q")]);
+    broker.0.send(client, None);
+    broker.0.pass(30_000);
+    assert_eq!(broker.look("q"), Event::Declared(2));
+}
+
+#[test]
 fn no_queue_or_dead_letter_leads_round_a_right() {
     let mut broker = Broker::new();
     broker.0.world.lock().topics.insert("secret".to_owned());

@@ -21,6 +21,9 @@ const ALL_HELD_BYTES: usize = 256 << 20;
 /// A connection may hold so much whatever the others do.
 const SMALL_BYTES: usize = 128 << 10;
 
+/// How long the last packets of a client that has gone may wait. Its unsettled deliveries are requeued only then.
+const LAST_PACKETS_MS: i64 = 30_000;
+
 /// The number of a connection. None is used twice.
 pub type ConnectionId = u64;
 
@@ -194,6 +197,13 @@ impl Connections {
             tracing::warn!(%peer, held_bytes, unsent_bytes, "a connection takes too much memory");
         }
         !is_greedy && !connection.is_at_end
+    }
+
+    /// Whether a connection may go on waiting with its next packet.
+    pub(crate) fn may_wait(&self, id: ConnectionId) -> bool {
+        self.open
+            .get(&id)
+            .is_some_and(|it| !it.is_at_end || self.elapsed_ms - it.heard_ms < LAST_PACKETS_MS)
     }
 
     /// Notes that bytes have left. Returns whether the connection was congested.

@@ -170,11 +170,11 @@ impl Machine {
             match reading {
                 _ if context.connections.peer(id).is_none() => {}
                 Reading::Handled => unread.push_back(id),
-                Reading::Waits => drop(waiting.insert(id)),
+                Reading::Waits if context.connections.may_wait(id) => drop(waiting.insert(id)),
                 Reading::Incomplete(held) if context.connections.may_go_on(id, held) => {
                     is_hungry(id)
                 }
-                Reading::Incomplete(_) => {
+                Reading::Incomplete(_) | Reading::Waits => {
                     protocol.lose(context, id);
                     context.connections.close(id);
                 }
