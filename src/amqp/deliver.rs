@@ -62,8 +62,8 @@ impl Amqp {
         while let Some(queue) = self.queues.get(&id) {
             let (waiting, head) =
                 (queue.deliveries.waiting(context.host.end(id)), queue.deliveries.head());
-            let stays =
-                queue.head_expires_ms() > Some(now_ms) || self.next_consumer(context, id).is_some();
+            let stays = queue.head_expires_ms() > Some(now_ms)
+                || self.next_consumer(context, id, 0).is_some();
             if waiting == 0 || (stays && queue.excess(waiting) == 0) {
                 break;
             }
@@ -79,7 +79,7 @@ impl Amqp {
         let queue = &self.queues[&id];
         let waiting = queue.deliveries.waiting(context.host.end(id));
         let excess = queue.excess(waiting);
-        let room = self.next_consumer(context, id).map_or(0, |(_, room)| room);
+        let room = self.next_consumer(context, id, 0).map_or(0, |(_, room)| room);
         let count = match queue.head_expires_ms() {
             _ if waiting == 0 => return Ok(()),
             Some(expires_ms) if expires_ms <= now_ms => TURN_MAX,
@@ -92,7 +92,7 @@ impl Amqp {
                 break;
             }
             let (content, consumer) =
-                (Content::of_record(&stored), self.next_consumer(context, id));
+                (Content::of_record(&stored), self.next_consumer(context, id, stored.bytes()));
             let expires_ms = self.expires_ms(id, &stored, &content);
             // A time to live of zero means: deliver it at once, or never.
             let is_at_once = expires_ms == stored.stored_ms && consumer.is_some();
@@ -151,10 +151,17 @@ impl Amqp {
         })
     }
 
-    /// The place in the queue's list of the next consumer that has room, and for how many messages.
-    fn next_consumer(&self, context: &mut Context, id: u64) -> Option<(usize, usize)> {
+    /// The place in the queue's list of the next consumer that has room for so many bytes, and for how many messages.
+    fn next_consumer(
+        &self,
+        context: &mut Context,
+        id: u64,
+        bytes: usize,
+    ) -> Option<(usize, usize)> {
         self.credits(id).enumerate().find_map(|(turn, (connection, credit))| {
-            (credit > 0 && context.connections.has_room(connection)).then_some((turn, credit))
+            let buffers = &mut context.connections;
+            (credit > 0 && buffers.has_room(connection) && buffers.has_room_for(connection, bytes))
+                .then_some((turn, credit))
         })
     }
 
@@ -248,6 +255,9 @@ impl Amqp {
             if self.expires_ms(id, stored, &content) <= now_ms {
                 self.bury_first(context, id, stored, Death::Expired);
                 continue;
+            }
+            if !context.connections.has_room_for(place.connection, stored.bytes()) {
+                break;
             }
             require(context, &self.connections[&place.connection].user, Right::Read(stored))?;
             let delivery = Unacked { queue: id, offset: stored.offset, consumer: 0 };

@@ -12,8 +12,10 @@ use bytes::{Bytes, BytesMut};
 const UNSENT_BYTES: usize = 256 << 10;
 /// A connection that asks on without reading the answers is closed when so many wait, beside two largest messages.
 const UNREAD_ANSWERS_BYTES: usize = 16 << 20;
-/// The bytes that wait for all connections. Above it, none gets a message.
+/// The bytes that wait for all connections. Above it, each has only its reserve.
 const ALL_UNSENT_BYTES: usize = 256 << 20;
+/// So many bytes may wait for a connection whatever the others do.
+const RESERVED_BYTES: usize = 16 << 10;
 /// What one connection may hold of unfinished packets and transactions, beside two largest messages.
 const HELD_BYTES: usize = 16 << 20;
 /// What all connections may hold.
@@ -63,6 +65,8 @@ struct Connection {
     /// The protocol has not handled all that came. The client cannot send more meanwhile.
     is_unread: bool,
     is_at_end: bool,
+    /// The size of the message for which it had no room. So that message is not read again and again.
+    wanted_bytes: usize,
 }
 
 impl Connections {
@@ -128,8 +132,17 @@ impl Connections {
 
     /// Whether a client may get another message. If not, the protocol is told when that changes.
     pub fn has_room(&mut self, id: ConnectionId) -> bool {
-        let Some(&Connection { unsent_bytes, .. }) = self.open.get(&id) else { return false };
-        let has_room = unsent_bytes < UNSENT_BYTES && self.unsent_bytes < ALL_UNSENT_BYTES;
+        let Some(wanted_bytes) = self.open.get(&id).map(|it| it.wanted_bytes) else { return false };
+        self.has_room_for(id, wanted_bytes)
+    }
+
+    /// As [`Connections::has_room`], for a message whose size is known.
+    pub fn has_room_for(&mut self, id: ConnectionId, bytes: usize) -> bool {
+        let Some(connection) = self.open.get_mut(&id) else { return false };
+        let has_room = connection.unsent_bytes < UNSENT_BYTES
+            && (self.unsent_bytes < ALL_UNSENT_BYTES
+                || connection.unsent_bytes + bytes <= RESERVED_BYTES);
+        connection.wanted_bytes = if has_room { 0 } else { bytes };
         if !has_room {
             self.congested.insert(id);
         }
@@ -162,6 +175,7 @@ impl Connections {
             told_ms,
             is_unread,
             is_at_end,
+            wanted_bytes: 0,
         };
         assert!(self.open.insert(id, new).is_none(), "no number is used twice");
     }

@@ -22,6 +22,8 @@ const MESSAGES_MAX: usize = 512;
 const RECORD_BYTES: usize = 400;
 /// An upper bound for the bytes of a row beside its key and value.
 const ROW_BYTES: usize = 12;
+/// A step reads at most so many times the bytes that it may store.
+const READ_PER_STORED: usize = 64;
 
 /// The sizes that the broker's configuration allows.
 #[derive(Debug, Clone, Copy)]
@@ -166,7 +168,7 @@ impl Context {
         let adjacent = batch.messages.iter().zip(first..).take_while(|(it, at)| it.offset == *at);
         batch.messages.truncate(adjacent.count());
         // Reading is work too, also if every message is passed over.
-        self.weigh(batch.messages.len() * ROW_BYTES);
+        self.weigh(batch.messages.iter().map(|it| ROW_BYTES + it.bytes() / READ_PER_STORED).sum());
         Some((first, batch.messages))
     }
 

@@ -81,6 +81,11 @@ impl Stored {
         properties::iter(&self.properties).filter_map(text).filter(|(name, _)| is_users(name))
     }
 
+    /// About how many bytes its delivery takes.
+    pub fn bytes(&self) -> usize {
+        self.properties.len() + self.body.len()
+    }
+
     /// The body as it was sent.
     pub fn payload(&self) -> Bytes {
         let is_empty = self.body.len() == 1 && self.property(IS_EMPTY) == Some("true");

@@ -118,6 +118,8 @@ pub struct Rig {
     /// What each client has got and not taken.
     received: BTreeMap<ConnectionId, BytesMut>,
     open: BTreeSet<ConnectionId>,
+    /// The clients that read nothing, each with the number of bytes that wait for it.
+    pub stalled: BTreeMap<ConnectionId, usize>,
 }
 
 fn loaded(world: &Arc<Mutex<World>>, load: Load) -> Machine {
@@ -131,8 +133,8 @@ impl Rig {
     /// An empty broker.
     pub fn new(load: Load) -> Rig {
         let world = Arc::default();
-        let (received, open) = Default::default();
-        Rig { machine: loaded(&world, load), world, load, received, open }
+        let (received, open, stalled) = Default::default();
+        Rig { machine: loaded(&world, load), world, load, received, open, stalled }
     }
 
     /// Another member leads: all connections end, and only the rows and the messages are left.
@@ -210,8 +212,12 @@ impl Rig {
             self.machine.applied();
         }
         for output in step.outputs {
-            self.received(output.connection).extend_from_slice(&output.bytes);
-            self.machine.sent(output.connection, output.bytes.len());
+            if let Some(unread_bytes) = self.stalled.get_mut(&output.connection) {
+                *unread_bytes += output.bytes.len();
+            } else {
+                self.received(output.connection).extend_from_slice(&output.bytes);
+                self.machine.sent(output.connection, output.bytes.len());
+            }
             if output.is_last {
                 self.open.remove(&output.connection);
             }

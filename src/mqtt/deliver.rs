@@ -41,6 +41,14 @@ impl Mqtt {
         window.saturating_sub(session.flights.len() - session.unsent)
     }
 
+    /// Whether a session may get a message of this size now.
+    fn has_room_for(&self, context: &mut Context, id: u64, bytes: usize) -> bool {
+        self.room(context, id) > 0
+            && self.sessions[&id]
+                .connection
+                .is_some_and(|it| context.connections.has_room_for(it, bytes))
+    }
+
     /// Whether a session may get a message. None if its account is gone: then its connection is about to end, and the
     /// message waits.
     fn may_get(&self, context: &Context, id: u64, right: Right<'_>) -> Option<bool> {
@@ -91,6 +99,10 @@ impl Mqtt {
             Some(Packet::PublishRelease(PublishAck2 { packet_id, ..PublishAck2::default() }))
         } else {
             let Some(message) = self.message_of(context, id, &flight) else { return Left::Later };
+            if message.as_ref().is_some_and(|it| !self.has_room_for(context, id, it.encoded_len()))
+            {
+                return Left::More;
+            }
             let now_ms = context.host.now_ms();
             message.map(|message| Packet::Publish(Box::new(message.packet(&flight, true, now_ms))))
         };
@@ -144,7 +156,7 @@ impl Mqtt {
         context.weigh(PIECE_BYTES);
         for retained in found {
             let Ok(message) = Message::decode(retained) else { continue };
-            if self.room(context, id) == 0 || context.is_full() {
+            if !self.has_room_for(context, id, message.encoded_len()) || context.is_full() {
                 return Left::More;
             }
             let Some(may) = self.may_get(context, id, Right::Consume(&message.stored_in)) else {
@@ -195,7 +207,7 @@ impl Mqtt {
         }
         let end = first + messages.len() as i64;
         for stored in messages {
-            if self.room(context, id) == 0 {
+            if !self.has_room_for(context, id, stored.bytes()) {
                 return Left::More;
             }
             let Some(may) = self.may_get(context, id, Right::Read(&stored)) else {
@@ -293,7 +305,9 @@ impl Mqtt {
             is_member.then(|| self.may_get(context, session, Right::Read(stored)))?
         };
         let turn = share.members.iter().position(|(session, _)| {
-            self.free_room(context, *session) > 0 && may(context, *session) == Some(true)
+            self.free_room(context, *session) > 0
+                && self.has_room_for(context, *session, stored.bytes())
+                && may(context, *session) == Some(true)
         });
         if turn.is_none() && share.members.iter().any(|it| may(context, it.0) != Some(false)) {
             self.agenda.later.insert(Work::Share(id));

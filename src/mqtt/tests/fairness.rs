@@ -12,3 +12,19 @@ fn keep_alives_run_out_beside_a_busy_publisher() {
     assert!(broker.0.world.lock().records < 1_000, "the load has lasted");
     assert_eq!([busy, silent].map(|client| broker.0.is_open(client)), [true, false]);
 }
+
+#[test]
+fn slow_devices_take_bounded_memory_and_hold_up_no_small_message() {
+    let mut broker = Broker::new();
+    let devices =
+        Vec::from_iter((0..300).map(|n| broker.subscriber(&n.to_string(), "firmware", 0)));
+    broker.0.stalled.extend(devices.iter().map(|device| (*device, 0)));
+    let watcher = broker.subscriber("watcher", "alarm", 0);
+    broker.publish("firmware", &"x".repeat(1 << 20), 1);
+    broker.publish("alarm", "fire", 1);
+    let served = |broker: &Broker| broker.0.stalled.values().filter(|bytes| **bytes > 0).count();
+    assert_eq!((broker.payloads(watcher), served(&broker)), (vec!["fire".to_owned()], 256));
+    devices[..100].iter().for_each(|device| broker.0.send(*device, None));
+    broker.0.pass(100);
+    assert_eq!(served(&broker), 300);
+}
