@@ -3,14 +3,10 @@
 //! Invariant: a subscription gets its retained messages first, and then those of its feed in their order. A message is
 //! passed over only if it has expired, if retention has removed it, or if the client may not or cannot take it.
 
-use std::collections::BTreeSet;
 use std::num::NonZeroU16;
-use std::ops::Bound;
 
-use bytes::Bytes;
 use prost::Message as _;
 use raftmq_gateway::{ConnectionId, Context, Right, Stored};
-use raftmq_protocol::gateway::{Gateway, Routes};
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason};
 
 use crate::rows::{Flight, Message, SubscriptionRow};
@@ -19,8 +15,6 @@ use crate::{Mqtt, Work};
 
 /// The most messages that a subscription gets in one turn.
 const TURN_MAX: usize = 64;
-/// The most retained messages that are looked at in one turn.
-const SEARCHED_MAX: usize = 1_024;
 /// The lowest reason code that says that a packet has failed.
 const FAILURE: u8 = 0x80;
 
@@ -151,12 +145,14 @@ impl Mqtt {
 
     fn send_retained(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {
         let row = &self.sessions[&id].subscriptions[&subscription];
-        let (found, reached) =
-            self.find_retained(&self.feeds[&row.feed].filter, row.retained_after.as_deref());
-        context.weigh(PIECE_BYTES);
-        for retained in found {
+        let after = row.retained_after.as_deref().unwrap_or_default();
+        let found = self.retained.find(&self.feeds[&row.feed].filter, after);
+        context.weigh((1 + found.searched) * PIECE_BYTES);
+        for (number, retained) in found.rows.into_iter().enumerate() {
             let Ok(message) = Message::decode(retained) else { continue };
-            if !self.has_room_for(context, id, message.encoded_len()) || context.is_full() {
+            if !self.has_room_for(context, id, message.encoded_len())
+                || (number > 0 && context.is_full())
+            {
                 return Left::More;
             }
             let Some(may) = self.may_get(context, id, Right::Consume(&message.stored_in)) else {
@@ -168,32 +164,8 @@ impl Mqtt {
             }
             self.move_on(context, id, subscription).retained_after = Some(message.topic);
         }
-        self.move_on(context, id, subscription).retained_after = reached;
+        self.move_on(context, id, subscription).retained_after = found.reached;
         Left::More
-    }
-
-    /// The next retained messages that match a filter, and the last topic that was looked at unless it was the last.
-    fn find_retained(&self, filter: &str, after: Option<&str>) -> (Vec<Bytes>, Option<String>) {
-        let prefix = filter.split(['+', '#']).next().unwrap_or_default();
-        // `a/#` matches `a` too.
-        let prefix = prefix.strip_suffix('/').filter(|_| filter.ends_with('#')).unwrap_or(prefix);
-        let from =
-            after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
-        let until = if prefix == filter { Bound::Included(prefix) } else { Bound::Unbounded };
-        let (mut routes, mut found) = (Routes::new(Gateway::Mqtt), Vec::new());
-        routes.insert(filter, 0);
-        let candidates = self.retained.range::<str, _>((from, until));
-        for (number, (topic, row)) in
-            candidates.take_while(|it| it.0.starts_with(prefix)).enumerate()
-        {
-            let mut matched = BTreeSet::new();
-            routes.find(topic, &mut matched);
-            found.extend(matched.iter().map(|_| row.clone()));
-            if found.len() == TURN_MAX || number == SEARCHED_MAX {
-                return (found, Some(topic.clone()));
-            }
-        }
-        (found, None)
     }
 
     fn send_new(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {

@@ -24,6 +24,7 @@ mod load;
 mod message;
 mod publish;
 mod report;
+mod retained;
 mod rows;
 mod session;
 mod subscribe;
@@ -32,7 +33,6 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::Bytes;
 use raftmq_gateway::{ConnectionId, Context, Protocol, Reading, Right};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
@@ -40,6 +40,7 @@ use rmqtt_codec::v5::{DisconnectReasonCode as Reason, Packet};
 
 use self::codec::Fault;
 use self::connect::Connection;
+use self::retained::Retained;
 use self::session::{Feed, Session, Share};
 
 pub use self::load::load;
@@ -99,8 +100,7 @@ struct Mqtt {
     /// The filters of the feeds, to bound how many of them one message matches.
     routes: Routes,
     shares: BTreeMap<u64, Share>,
-    /// The rows of the retained messages, by topic.
-    retained: BTreeMap<String, Bytes>,
+    retained: Retained,
     /// When the will of a session is due, or its end.
     timers: BTreeSet<(i64, u64)>,
     /// Feeds from an earlier term, each of which goes at that time unless it has got a subscriber.

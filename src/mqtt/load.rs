@@ -8,6 +8,7 @@ use prost::Message as _;
 use raftmq_gateway::{BadRow, Deliveries, Host, Protocol, Rows};
 use raftmq_protocol::gateway::{self, Gateway, Routes};
 
+use crate::retained::Retained;
 use crate::rows::{self, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
 use crate::session::{Feed, GRACE_MS, Session, Share};
 use crate::{Agenda, Mqtt, Settings};
@@ -18,7 +19,6 @@ use crate::{Agenda, Mqtt, Settings};
 /// When a row cannot be used.
 pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn Protocol>, BadRow> {
     let now_ms = host.now_ms();
-    let retained = rows.below(rows::RETAINED).map(|(topic, row)| (topic.to_owned(), row.clone()));
     let mut mqtt = Mqtt {
         settings,
         connections: BTreeMap::new(),
@@ -28,7 +28,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         by_filter: BTreeMap::new(),
         routes: Routes::new(Gateway::Mqtt),
         shares: BTreeMap::new(),
-        retained: retained.collect(),
+        retained: Retained::default(),
         timers: BTreeSet::new(),
         unconfirmed: (now_ms + GRACE_MS, Vec::new()),
         agenda: Agenda::default(),
@@ -39,6 +39,9 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
     for (id, filter) in rows.0.iter().filter_map(|(key, _)| gateway::route_of(key)) {
         mqtt.add_feed(id, filter);
         mqtt.unconfirmed.1.push(id);
+    }
+    for (topic, row) in rows.below(rows::RETAINED) {
+        mqtt.retained.insert(topic.to_owned(), row.clone());
     }
     mqtt.load_shares(rows)?;
     for (id, row) in rows.numbered(rows::SESSIONS, |row| SessionRow::decode(row))? {

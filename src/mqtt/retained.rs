@@ -1,0 +1,161 @@
+//! The retained messages, in the order of their topics.
+//!
+//! Invariant: a search seeks past the topics that a level of its filter rules out, and is bounded for each turn.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+/// The most messages that one turn finds.
+const FOUND_MAX: usize = 64;
+/// The most topics that one turn looks at.
+const SEARCHED_MAX: usize = 1_024;
+
+/// See the module.
+#[derive(Default)]
+pub struct Retained {
+    by_topic: BTreeMap<String, Bytes>,
+}
+
+/// The result of one turn of a search.
+#[derive(Default)]
+pub struct Found {
+    pub rows: Vec<Bytes>,
+    /// The topic behind which the search goes on; none at its end.
+    pub reached: Option<String>,
+    /// How many topics were looked at.
+    pub searched: usize,
+}
+
+/// What a topic says of the next match.
+enum Verdict {
+    Match,
+    /// Any later topic may match.
+    Next,
+    /// No topic before this text matches.
+    Seek(String),
+    End,
+}
+
+fn compare(filter: &str, topic: &str) -> Verdict {
+    if filter.starts_with(['+', '#']) && topic.starts_with('$') {
+        return Verdict::Seek("%".to_owned());
+    }
+    // `0` is the character behind the slash.
+    let behind = |parent: &str| {
+        parent.strip_suffix('/').map_or(Verdict::End, |it| Verdict::Seek(format!("{it}0")))
+    };
+    let mut at = 0;
+    for wanted in filter.split('/') {
+        if wanted == "#" {
+            return Verdict::Match;
+        }
+        let Some((parent, rest)) = topic.split_at_checked(at) else { return Verdict::Next };
+        let level = rest.split('/').next().unwrap_or_default();
+        if wanted != "+" && wanted != level {
+            let firsts = [format!("{parent}{wanted}"), format!("{parent}{wanted}/")];
+            return firsts
+                .into_iter()
+                .find(|first| **first > *topic)
+                .map_or_else(|| behind(parent), Verdict::Seek);
+        }
+        at += level.len() + 1;
+    }
+    topic.get(..at).map_or(Verdict::Match, behind)
+}
+
+impl Retained {
+    pub fn get(&self, topic: &str) -> Option<&Bytes> {
+        self.by_topic.get(topic)
+    }
+
+    pub fn insert(&mut self, topic: String, row: Bytes) {
+        self.by_topic.insert(topic, row);
+    }
+
+    pub fn remove(&mut self, topic: &str) {
+        self.by_topic.remove(topic);
+    }
+
+    /// The next messages behind a topic that match a filter.
+    pub fn find(&self, filter: &str, after: &str) -> Found {
+        let from = |first: Bound<&str>| self.by_topic.range::<str, _>((first, Bound::Unbounded));
+        let (mut candidates, mut found) = (from(Bound::Excluded(after)), Found::default());
+        while let Some((topic, row)) = candidates.next() {
+            found.searched += 1;
+            match compare(filter, topic) {
+                Verdict::Match => found.rows.push(row.clone()),
+                Verdict::Next => {}
+                Verdict::Seek(first) => candidates = from(Bound::Included(&first)),
+                Verdict::End => break,
+            }
+            if found.rows.len() == FOUND_MAX || found.searched == SEARCHED_MAX {
+                found.reached = Some(topic.clone());
+                break;
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use raftmq_protocol::gateway::{Gateway, Routes};
+
+    use super::*;
+
+    fn holding(topics: impl IntoIterator<Item = String>) -> Retained {
+        let mut retained = Retained::default();
+        topics.into_iter().for_each(|topic| retained.insert(topic.clone(), topic.into()));
+        retained
+    }
+
+    /// All names of up to three of these levels.
+    fn names(levels: &[&str]) -> BTreeSet<String> {
+        let longer = |names: &Vec<String>| {
+            Some(
+                names
+                    .iter()
+                    .flat_map(|name| levels.iter().map(move |it| format!("{name}/{it}")))
+                    .collect(),
+            )
+        };
+        let first = levels.iter().map(ToString::to_string).collect();
+        std::iter::successors(Some(first), longer)
+            .take(3)
+            .flatten()
+            .filter(|it| !it.is_empty())
+            .collect()
+    }
+
+    #[test]
+    fn a_search_finds_what_a_route_would_deliver() {
+        let topics = names(&["", "$s", "a", "a-", "a0", "\u{e4}"]);
+        let retained = holding(topics.clone());
+        for filter in
+            names(&["", "$s", "a", "a-", "b", "+", "#"]).iter().filter(|it| !it.contains("#/"))
+        {
+            let mut routes = Routes::new(Gateway::Mqtt);
+            routes.insert(filter, 0);
+            let matches = |topic: &&String| {
+                let mut targets = BTreeSet::new();
+                routes.find(topic, &mut targets);
+                !targets.is_empty()
+            };
+            let next = |last: &Found| Some(retained.find(filter, last.reached.as_ref()?));
+            let turns = std::iter::successors(Some(retained.find(filter, "")), next);
+            let expected = Vec::from_iter(topics.iter().filter(matches).cloned());
+            assert_eq!(Vec::from_iter(turns.flat_map(|turn| turn.rows)), expected, "{filter}");
+        }
+    }
+
+    #[test]
+    fn a_search_for_one_device_does_not_look_at_the_others() {
+        let retained = holding((0..6_000).map(|n| format!("fleet/{}/{}", n % 3, n / 3)));
+        let found = retained.find("fleet/+/150", "");
+        assert_eq!((found.rows.len(), found.searched, found.reached), (3, 9, None));
+    }
+}
