@@ -105,11 +105,13 @@ impl Message {
 
     /// Whether its expiry interval is over.
     pub fn has_expired(&self, now_ms: i64) -> bool {
-        self.properties.expiry_s > 0 && now_ms - self.stored_ms >= self.life_ms()
+        self.expires_ms().is_some_and(|due_ms| due_ms <= now_ms)
     }
 
-    fn life_ms(&self) -> i64 {
-        i64::from(self.properties.expiry_s) * 1_000
+    /// When that is, if it has one.
+    pub fn expires_ms(&self) -> Option<i64> {
+        (self.properties.expiry_s > 0)
+            .then(|| self.stored_ms + i64::from(self.properties.expiry_s) * 1_000)
     }
 
     /// The packet with which it is delivered. One that expires has the time that is left, at least a second.

@@ -2,10 +2,13 @@
 //!
 //! Invariant: a search seeks past the topics that a level of its filter rules out, and is bounded for each turn.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
+use prost::Message as _;
+
+use crate::rows::Message;
 
 /// The most messages that one turn finds.
 const FOUND_MAX: usize = 64;
@@ -16,6 +19,8 @@ const SEARCHED_MAX: usize = 1_024;
 #[derive(Default)]
 pub struct Retained {
     by_topic: BTreeMap<String, Bytes>,
+    /// The topics of those that expire, by that time.
+    expiring: BTreeSet<(i64, String)>,
 }
 
 /// The result of one turn of a search.
@@ -65,17 +70,34 @@ fn compare(filter: &str, topic: &str) -> Verdict {
     topic.get(..at).map_or(Verdict::Match, behind)
 }
 
+fn expires_ms(row: &Bytes) -> Option<i64> {
+    Message::decode(row.clone()).ok()?.expires_ms()
+}
+
 impl Retained {
     pub fn get(&self, topic: &str) -> Option<&Bytes> {
         self.by_topic.get(topic)
     }
 
     pub fn insert(&mut self, topic: String, row: Bytes) {
+        self.remove(&topic);
+        self.expiring.extend(expires_ms(&row).map(|due_ms| (due_ms, topic.clone())));
         self.by_topic.insert(topic, row);
     }
 
     pub fn remove(&mut self, topic: &str) {
-        self.by_topic.remove(topic);
+        if let Some((topic, row)) = self.by_topic.remove_entry(topic)
+            && let Some(due_ms) = expires_ms(&row)
+        {
+            self.expiring.remove(&(due_ms, topic));
+        }
+    }
+
+    /// Removes one message that has expired, and returns its topic.
+    pub fn take_expired(&mut self, now_ms: i64) -> Option<String> {
+        let (_, topic) = self.expiring.first().filter(|(due_ms, _)| *due_ms <= now_ms)?.clone();
+        self.remove(&topic);
+        Some(topic)
     }
 
     /// The next messages behind a topic that match a filter.
@@ -101,8 +123,6 @@ impl Retained {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use raftmq_protocol::gateway::{Gateway, Routes};
 
     use super::*;

@@ -177,7 +177,7 @@ impl Mqtt {
         self.timers.extend(next_ms.map(|next_ms| (next_ms, id)));
     }
 
-    /// Publishes the wills that are due, and removes the sessions and feeds that have ended.
+    /// Publishes the wills that are due, and removes the sessions, retained messages and feeds that have ended.
     pub(crate) fn expire(&mut self, context: &mut Context) {
         let now_ms = context.host.now_ms();
         while !context.is_full()
@@ -189,6 +189,11 @@ impl Mqtt {
                 true => self.schedule(id, now_ms),
                 false => self.schedule(id, now_ms + WILL_RETRY_MS),
             }
+        }
+        while !context.is_full()
+            && let Some(topic) = self.retained.take_expired(now_ms)
+        {
+            context.remove(format!("{}{topic}", rows::RETAINED));
         }
         while self.unconfirmed.0 <= now_ms
             && !context.is_full()

@@ -28,3 +28,14 @@ fn slow_devices_take_bounded_memory_and_hold_up_no_small_message() {
     broker.0.pass(100);
     assert_eq!(served(&broker), 300);
 }
+
+#[test]
+fn an_expired_retained_message_leaves_no_row() {
+    let mut broker = Broker::new();
+    let brief = |topic| Publish { properties: vec![0x02, 0, 0, 0, 2], ..retained(topic, "x") };
+    broker.publish_all([brief("earlier"), brief("replaced")]);
+    broker.0.fail_over();
+    broker.publish_all([brief("later"), retained("replaced", "for good")]);
+    broker.0.pass(2_000);
+    assert_eq!(Vec::from_iter(broker.0.world.lock().rows.keys()), ["id", "k/replaced"]);
+}
