@@ -36,6 +36,8 @@ pub struct World {
     pub is_damaged: bool,
     /// No message is taken.
     pub is_full: bool,
+    /// The rows have reached their limit.
+    pub is_state_full: bool,
     /// The feature level is that of the last release.
     pub has_old_members: bool,
     /// The users' topics.
@@ -78,7 +80,7 @@ impl Host for Mutex<World> {
         if body_bytes > LIMITS.message_bytes_max {
             return Err(Refusal::Invalid("too large".to_owned()));
         }
-        self.may_grow().map_err(Refusal::Busy)
+        if self.takes_copies() { Ok(()) } else { Err(Refusal::Busy("full".to_owned())) }
     }
 
     fn takes_copies(&self) -> bool {
@@ -90,7 +92,11 @@ impl Host for Mutex<World> {
     }
 
     fn may_grow(&self) -> Result<(), String> {
-        if self.takes_copies() { Ok(()) } else { Err("full".to_owned()) }
+        if self.takes_copies() && !self.lock().is_state_full {
+            Ok(())
+        } else {
+            Err("full".to_owned())
+        }
     }
 
     fn end(&self, queue: u64) -> i64 {

@@ -174,11 +174,11 @@ impl Mqtt {
         }
         let user = self.sign_in(context, id, connect)?;
         let mut client_id = connect.client_id.to_string();
-        let known = self.by_client_id.get(&client_id).map(|id| &self.sessions[id].row.user);
+        let known = self.by_client_id.get(&client_id).map(|id| &self.sessions[id]);
         // The sessions of a deleted user, and those from a time without accounts, are anybody's.
         let exists =
             |name: &str| context.host.check(&User::vouched(name, ""), Right::SignIn).is_ok();
-        if known.is_some_and(|owner| {
+        if known.map(|session| &session.row.user).is_some_and(|owner| {
             *owner != user.name && context.host.has_accounts() && exists(owner)
         }) {
             let text = "the session of this client id belongs to another user";
@@ -189,7 +189,16 @@ impl Mqtt {
         if let Some(will) = &will {
             check_will(context, &user, will)?;
         }
-        if known.is_none() {
+        // A client that stores nothing can always connect, also to delete retained messages.
+        let needs_row = will.is_some() || connect.session_expiry_interval_secs > 0;
+        let had_will = |session: &Session| {
+            session.row.will.as_ref().map(|it| &it.topic) == will.as_ref().map(|it| &it.topic)
+        };
+        let adds_retained = will
+            .as_ref()
+            .is_some_and(|it| it.is_retained && self.retained.get(&it.topic).is_none())
+            && !known.is_some_and(had_will);
+        if adds_retained || (needs_row && known.is_none_or(|session| !session.is_stored)) {
             context.host.may_grow().map_err(|text| (Refused::QuotaExceeded, text))?;
         }
         while client_id.is_empty()

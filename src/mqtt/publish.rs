@@ -58,7 +58,8 @@ impl Mqtt {
             ..Message::default()
         };
         let user = session.user.clone();
-        let stored = if is_repeated { Ok(()) } else { self.publish(context, &user, message) };
+        let stored =
+            if is_repeated { Ok(()) } else { self.publish(context, &user, message, false) };
         let mut ack = PublishAck::default();
         match (&stored, once) {
             (Ok(()), Some(packet_id)) => {
@@ -121,12 +122,13 @@ impl Mqtt {
         }
     }
 
-    /// Stores a message, and retains it if it asks for that.
+    /// Stores a message, and retains it if it asks for that. A will has had its room in the state all along.
     pub(crate) fn publish(
         &mut self,
         context: &mut Context,
         user: &User,
         mut message: Message,
+        is_will: bool,
     ) -> Result<(), Refusal> {
         message.stored_in = topic_for(&*context.host, &message.topic).to_owned();
         context.host.admit(user, &message.stored_in, message.payload.len())?;
@@ -134,7 +136,7 @@ impl Mqtt {
         let record = message.record(user.address).ok_or_else(too_long)?;
         if message.is_retained {
             message.stored_ms = context.host.now_ms();
-            self.retain(context, message, record.weight())?;
+            self.retain(context, message, record.weight(), is_will)?;
         }
         context.publish(record);
         Ok(())
@@ -145,6 +147,7 @@ impl Mqtt {
         context: &mut Context,
         message: Message,
         weight: usize,
+        is_will: bool,
     ) -> Result<(), Refusal> {
         let key = format!("{}{}", rows::RETAINED, message.topic);
         if message.payload.is_empty() {
@@ -160,7 +163,9 @@ impl Mqtt {
             )));
         }
         let row = Bytes::from(message.encode_to_vec());
-        if self.retained.get(&message.topic).is_none_or(|before| before.len() < row.len()) {
+        if !is_will
+            && self.retained.get(&message.topic).is_none_or(|before| before.len() < row.len())
+        {
             context.host.may_grow().map_err(Refusal::Busy)?;
         }
         context.put(key, row.clone());

@@ -212,7 +212,7 @@ impl Mqtt {
     pub(crate) fn publish_will(&mut self, context: &mut Context, id: u64) -> bool {
         let session = &self.sessions[&id];
         let Some(will) = session.row.will.clone() else { return true };
-        match self.publish(context, &session.user.clone(), *will) {
+        match self.publish(context, &session.user.clone(), *will, true) {
             Ok(()) => {}
             Err(Refusal::Busy(_)) => return false,
             Err(refusal) => context.warn(&format!("a will of MQTT is not published: {refusal}")),

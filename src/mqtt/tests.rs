@@ -11,6 +11,8 @@ use crate::session::GRACE_MS;
 use crate::{Settings, load};
 
 const NOT_AUTHORIZED: u8 = 0x87;
+/// The place of the flags in a short CONNECT.
+const FLAGS_AT: usize = 9;
 
 struct Broker(Rig);
 

@@ -39,3 +39,30 @@ fn an_expired_retained_message_leaves_no_row() {
     broker.0.pass(2_000);
     assert_eq!(Vec::from_iter(broker.0.world.lock().rows.keys()), ["id", "k/replaced"]);
 }
+
+#[test]
+fn a_full_state_still_publishes_wills_and_lets_a_client_make_room() {
+    let mut broker = Broker::new();
+    let watcher = broker.subscriber("watcher", "status/+", 0);
+    let with_retained_will = |topic| {
+        let mut bytes = Connect {
+            client_id: "pump",
+            expiry_s: 60,
+            will: Some((topic, 0)),
+            ..Connect::default()
+        }
+        .encode();
+        bytes[FLAGS_AT] |= 0x20;
+        bytes
+    };
+    let [device, again] = [(); 2].map(|()| broker.0.connect());
+    broker.say(device, &with_retained_will("status/1"));
+    broker.0.world.lock().is_state_full = true;
+    broker.0.send(device, None);
+    assert_eq!(broker.payloads(watcher), ["pump"]);
+    assert_eq!(broker.say(again, &with_retained_will("status/2")), [Packet::Refused(0x97)]);
+    assert_eq!(broker.connect("lasting").1, [Packet::Refused(0x97)]);
+    assert!(broker.0.world.lock().rows.contains_key("k/status/1"));
+    broker.publish_all([retained("status/1", "")]);
+    assert!(!broker.0.world.lock().rows.contains_key("k/status/1"));
+}
