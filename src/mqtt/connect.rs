@@ -35,6 +35,10 @@ pub struct Connection {
     /// Set when its CONNECT is accepted.
     pub session: Option<u64>,
     pub opened_ms: i64,
+    /// The last step in which it has published.
+    pub published_in: u64,
+    /// A packet that is handled after a step or a tick.
+    pub waiting: Option<Box<Packet>>,
     pub keep_alive_s: u16,
     /// The most messages in flight to it.
     pub window: usize,
@@ -54,6 +58,8 @@ impl Connection {
             version: None,
             session: None,
             opened_ms,
+            published_in: 0,
+            waiting: None,
             keep_alive_s: 0,
             window: WINDOW_MAX,
             packet_bytes_max: usize::MAX,

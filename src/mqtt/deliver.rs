@@ -146,7 +146,9 @@ impl Mqtt {
     fn send_retained(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {
         let row = &self.sessions[&id].subscriptions[&subscription];
         let after = row.retained_after.as_deref().unwrap_or_default();
-        let found = self.retained.find(&self.feeds[&row.feed].filter, after);
+        // Later values come from the feed, in their order.
+        let step = self.sessions[&id].subscribed_in.get(&subscription).copied().unwrap_or(1);
+        let found = self.retained.find(&self.feeds[&row.feed].filter, after, step);
         context.weigh((1 + found.searched) * PIECE_BYTES);
         for (number, retained) in found.rows.into_iter().enumerate() {
             let Ok(message) = Message::decode(retained) else { continue };

@@ -108,6 +108,8 @@ struct Mqtt {
     agenda: Agenda,
     /// What has moved in this step.
     changed: BTreeSet<Work>,
+    /// Each session with a subscription that it has got in this step.
+    joined: Vec<(u64, u64)>,
     swept_ms: i64,
     accounts_version: u64,
 }
@@ -148,6 +150,16 @@ impl Mqtt {
             }
         }
         Ok(())
+    }
+
+    /// Whether a packet would overtake earlier ones.
+    fn has_to_wait(&self, context: &Context, id: ConnectionId, packet: &Packet) -> bool {
+        let connection = &self.connections[&id];
+        match packet {
+            // A step's routes apply to all of its messages.
+            Packet::Subscribe(_) => !context.is_applied(connection.published_in),
+            _ => false,
+        }
     }
 
     fn send(&self, context: &mut Context, id: ConnectionId, packet: Packet) {
@@ -194,8 +206,17 @@ impl Protocol for Mqtt {
         else {
             return Reading::Incomplete(0);
         };
-        let handled = match codec::decode(input, &mut connection.version, body_bytes_max) {
+        let decoded = match connection.waiting.take() {
+            Some(packet) => Ok(Some(*packet)),
+            None => codec::decode(input, &mut connection.version, body_bytes_max),
+        };
+        let handled = match decoded {
             Ok(None) => return Reading::Incomplete(0),
+            Ok(Some(packet)) if self.has_to_wait(context, id, &packet) => {
+                self.connections.get_mut(&id).expect("it was found").waiting =
+                    Some(Box::new(packet));
+                return Reading::Waits;
+            }
             Ok(Some(packet)) => self.handle(context, id, packet),
             Err(fault) => Err(fault),
         };
@@ -241,6 +262,7 @@ impl Protocol for Mqtt {
     }
 
     fn deliver(&mut self, context: &mut Context) {
+        self.place_joined(context);
         self.expire(context);
         while !context.is_full()
             && let Some(work) = self.agenda.take()

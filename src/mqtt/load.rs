@@ -33,6 +33,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         unconfirmed: (now_ms + GRACE_MS, Vec::new()),
         agenda: Agenda::default(),
         changed: BTreeSet::new(),
+        joined: Vec::new(),
         swept_ms: 0,
         accounts_version: host.accounts_version(),
     };
@@ -41,7 +42,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         mqtt.unconfirmed.1.push(id);
     }
     for (topic, row) in rows.below(rows::RETAINED) {
-        mqtt.retained.insert(topic.to_owned(), row.clone());
+        mqtt.retained.insert(topic.to_owned(), row.clone(), 0);
     }
     mqtt.load_shares(rows)?;
     for (id, row) in rows.numbered(rows::SESSIONS, |row| SessionRow::decode(row))? {

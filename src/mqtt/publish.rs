@@ -36,6 +36,8 @@ impl Mqtt {
         publish: Publish,
     ) -> Result<(), Fault> {
         let topic = self.topic_of(id, &publish)?;
+        self.connections.get_mut(&id).expect("it is being read").published_in =
+            context.step_number();
         let (connection, session) = (&self.connections[&id], &self.sessions[&session_id]);
         let is_five = connection.version == Some(Version::Five);
         let once = publish.packet_id.filter(|_| publish.qos == QoS::ExactlyOnce);
@@ -169,7 +171,7 @@ impl Mqtt {
             context.host.may_grow().map_err(Refusal::Busy)?;
         }
         context.put(key, row.clone());
-        self.retained.insert(message.topic, row);
+        self.retained.insert(message.topic, row, context.step_number());
         Ok(())
     }
 

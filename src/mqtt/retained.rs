@@ -18,7 +18,8 @@ const SEARCHED_MAX: usize = 1_024;
 /// See the module.
 #[derive(Default)]
 pub struct Retained {
-    by_topic: BTreeMap<String, Bytes>,
+    /// Each row with the step that has set it; zero for an earlier term.
+    by_topic: BTreeMap<String, (Bytes, u64)>,
     /// The topics of those that expire, by that time.
     expiring: BTreeSet<(i64, String)>,
 }
@@ -76,17 +77,17 @@ fn expires_ms(row: &Bytes) -> Option<i64> {
 
 impl Retained {
     pub fn get(&self, topic: &str) -> Option<&Bytes> {
-        self.by_topic.get(topic)
+        self.by_topic.get(topic).map(|(row, _)| row)
     }
 
-    pub fn insert(&mut self, topic: String, row: Bytes) {
+    pub fn insert(&mut self, topic: String, row: Bytes, step: u64) {
         self.remove(&topic);
         self.expiring.extend(expires_ms(&row).map(|due_ms| (due_ms, topic.clone())));
-        self.by_topic.insert(topic, row);
+        self.by_topic.insert(topic, (row, step));
     }
 
     pub fn remove(&mut self, topic: &str) {
-        if let Some((topic, row)) = self.by_topic.remove_entry(topic)
+        if let Some((topic, (row, _))) = self.by_topic.remove_entry(topic)
             && let Some(due_ms) = expires_ms(&row)
         {
             self.expiring.remove(&(due_ms, topic));
@@ -100,15 +101,15 @@ impl Retained {
         Some(topic)
     }
 
-    /// The next messages behind a topic that match a filter.
-    pub fn find(&self, filter: &str, after: &str) -> Found {
+    /// The next messages behind a topic that match a filter, and were retained before a step.
+    pub fn find(&self, filter: &str, after: &str, before_step: u64) -> Found {
         let from = |first: Bound<&str>| self.by_topic.range::<str, _>((first, Bound::Unbounded));
         let (mut candidates, mut found) = (from(Bound::Excluded(after)), Found::default());
-        while let Some((topic, row)) = candidates.next() {
+        while let Some((topic, (row, step))) = candidates.next() {
             found.searched += 1;
             match compare(filter, topic) {
-                Verdict::Match => found.rows.push(row.clone()),
-                Verdict::Next => {}
+                Verdict::Match if *step < before_step => found.rows.push(row.clone()),
+                Verdict::Match | Verdict::Next => {}
                 Verdict::Seek(first) => candidates = from(Bound::Included(&first)),
                 Verdict::End => break,
             }
@@ -129,7 +130,7 @@ mod tests {
 
     fn holding(topics: impl IntoIterator<Item = String>) -> Retained {
         let mut retained = Retained::default();
-        topics.into_iter().for_each(|topic| retained.insert(topic.clone(), topic.into()));
+        topics.into_iter().for_each(|topic| retained.insert(topic.clone(), topic.into(), 0));
         retained
     }
 
@@ -165,8 +166,8 @@ mod tests {
                 routes.find(topic, &mut targets);
                 !targets.is_empty()
             };
-            let next = |last: &Found| Some(retained.find(filter, last.reached.as_ref()?));
-            let turns = std::iter::successors(Some(retained.find(filter, "")), next);
+            let next = |last: &Found| Some(retained.find(filter, last.reached.as_ref()?, 1));
+            let turns = std::iter::successors(Some(retained.find(filter, "", 1)), next);
             let expected = Vec::from_iter(topics.iter().filter(matches).cloned());
             assert_eq!(Vec::from_iter(turns.flat_map(|turn| turn.rows)), expected, "{filter}");
         }
@@ -175,7 +176,7 @@ mod tests {
     #[test]
     fn a_search_for_one_device_does_not_look_at_the_others() {
         let retained = holding((0..6_000).map(|n| format!("fleet/{}/{}", n % 3, n / 3)));
-        let found = retained.find("fleet/+/150", "");
+        let found = retained.find("fleet/+/150", "", 1);
         assert_eq!((found.rows.len(), found.searched, found.reached), (3, 9, None));
     }
 }

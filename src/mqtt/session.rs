@@ -61,6 +61,8 @@ pub struct Session {
     pub behind: VecDeque<u64>,
     /// The subscriptions that have moved in this step.
     pub moved: BTreeSet<u64>,
+    /// For subscriptions that get retained messages, the step of their SUBSCRIBE if it was in this term.
+    pub subscribed_in: BTreeMap<u64, u64>,
     /// Set if its connection was one to a former leader: nothing is due before this time.
     pub spared_until_ms: Option<i64>,
     /// Its time among the timers.
@@ -82,6 +84,7 @@ impl Session {
             received: BTreeSet::new(),
             behind: VecDeque::new(),
             moved: BTreeSet::new(),
+            subscribed_in: BTreeMap::new(),
             spared_until_ms: None,
             timer_ms: None,
             is_stored: false,
@@ -250,6 +253,7 @@ impl Mqtt {
     pub(crate) fn remove_subscription(&mut self, context: &mut Context, session: u64, id: u64) {
         let Some(owner) = self.sessions.get_mut(&session) else { return };
         let Some(removed) = owner.subscriptions.remove(&id) else { return };
+        owner.subscribed_in.remove(&id);
         if owner.is_stored {
             context.remove(format!("{}{id}", rows::SUBSCRIPTIONS));
         }

@@ -159,11 +159,23 @@ impl Mqtt {
         };
         if gets_retained && group.is_none() {
             row.retained_after = Some(String::new());
+            owner.subscribed_in.insert(id, context.step_number());
         }
         let share = row.share;
         owner.moved.insert(id);
         owner.fall_behind(id);
         self.agenda.add(if share > 0 { Work::Share(share) } else { Work::Session(session) });
+    }
+
+    /// Moves this step's new subscriptions behind the messages of the last step, which was in flight when they came.
+    pub(crate) fn place_joined(&mut self, context: &Context) {
+        for (session, id) in std::mem::take(&mut self.joined) {
+            if let Some(row) =
+                self.sessions.get_mut(&session).and_then(|it| it.subscriptions.get_mut(&id))
+            {
+                row.next = context.host.end(row.feed);
+            }
+        }
     }
 
     /// Gives a session a subscription that begins at the end of its feed.
@@ -194,6 +206,7 @@ impl Mqtt {
             self.changing_share(context, share);
         } else {
             joined.subscribers.insert((session, id));
+            self.joined.push((session, id));
         }
         let row = SubscriptionRow { session, feed, share, next, ..SubscriptionRow::default() };
         self.changing(context, session).subscriptions.insert(id, row);

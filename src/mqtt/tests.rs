@@ -173,6 +173,21 @@ fn retained_messages_outlast_the_leader_and_come_before_new_ones() {
 }
 
 #[test]
+fn a_value_comes_either_as_retained_or_in_its_place_among_the_new_ones() {
+    let mut broker = Broker::new();
+    let (client, _) = broker.connect("s");
+    let before = [Publish::new("a", "gone", 0), retained("a", "kept"), retained("b", "0")];
+    let after = ["1", "2", "3"].map(|value| retained("b", value));
+    let [before, after] = [before, after].map(|messages| messages.map(|it| it.encode()).concat());
+    let heard = broker.say(client, &[before, mqtt::subscribe("+", 0), after].concat());
+    assert_eq!(payloads(&heard), ["kept", "1", "2", "3"]);
+    assert_eq!(
+        Vec::from_iter(messages(&heard).map(|it| it.is_retained)),
+        [true, false, false, false]
+    );
+}
+
+#[test]
 fn a_will_is_published_for_a_client_that_is_gone_and_not_for_one_that_has_lost_its_leader() {
     let mut broker = Broker::new();
     let watcher = broker.subscriber("watcher", "wills", 0);
