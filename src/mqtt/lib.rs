@@ -48,6 +48,8 @@ pub use self::rows::{RETAINED, SESSIONS};
 
 /// How long a new connection may take for its CONNECT.
 const CONNECT_LIMIT_MS: i64 = 10_000;
+/// How long a CONNECT waits for the former connection of its client id to end by itself.
+const TAKEOVER_WAIT_MS: i64 = 300;
 /// How often connections are checked for silence.
 const SWEEP_PERIOD_MS: i64 = 500;
 
@@ -158,6 +160,23 @@ impl Mqtt {
         match packet {
             // A step's routes apply to all of its messages.
             Packet::Subscribe(_) => !context.is_applied(connection.published_in),
+            // The former connection's last messages and its DISCONNECT may still be on their way, or unread.
+            Packet::Connect(connect) if connection.session.is_none() => {
+                let former = self
+                    .by_client_id
+                    .get(&*connect.client_id)
+                    .and_then(|session| self.sessions[session].connection);
+                let limit_ms = |former| {
+                    if context.connections.is_unread(former) {
+                        10 * TAKEOVER_WAIT_MS
+                    } else {
+                        TAKEOVER_WAIT_MS
+                    }
+                };
+                former.is_some_and(|former| {
+                    context.connections.elapsed_ms() - connection.opened_ms < limit_ms(former)
+                })
+            }
             _ => false,
         }
     }

@@ -8,7 +8,7 @@ use raftmq_gateway::testing::Rig;
 use raftmq_model::mqtt::{self, Connect, PUBACK, PUBCOMP, PUBREC, PUBREL, Packet, Publish};
 
 use crate::session::GRACE_MS;
-use crate::{Settings, load};
+use crate::{Settings, TAKEOVER_WAIT_MS, load};
 
 const NOT_AUTHORIZED: u8 = 0x87;
 /// The place of the flags in a short CONNECT.
@@ -36,7 +36,11 @@ impl Broker {
 
     fn connect_as(&mut self, connect: Connect<'_>) -> (ConnectionId, Vec<Packet>) {
         let client = self.0.connect();
-        (client, self.say(client, &connect.encode()))
+        self.0.send(client, Some(&connect.encode()));
+        if self.0.received(client).is_empty() {
+            self.0.pass(TAKEOVER_WAIT_MS);
+        }
+        (client, self.heard(client))
     }
 
     /// Connects with a session that lasts for an hour.
@@ -222,6 +226,18 @@ fn a_will_is_published_for_a_client_that_is_gone_and_not_for_one_that_has_lost_i
     assert_eq!(broker.heard(watcher), []);
     broker.0.pass(100);
     assert_eq!(broker.payloads(watcher), ["stays away"]);
+}
+
+#[test]
+fn a_new_connection_does_not_overtake_the_last_packets_of_the_former_one() {
+    let mut broker = Broker::new();
+    let watcher = broker.subscriber("watcher", "t", 0);
+    let connect = Connect { client_id: "meter", will: Some(("t", 0)), ..Connect::default() };
+    let ((former, _), next) = (broker.connect_as(connect), broker.0.connect());
+    broker.0.send(next, Some(&connect.encode()));
+    broker.say(former, &[&Publish::new("t", "value", 0).encode()[..], &mqtt::DISCONNECT].concat());
+    assert_eq!(broker.payloads(watcher), ["value"]);
+    assert_eq!(broker.heard(next), [Packet::Connected(false)]);
 }
 
 #[test]
