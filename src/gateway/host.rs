@@ -84,6 +84,9 @@ pub trait Host: Send + Sync {
     /// Whether clients need an account.
     fn has_accounts(&self) -> bool;
 
+    /// Whether the group stores an account of this name, enabled or not.
+    fn has_account(&self, name: &str) -> bool;
+
     /// A number that changes whenever an account does.
     fn accounts_version(&self) -> u64;
 

@@ -55,6 +55,10 @@ impl Host for Mutex<World> {
         !self.lock().denied.is_empty()
     }
 
+    fn has_account(&self, name: &str) -> bool {
+        !name.is_empty()
+    }
+
     fn accounts_version(&self) -> u64 {
         self.lock().denied.len() as u64
     }

@@ -182,8 +182,10 @@ impl Mqtt {
         let mut client_id = connect.client_id.to_string();
         let known = self.by_client_id.get(&client_id).map(|id| &self.sessions[id]);
         // The sessions of a deleted user, and those from a time without accounts, are anybody's.
-        let exists =
-            |name: &str| context.host.check(&User::vouched(name, ""), Right::SignIn).is_ok();
+        let exists = |name: &str| {
+            context.host.has_account(name)
+                || context.host.check(&User::vouched(name, ""), Right::SignIn).is_ok()
+        };
         if known.map(|session| &session.row.user).is_some_and(|owner| {
             *owner != user.name && context.host.has_accounts() && exists(owner)
         }) {

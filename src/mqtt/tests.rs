@@ -332,6 +332,8 @@ fn no_wildcard_retained_message_or_session_leads_round_a_right() {
     broker.deny("guest", "");
     broker.0.pass(500);
     assert_eq!(broker.heard(client), [Packet::Disconnect(NOT_AUTHORIZED)]);
+    let (_, heard) = broker.connect_as(Connect { user: Some(("thief", "")), ..guest });
+    assert_eq!(heard, [Packet::Refused(NOT_AUTHORIZED)], "a disabled user keeps its sessions");
 }
 
 #[test]

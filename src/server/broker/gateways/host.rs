@@ -67,6 +67,10 @@ impl Host for BrokerHost {
         self.core.guard.authenticates()
     }
 
+    fn has_account(&self, name: &str) -> bool {
+        self.core.accounts().get(name).is_some()
+    }
+
     fn accounts_version(&self) -> u64 {
         self.core.accounts().changes()
     }
