@@ -1,6 +1,7 @@
 //! An application message as a packet and as a record. The record has the tag and the properties of Apache's bridge.
 //!
-//! Invariant: a subscriber gets the properties of version 5 as they were published, in their order.
+//! Invariant: a subscriber gets the properties of version 5 as they were published, in their order, but for
+//! characters at which it may end its connection.
 
 use std::net::SocketAddr;
 use std::num::{NonZeroU16, NonZeroU32};
@@ -21,6 +22,21 @@ use crate::rows::{Flight, Message, Properties};
 
 /// The tag of every message that a client of MQTT has published.
 const TAG: &str = "MQTT_COMMON";
+/// Stands for an illegal character in a topic. With a blank, that could be the name of another topic.
+const UNKNOWN: &str = "\u{fffd}";
+
+/// A text without control characters and noncharacters (MQTT 5, 1.5.4). libmosquitto disconnects at those, so its
+/// session would never get past the message.
+fn legal<T: for<'a> From<&'a str>>(text: &str, replacement: &str) -> T {
+    let is_illegal = |it: char| {
+        it.is_control() || matches!(it, '\u{fdd0}'..='\u{fdef}') || u32::from(it) & 0xfffe == 0xfffe
+    };
+    if text.contains(is_illegal) {
+        T::from(&text.replace(is_illegal, replacement))
+    } else {
+        T::from(text)
+    }
+}
 
 impl From<PublishProperties> for Properties {
     fn from(given: PublishProperties) -> Properties {
@@ -123,17 +139,24 @@ impl Message {
             topic_alias: None,
             correlation_data: own.correlation_data.clone().map(Bytes::from),
             message_expiry_interval: NonZeroU32::new(left_s),
-            content_type: own.content_type.as_deref().map(Into::into),
-            user_properties: own.pairs().map(|(name, value)| (name.into(), value.into())).collect(),
+            content_type: own.content_type.as_deref().map(|text| legal(text, " ")),
+            user_properties: own
+                .pairs()
+                .map(|(name, value)| (legal(name, " "), legal(value, " ")))
+                .collect(),
             is_utf8_payload: own.is_utf8,
-            response_topic: own.response_topic.as_deref().map(Into::into),
+            response_topic: own
+                .response_topic
+                .as_deref()
+                .filter(|it| !it.contains(['+', '#']))
+                .map(|it| legal(it, UNKNOWN)),
             subscription_ids: Vec::from_iter(NonZeroU32::new(flight.identifier)),
         };
         Publish {
             dup,
             retain: flight.keeps_retain && self.is_retained,
             qos: codec::qos(flight.qos),
-            topic: self.topic.as_str().into(),
+            topic: legal(&self.topic, UNKNOWN),
             packet_id: flight.id(),
             payload: self.payload.clone(),
             properties: Some(properties),

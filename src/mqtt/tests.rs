@@ -1,6 +1,7 @@
 //! Clients against a machine whose leader changes, whose messages go, and whose broker refuses.
 
 mod fairness;
+mod packets;
 
 use bytes::Buf as _;
 use raftmq_gateway::ConnectionId;

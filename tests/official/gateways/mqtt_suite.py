@@ -109,7 +109,8 @@ def the_largest_message_and_its_properties_pass_through_a_follower() -> None:
     equal(device.answer(device.client.publish("large", payload + b"!", 1)), 0x83)
     equal(device.answer(device.client.publish("large", payload, 1, properties=properties)), 0)
     message = device.next_message()
-    equal((message.payload, str(message.properties)), (payload, str(properties)))
+    # A subscriber gets a blank for a control character.
+    equal((message.payload, str(message.properties)), (payload, str(properties).replace(r"\x02", " ")))
 
 
 def a_wrong_password_and_a_missing_right_are_refused() -> None:
