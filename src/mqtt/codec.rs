@@ -9,16 +9,21 @@ use rmqtt_codec::v3;
 use rmqtt_codec::v5::{self, DisconnectReasonCode as Reason, Packet, QoS};
 use tokio_util::codec::{Decoder as _, Encoder as _};
 
+use crate::normalize::normalize;
+use crate::subscribe::SHARED_PREFIX;
+
 /// The largest packet but for PUBLISH, and the room of a PUBLISH beside its payload.
 pub const CONTROL_BYTES_MAX: usize = 128 << 10;
-const CONNECT: u8 = 0x10;
-const PUBLISH: u8 = 0x30;
+pub const CONNECT: u8 = 0x10;
+pub const PUBLISH: u8 = 0x30;
+/// The bit of the protocol level with which a bridge of mosquitto asks for No Local and Retain As Published.
+pub const BRIDGE: u8 = 0x80;
 
 /// The version that a connection speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Version {
-    /// 3.1 or 3.1.1.
-    Three,
+    /// 3.1 or 3.1.1, with the protocol level of its CONNECT.
+    Three(u8),
     Five,
 }
 
@@ -72,12 +77,19 @@ pub fn decode(
         return Ok(None);
     }
     let mut packet = input.split_to(bytes);
-    let is_five = || packet[header_bytes..].starts_with(b"\0\x04MQTT\x05");
-    let version =
-        *version.get_or_insert_with(|| if is_five() { Version::Five } else { Version::Three });
+    let version = *version.get_or_insert_with(|| match packet[header_bytes..] {
+        [0, 4, b'M', b'Q', b'T', b'T', 5, ..] => Version::Five,
+        [0, length, ref rest @ ..] => {
+            Version::Three(rest.get(usize::from(length)).copied().unwrap_or(0))
+        }
+        _ => Version::Three(0),
+    });
+    normalize(&mut packet, header_bytes, version);
     let decoded = contained(|| match version {
         Version::Five => Ok(v5::Codec::new(0, 0).decode(&mut packet)?.map(|(it, _)| it)),
-        Version::Three => Ok(v3::Codec::new(0).decode(&mut packet)?.and_then(|(it, _)| raised(it))),
+        Version::Three(level) => Ok(v3::Codec::new(0)
+            .decode(&mut packet)?
+            .and_then(|(it, _)| raised(it, level & BRIDGE != 0))),
     });
     let error = match decoded.unwrap_or(Err(DecodeError::MalformedPacket)) {
         Ok(Some(packet)) => return Ok(Some(packet)),
@@ -99,7 +111,9 @@ pub fn encode(packet: Packet, version: Version, bytes_max: usize, output: &mut B
     let before = output.len();
     let encoded = match version {
         Version::Five => v5::Codec::new(0, 0).encode(packet, output),
-        Version::Three => lowered(packet).map_or(Ok(()), |it| v3::Codec::new(0).encode(it, output)),
+        Version::Three(_) => {
+            lowered(packet).map_or(Ok(()), |it| v3::Codec::new(0).encode(it, output))
+        }
     };
     let fits = encoded.is_ok() && output.len() - before <= bytes_max;
     if !fits {
@@ -118,7 +132,7 @@ pub fn qos(level: u32) -> QoS {
 }
 
 /// A client's packet in the form of version 5.
-fn raised(packet: v3::Packet) -> Option<Packet> {
+fn raised(packet: v3::Packet, is_bridge: bool) -> Option<Packet> {
     let ack = |packet_id| v5::PublishAck { packet_id, ..v5::PublishAck::default() };
     let ack2 = |packet_id| v5::PublishAck2 { packet_id, ..v5::PublishAck2::default() };
     Some(match packet {
@@ -129,8 +143,18 @@ fn raised(packet: v3::Packet) -> Option<Packet> {
         v3::Packet::PublishRelease { packet_id } => Packet::PublishRelease(ack2(packet_id)),
         v3::Packet::PublishComplete { packet_id } => Packet::PublishComplete(ack2(packet_id)),
         v3::Packet::Subscribe { packet_id, topic_filters } => {
-            let options = |qos| v5::SubscriptionOptions { qos, ..Default::default() };
-            let filters = topic_filters.into_iter().map(|(filter, qos)| (filter, options(qos)));
+            let filters = topic_filters.into_iter().map(|(filter, qos)| {
+                let no_local = is_bridge && !filter.starts_with(SHARED_PREFIX);
+                (
+                    filter,
+                    v5::SubscriptionOptions {
+                        qos,
+                        no_local,
+                        retain_as_published: is_bridge,
+                        ..Default::default()
+                    },
+                )
+            });
             let (topic_filters, user_properties) = (filters.collect(), Vec::new());
             Packet::Subscribe(v5::Subscribe { packet_id, id: None, user_properties, topic_filters })
         }

@@ -22,6 +22,7 @@ mod connect;
 mod deliver;
 mod load;
 mod message;
+mod normalize;
 mod publish;
 mod report;
 mod retained;

@@ -24,7 +24,7 @@ use crate::{Mqtt, Work};
 const SUBSCRIPTIONS_MAX: usize = 1_000;
 /// The most levels of a filter.
 const LEVELS_MAX: usize = 128;
-const SHARED_PREFIX: &str = "$share/";
+pub const SHARED_PREFIX: &str = "$share/";
 
 /// The group, if the subscription is shared, and the filter. None if the text is neither.
 fn parts(text: &str) -> Option<(Option<&str>, &str)> {

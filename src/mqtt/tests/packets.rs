@@ -14,3 +14,42 @@ fn no_text_with_a_control_character_reaches_a_subscriber() {
         ("a\u{fffd}\u{fffd}", &b"\x26\0\x02n \0\x03a b"[..])
     );
 }
+
+#[test]
+fn an_expiry_of_zero_and_an_empty_id_without_clean_start_are_legal() {
+    let mut broker = Broker::new();
+    let watcher = broker.subscriber("s", "t", 0);
+    let client = broker.0.connect();
+    let connect = b"\x10\x19\0\x04MQTT\x05\x04\0\0\0\0\0\x05\x02\0\0\0\0\0\x01t\0\x01w";
+    assert_eq!(broker.say(client, connect), [Packet::Connected(false)]);
+    let properties = b"\x26\0\x01n\0\x01v\x02\0\0\0\0".to_vec();
+    broker.say(client, &Publish { properties, ..Publish::new("t", "m", 1) }.encode());
+    broker.0.send(client, None);
+    assert_eq!(broker.payloads(watcher), ["m", "w"]);
+}
+
+#[test]
+fn only_version_3_1_repeats_a_release_with_dup() {
+    let mut broker = Broker::new();
+    for (connect, is_legal) in [
+        (&b"\x10\x0f\0\x06MQIsdp\x03\x02\0\0\0\x01a"[..], true),
+        (b"\x10\x0d\0\x04MQTT\x04\x02\0\0\0\x01b", false),
+    ] {
+        let client = broker.0.connect();
+        broker.0.send(client, Some(&[connect, b"\x6a\x02\0\x01"].concat()));
+        assert_eq!(broker.0.is_open(client), is_legal);
+    }
+}
+
+#[test]
+fn a_bridge_gets_the_retain_flag_and_not_its_own_messages() {
+    let mut broker = Broker::new();
+    let bridge = broker.0.connect();
+    let connect = b"\x10\x0d\0\x04MQTT\x84\x02\0\0\0\x01b";
+    broker.0.send(
+        bridge,
+        Some(&[&connect[..], b"\x82\x06\0\x01\0\x01#\0", b"\x30\x04\0\x01ax"].concat()),
+    );
+    broker.publish_all([retained("b", "y")]);
+    assert_eq!(broker.0.received(bridge)[..], *b"\x20\x02\0\0\x90\x03\0\x01\0\x31\x04\0\x01by");
+}

@@ -1,0 +1,88 @@
+//! Rewrites the legal packets that `rmqtt-codec` refuses into their nearest equals.
+//!
+//! Invariant: no length changes, and whatever is malformed is left for the library to refuse.
+
+use crate::codec::{BRIDGE, CONNECT, PUBLISH, Version};
+
+const PUBREL: u8 = 0x62;
+const DUP: u8 = 0x08;
+const QOS: u8 = 0x06;
+const CLEAN_START: u8 = 0x02;
+const WILL: u8 = 0x04;
+
+/// The rest of a packet.
+struct Fields<'a>(&'a mut [u8]);
+
+impl<'a> Fields<'a> {
+    fn take(&mut self, bytes: usize) -> Option<&'a mut [u8]> {
+        self.0.split_off_mut(..bytes)
+    }
+
+    fn byte(&mut self) -> Option<&'a mut u8> {
+        self.0.split_off_first_mut()
+    }
+
+    fn text(&mut self) -> Option<&'a mut [u8]> {
+        let length = u16::from_be_bytes([*self.byte()?, *self.byte()?]);
+        self.take(length.into())
+    }
+
+    fn properties(&mut self) -> Option<Fields<'a>> {
+        let digits = self.take(self.0.iter().take(4).position(|byte| *byte < 0x80)? + 1)?;
+        self.take(digits.iter().rfold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f)))
+            .map(Fields)
+    }
+
+    /// Makes a Message Expiry Interval of zero one second, among the properties of a message or a will.
+    fn raise_expiry(mut self) -> Option<()> {
+        loop {
+            // The identifiers are those of MQTT 5, 2.2.2.2.
+            match *self.byte()? {
+                0x01 => self.take(1)?,
+                0x02 => break,
+                0x03 | 0x08 | 0x09 => self.text()?,
+                0x18 => self.take(4)?,
+                0x23 => self.take(2)?,
+                0x26 => self.text().and(self.text())?,
+                _ => return None,
+            };
+        }
+        if let [0, 0, 0, last @ 0] = self.take(4)? {
+            *last = 1;
+        }
+        Some(())
+    }
+}
+
+/// See the module. The result says only whether the packet was read as far as it matters.
+pub fn normalize(packet: &mut [u8], header_bytes: usize, version: Version) -> Option<()> {
+    let mut fields = Fields(packet);
+    let first = fields.take(header_bytes)?.first_mut()?;
+    match version {
+        Version::Three(_) if *first == CONNECT => {
+            fields.text()?;
+            *fields.byte()? &= !BRIDGE;
+        }
+        // Only in 3.1 does a repeated PUBREL have that flag.
+        Version::Three(level) if level & !BRIDGE == 3 && *first == PUBREL | DUP => *first = PUBREL,
+        Version::Five if *first == CONNECT => {
+            fields.text()?;
+            let [_level, flags, _, _] = fields.take(4)? else { return None };
+            fields.properties()?;
+            // An id that the server assigns has no session yet.
+            if fields.text()?.is_empty() {
+                *flags |= CLEAN_START;
+            }
+            if *flags & WILL != 0 {
+                fields.properties()?.raise_expiry()?;
+            }
+        }
+        Version::Five if *first & 0xf0 == PUBLISH => {
+            fields.text()?;
+            fields.take(if *first & QOS == 0 { 0 } else { 2 })?;
+            fields.properties()?.raise_expiry()?;
+        }
+        _ => {}
+    }
+    Some(())
+}
