@@ -59,8 +59,9 @@ fn open(cluster: &Cluster, member: usize) -> usize {
 
 #[test]
 fn an_operator_has_producers_asked_again_about_what_was_given_up() {
+    // The producer has one interval to answer the only check.
     let cluster = Cluster::start_with(
-        "transactionTimeOut=100\ntransactionCheckInterval=100\ntransactionCheckMax=1",
+        "transactionTimeOut=100\ntransactionCheckInterval=5000\ntransactionCheckMax=1",
     );
     let (leader, _) = cluster.await_leader(None);
     cluster.connect(leader).create_topic(TOPIC, QUEUES).unwrap();
