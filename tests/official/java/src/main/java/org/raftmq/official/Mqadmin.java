@@ -15,6 +15,7 @@ import org.apache.rocketmq.tools.command.MQAdminStartup;
 public final class Mqadmin {
     public static void main(String[] arguments) throws Exception {
         System.setProperty("rocketmq.namesrv.addr", arguments[0]);
+        warmUp(new Cluster(arguments[0]));
         var input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             String[] words = line.split("\t");
@@ -28,6 +29,13 @@ public final class Mqadmin {
             System.out.flush();
         }
         Runtime.getRuntime().halt(0);
+    }
+
+    /** A first request loads many classes. On a busy machine that takes longer than mqadmin waits. */
+    private static void warmUp(Cluster cluster) throws Exception {
+        var admin = cluster.admin();
+        admin.examineBrokerClusterInfo();
+        admin.shutdown();
     }
 
     /** Starts a consumer for the commands that need one. It runs until the process ends. */
