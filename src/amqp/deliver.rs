@@ -86,8 +86,13 @@ impl Amqp {
             Some(_) if room == 0 && excess == 0 => return Ok(()),
             _ => room.max(excess as usize),
         };
+        if context.is_full() {
+            self.wake(id);
+            return Ok(());
+        }
         for (number, stored) in (0..).zip(self.look(context, id, count)?) {
-            if context.is_full() {
+            // Reading a large message may fill the step by itself, and would do so at each turn.
+            if number > 0 && context.is_full() {
                 self.wake(id);
                 break;
             }

@@ -294,6 +294,19 @@ fn headers_fill_a_frame_once_all_members_can_read_them() {
 }
 
 #[test]
+fn a_message_whose_reading_fills_a_step_is_delivered() {
+    let body = "x".repeat(1 << 20);
+    for reading in [amqp::get("q"), amqp::consume("q")] {
+        let mut broker = Broker::new();
+        broker.declare("q", &[]);
+        let client = broker.connect_as("");
+        broker.0.queue(client, &[amqp::publish("", "q", &body), reading].concat());
+        broker.0.pass_slowly(1_000);
+        assert!(bodies(&broker.heard(client)) == [body.as_str()]);
+    }
+}
+
+#[test]
 fn damage_delays_a_queue_and_loses_nothing() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
