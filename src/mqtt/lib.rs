@@ -51,6 +51,8 @@ pub use self::rows::{RETAINED, SESSIONS};
 const CONNECT_LIMIT_MS: i64 = 10_000;
 /// How long a CONNECT waits for the former connection of its client id to end by itself.
 const TAKEOVER_WAIT_MS: i64 = 300;
+/// How long a CONNECT waits while the former connection has unread bytes.
+const TAKEOVER_WAIT_UNREAD_MS: i64 = 3_000;
 /// How often connections are checked for silence.
 const SWEEP_PERIOD_MS: i64 = 500;
 
@@ -169,7 +171,7 @@ impl Mqtt {
                     .and_then(|session| self.sessions[session].connection);
                 let limit_ms = |former| {
                     if context.connections.is_unread(former) {
-                        10 * TAKEOVER_WAIT_MS
+                        TAKEOVER_WAIT_UNREAD_MS
                     } else {
                         TAKEOVER_WAIT_MS
                     }
