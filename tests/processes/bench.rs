@@ -139,6 +139,8 @@ fn a_subscription_pulls_the_messages_with_its_tags() {
 fn a_load_ends_in_time_when_its_brokers_are_dead() {
     /// Enough for the run, an election and a busy machine.
     const IN_TIME: Duration = Duration::from_secs(30);
+    /// The load's default. It sends a further message only after an answer.
+    const WINDOW: u64 = 64;
     let mut cluster = Cluster::start();
     let load = ["produce", "-d", "4", "--warmup", "0", "--json", "-n"];
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftmq"));
@@ -149,7 +151,8 @@ fn a_load_ends_in_time_when_its_brokers_are_dead() {
         let status = cluster.ask_admin(&["topicStatus", "-t", "BenchTopic", "-o", "json"]);
         let status: Value = serde_json::from_str(&status.printed).ok()?;
         let queues = status["queues"].as_array()?;
-        queues.iter().any(|queue| queue["maxOffset"] != 0).then_some(())
+        let stored: u64 = queues.iter().filter_map(|queue| queue["maxOffset"].as_u64()).sum();
+        (stored > WINDOW).then_some(())
     });
     cluster.kill_all();
     let output = bench.wait_with_output().unwrap();
