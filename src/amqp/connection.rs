@@ -15,7 +15,7 @@ use raftmq_gateway::{ConnectionId, Context, Reading, Right, User};
 use crate::channel::{Channel, Done};
 use crate::error::{
     ACCESS_REFUSED, CHANNEL_ERROR, COMMAND_INVALID, CONNECTION_FORCED, Error, NOT_ALLOWED,
-    NOT_IMPLEMENTED, UNEXPECTED_FRAME,
+    NOT_IMPLEMENTED, UNEXPECTED_FRAME, require,
 };
 use crate::frames::{self, FRAME_BYTES_MAX, FRAME_BYTES_MIN, Frame, HEARTBEAT, short};
 use crate::{Amqp, Place, arguments};
@@ -298,6 +298,8 @@ impl Amqp {
                 NOT_ALLOWED.because(format!("vhost {name} not found: add it to amqpVirtualHosts"))
             );
         }
+        require(context, &self.connections[&id].user, Right::Open(name))
+            .map_err(|_| NOT_ALLOWED.because(format!("access to vhost '{name}' refused")))?;
         self.host_mut(name);
         let connection = self.connection(id);
         (connection.virtual_host, connection.stage) = (name.to_owned(), Stage::Anything);

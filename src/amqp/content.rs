@@ -13,19 +13,19 @@ use bytes::{Bytes, BytesMut};
 use raftmq_gateway::properties::{complete, spread};
 use raftmq_gateway::{Publication, Stored};
 use raftmq_protocol::gateway::{
-    self, AMQP_EXCHANGE, AMQP_HEADER, AMQP_ROUTING_KEY, COPIES_TOPIC, ORIGIN_TOPIC, QUEUES_MAX,
+    self, AMQP_EXCHANGE, AMQP_HEADER, AMQP_ROUTING_KEY, COPIES_TOPIC, FIRST_AMQP_NAME,
+    FIRST_MQTT_TOPIC, ORIGIN_TOPIC, QUEUES_MAX, SHARED_EXCHANGE, Target,
 };
 use raftmq_protocol::properties::{RETRY_TOPIC, append};
 
 use crate::arguments::{self, TIME_MS_MAX};
 use crate::frames;
-use crate::topology::SHARED_EXCHANGE;
 
 /// The longest properties of a published message in a group without long headers. The rest of a record's room is for
 /// the headers of dead letters.
 pub const HEADER_BYTES_MAX: usize = 8 << 10;
-/// The longest properties that fit those of a record, in base64 and beside names of any length.
-pub const STORED_HEADER_BYTES_MAX: usize = 11_000;
+/// The longest properties that fit those of a record, in base64 and beside three names of AMQP.
+const STORED_HEADER_BYTES_MAX: usize = 11_000;
 /// With a number, this stands for a longer header: so many bytes at the beginning of the record's body.
 const IN_BODY: &str = "body:";
 /// A header without properties.
@@ -87,7 +87,7 @@ impl Content {
     /// many queues, and are copies. Only copies have a long header, so that other protocols get the body as it was
     /// sent. None if its names cannot be stored.
     pub fn records(&self, route: &Route<'_>, queues: &[u64]) -> Option<Vec<Publication>> {
-        let is_long = self.header.len() > STORED_HEADER_BYTES_MAX;
+        let is_long = self.header.len() > stored_header_bytes_max(&route.first);
         let without_queues =
             (queues.is_empty() || (is_long && !route.is_copy)).then_some(&queues[..0]);
         let long_body = is_long.then(|| Bytes::from([&self.header[..], &self.body].concat()));
@@ -103,17 +103,21 @@ impl Content {
             append(&mut own, AMQP_EXCHANGE, &self.exchange);
             append(&mut own, AMQP_ROUTING_KEY, &self.routing_key);
             append(&mut own, AMQP_HEADER, &header);
-            match (is_copy, &route.mqtt_topic) {
-                (true, _) => append(&mut own, RETRY_TOPIC, route.topic),
+            match (is_copy, &route.first.mqtt_topic) {
+                (true, Some(topic)) => append(&mut own, FIRST_MQTT_TOPIC, topic),
+                (true, None) => append(&mut own, FIRST_AMQP_NAME, route.first.name),
                 (false, Some(topic)) => append(&mut own, ORIGIN_TOPIC, topic),
                 (false, None) => {}
+            }
+            if is_copy {
+                append(&mut own, RETRY_TOPIC, route.first.topic);
             }
             let headers =
                 self.properties.headers().iter().filter(|_| !(is_long && is_copy)).flatten();
             let texts =
                 headers.filter_map(|(name, value)| Some((name.as_str(), arguments::text(value)?)));
             let (properties, body) = complete(own, texts, body)?;
-            let topic = Arc::from(if is_copy { COPIES_TOPIC } else { route.topic });
+            let topic = Arc::from(if is_copy { COPIES_TOPIC } else { route.first.topic });
             let (spread, born_host) = (spread(&self.routing_key), route.born_host);
             Some(Publication {
                 topic,
@@ -128,6 +132,12 @@ impl Content {
     }
 }
 
+/// The longest header that fits the properties of a record with these names.
+pub fn stored_header_bytes_max(first: &Target<'_>) -> usize {
+    let topic_bytes = first.mqtt_topic.as_ref().map_or(0, |it| it.len());
+    STORED_HEADER_BYTES_MAX.saturating_sub(topic_bytes.saturating_sub(u8::MAX.into()))
+}
+
 /// None for a record of another protocol.
 fn header_and_body(stored: &Stored) -> Option<(Bytes, Bytes)> {
     let text = stored.property(AMQP_HEADER)?;
@@ -140,12 +150,10 @@ fn header_and_body(stored: &Stored) -> Option<(Bytes, Bytes)> {
 
 /// Where a message is stored.
 pub struct Route<'a> {
-    /// The RocketMQ topic to which it belongs.
-    pub topic: &'a str,
-    /// Whether that topic has it already.
+    /// The names under which it was first published.
+    pub first: Target<'a>,
+    /// Whether its topic has it already.
     pub is_copy: bool,
-    /// The topic under which clients of MQTT get it.
-    pub mqtt_topic: Option<String>,
     pub born_host: SocketAddr,
 }
 

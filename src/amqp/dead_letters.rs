@@ -7,10 +7,8 @@ use std::collections::BTreeMap;
 
 use amq_protocol::types::{AMQPValue, FieldArray, FieldTable, ShortString};
 use raftmq_gateway::{Context, Stored, User};
-use raftmq_protocol::gateway::COPIES_TOPIC;
-use raftmq_protocol::properties::RETRY_TOPIC;
 
-use crate::content::{self, Content, Route, STORED_HEADER_BYTES_MAX};
+use crate::content::{self, Content, Route};
 use crate::deliver::Stuck;
 use crate::frames::{self, short};
 use crate::{Amqp, arguments, publish};
@@ -45,6 +43,8 @@ pub enum Obstacle {
     Broker,
     /// Its records do not fit a step.
     Size,
+    /// The user who has declared its queue may not publish with its keys.
+    Denied,
 }
 
 type Table = BTreeMap<ShortString, AMQPValue>;
@@ -94,12 +94,12 @@ fn deaths(content: &Content, queue: &str, reason: &str, now_ms: i64) -> Vec<Tabl
 }
 
 /// Gives a message the headers of a dead letter. The older half of the deaths is left out until they have room.
-/// With long headers the newest death always stays, also beyond `frame_max`, as in RabbitMQ.
+/// Without `short_bytes_max` the newest death always stays, also beyond `frame_max`, as in RabbitMQ.
 fn mark(
     content: &mut Content,
     mut deaths: Vec<Table>,
     has_new_key: bool,
-    may_be_long: bool,
+    short_bytes_max: Option<usize>,
 ) -> Option<()> {
     let mut headers =
         content.properties.headers().as_ref().map(|it| it.inner().clone()).unwrap_or_default();
@@ -117,9 +117,8 @@ fn mark(
         headers.insert(short(DEATHS), FieldArray::from(list).into());
         content.properties = content::rebuilt(&content.properties, headers.clone().into(), false);
         content.header = frames::header(&content.properties)?;
-        let bytes_max =
-            if may_be_long { frames::PROPERTIES_BYTES_MAX } else { STORED_HEADER_BYTES_MAX };
-        if content.header.len() <= bytes_max || (may_be_long && deaths.len() == 1) {
+        let bytes_max = short_bytes_max.unwrap_or(frames::PROPERTIES_BYTES_MAX);
+        if content.header.len() <= bytes_max || (short_bytes_max.is_none() && deaths.len() == 1) {
             return Some(());
         }
         deaths.first()?;
@@ -211,7 +210,8 @@ impl Amqp {
             &mut content,
             deaths.clone(),
             row.rules.dead_letter_key.is_some(),
-            context.host.takes_long_headers(),
+            (!context.host.has_extensions())
+                .then(|| content::stored_header_bytes_max(&stored.target())),
         )
         .ok_or_else(|| too_large(context))?;
         content.exchange.clone_from(exchange);
@@ -220,8 +220,15 @@ impl Amqp {
         }
         let keys = routing_keys(&content);
         let keys = Vec::from_iter(keys.iter().map(String::as_str));
-        let mut queues =
-            self.route((&row.virtual_host, exchange), &keys, content.properties.headers().as_ref());
+        let (host, exchange) = (&*context.host, (&*row.virtual_host, &**exchange));
+        if let Some(declarer) =
+            row.declarer.as_ref().filter(|it| !it.may_forward(host, exchange, &keys))
+        {
+            let user = &declarer.user;
+            context.warn(&format!("a dead letter of the AMQP queue {name} waits: give {user} Pub on its target, or purge"));
+            return Err(Obstacle::Denied);
+        }
+        let mut queues = self.route(host, exchange, &keys, content.properties.headers().as_ref());
         // A message that went round without any consumer's rejection would go round for ever.
         let unattended =
             deaths.iter().take_while(|it| field(it, "reason") != Some(Death::Rejected.reason()));
@@ -239,13 +246,10 @@ impl Amqp {
         if let Some(full) = queues.iter().find(|queue| !self.has_room_in(context, **queue)) {
             return Err(Obstacle::Full(*full));
         }
-        let first = stored.property(RETRY_TOPIC).filter(|_| stored.topic == COPIES_TOPIC);
-        let born_host = User::vouched("", "").address;
         let route = Route {
-            topic: first.unwrap_or(&stored.topic),
+            first: stored.target(),
             is_copy: true,
-            mqtt_topic: None,
-            born_host,
+            born_host: User::vouched("", "").address,
         };
         let fits = |records: &Vec<_>| publish::weight(records) <= context.limits.work_bytes_max;
         let records =

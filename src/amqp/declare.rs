@@ -1,7 +1,5 @@
 //! Declares, binds, purges and deletes.
 //!
-//! For rights, a queue is the consumer group of its name, and an exchange is the topic that stores its messages.
-//!
 //! Invariant: a method that is refused changes nothing.
 
 use amq_protocol::protocol::{AMQPClass, exchange, queue};
@@ -16,8 +14,8 @@ use crate::error::{
     require,
 };
 use crate::frames::{self, short};
-use crate::rows::{self, BindingRow, ExchangeRow, QueueRow};
-use crate::topology::{Exchange, Queue, topic_for};
+use crate::rows::{self, BindingRow, Declarer, ExchangeRow, QueueRow, Rules};
+use crate::topology::{Exchange, Queue};
 use crate::{Amqp, Place, arguments};
 
 /// The most bindings of a group. One step can then remove them all.
@@ -93,7 +91,9 @@ impl Amqp {
                 let reason = format!("cannot obtain exclusive access to locked queue '{name}'");
                 return Err(RESOURCE_LOCKED.because(reason));
             }
-            None => require(context, &connection.user, Right::Join(name))?,
+            None => {
+                require(context, &connection.user, Right::Queue(&connection.virtual_host, name))?
+            }
         }
         Ok(id)
     }
@@ -112,16 +112,19 @@ impl Amqp {
             return self.exchange(place, name).map(drop);
         }
         // Publishers and consumers both declare the exchanges that they use.
-        let topic = topic_for(&*context.host, name, "");
-        if context.host.check(&connection.user, Right::Consume(topic)).is_err() {
-            require(context, &connection.user, Right::Send(topic))?;
+        if context
+            .host
+            .check(&connection.user, Right::Consume(&connection.target(context, name, "")))
+            .is_err()
+        {
+            connection.require_send(context, name, "")?;
         }
         if !["direct", "fanout", "topic", "headers"].contains(&declare.kind.as_str()) {
             return Err(
                 COMMAND_INVALID.because(format!("unknown exchange type '{}'", declare.kind))
             );
         }
-        let row = ExchangeRow {
+        let mut row = ExchangeRow {
             virtual_host: connection.virtual_host.clone(),
             name: name.to_owned(),
             kind: declare.kind.to_string(),
@@ -129,6 +132,12 @@ impl Amqp {
             is_auto_delete: declare.auto_delete,
             is_internal: declare.internal,
             alternate: arguments::of_exchange(&declare.arguments)?,
+            declarer: None,
+        };
+        let declarer = |context: &Context| {
+            row.alternate
+                .as_ref()
+                .map_or(Ok(None), |it| connection.require_forward(context, it, None))
         };
         if let Ok(Exchange { row: first, .. }) = self.exchange(place, name) {
             let parts = [
@@ -138,22 +147,22 @@ impl Amqp {
                 ("internal", first.is_internal == row.is_internal),
                 ("alternate-exchange", first.alternate == row.alternate),
             ];
-            return check_same("exchange", name, &parts);
+            check_same("exchange", name, &parts)?;
+            if Declarer::is_replaced(first.declarer.as_ref(), &*context.host)
+                && let Ok(declarer @ Some(_)) = declarer(context)
+                && let Some(exchange) = self.host_mut(&row.virtual_host).exchanges.get_mut(name)
+            {
+                exchange.row.declarer = declarer;
+                exchange.save(context);
+            }
+            return Ok(());
         }
         check_new_name("exchange", name)?;
-        if let Some(alternate) = &row.alternate {
-            require(
-                context,
-                &connection.user,
-                Right::Send(topic_for(&*context.host, alternate, "")),
-            )?;
-        }
+        row.declarer = declarer(context)?;
         may_grow(context)?;
-        let id = context.new_id();
-        context.put(format!("{}{id}", rows::EXCHANGES), row.encode_to_vec());
-        self.host_mut(&row.virtual_host)
-            .exchanges
-            .insert(name.to_owned(), Exchange::new(id, row.clone()));
+        let exchange = Exchange::new(context.new_id(), row);
+        exchange.save(context);
+        self.host_mut(&exchange.row.virtual_host).exchanges.insert(name.to_owned(), exchange);
         Ok(())
     }
 
@@ -169,7 +178,7 @@ impl Amqp {
                 ACCESS_REFUSED.because(format!("deletion of system exchange '{name}' not allowed"))
             );
         }
-        require(context, &connection.user, Right::Send(topic_for(&*context.host, name, "")))?;
+        connection.require_send(context, name, "")?;
         if delete.if_unused && self.exchange(place, name).is_ok_and(|it| !it.bindings.is_empty()) {
             return Err(PRECONDITION_FAILED.because(format!("exchange '{name}' in use")));
         }
@@ -206,7 +215,9 @@ impl Amqp {
                     ("auto_delete", first.is_auto_delete == declare.auto_delete),
                     ("arguments", first.rules == rules),
                 ];
-                check_same("queue", name, &parts).map(|()| id)?
+                check_same("queue", name, &parts)?;
+                self.update_queue(context, place, id);
+                id
             }
             Err(error) if error.code == NOT_FOUND && !declare.passive => {
                 self.create_queue(context, place, declare, "amq.gen-")?
@@ -226,6 +237,35 @@ impl Amqp {
         Ok(answer)
     }
 
+    fn require_dead_letters(
+        &self,
+        context: &Context,
+        place: Place,
+        rules: &Rules,
+    ) -> Result<Option<Declarer>, Error> {
+        let Some(exchange) = &rules.dead_letter_exchange else { return Ok(None) };
+        self.connections[&place.connection].require_forward(
+            context,
+            exchange,
+            rules.dead_letter_key.as_deref(),
+        )
+    }
+
+    /// Completes the row of a queue that is declared again.
+    fn update_queue(&mut self, context: &mut Context, place: Place, id: u64) {
+        let mut row = self.queues[&id].row.clone();
+        if row.rules.dead_letter_key.is_none()
+            && Declarer::is_replaced(row.declarer.as_ref(), &*context.host)
+            && let Ok(declarer) = self.require_dead_letters(context, place, &row.rules)
+        {
+            row.declarer = declarer;
+        }
+        if let Some(queue) = self.queues.get_mut(&id).filter(|it| it.row != row) {
+            queue.row = row;
+            queue.save(context, id);
+        }
+    }
+
     /// A queue without a name gets `prefix` and its number.
     pub(crate) fn create_queue(
         &mut self,
@@ -237,18 +277,11 @@ impl Amqp {
         let (given, connection) = (declare.queue.as_str(), &self.connections[&place.connection]);
         check_new_name("queue", given)?;
         let rules = arguments::of_queue(&declare.arguments)?;
-        if let Some(exchange) = &rules.dead_letter_exchange {
-            let key = rules.dead_letter_key.as_deref().unwrap_or_default();
-            require(
-                context,
-                &connection.user,
-                Right::Send(topic_for(&*context.host, exchange, key)),
-            )?;
-        }
+        let declarer = self.require_dead_letters(context, place, &rules)?;
         // Nobody else can use a private queue whose name the server chooses, so it needs no right.
         if !given.is_empty() || !declare.exclusive {
             let name = if given.is_empty() { prefix } else { given };
-            require(context, &connection.user, Right::Join(name))?;
+            require(context, &connection.user, Right::Queue(&connection.virtual_host, name))?;
         }
         may_grow(context)?;
         let id = context.new_id();
@@ -261,6 +294,7 @@ impl Amqp {
             rules,
             was_consumed: false,
             tombstone: None,
+            declarer,
         };
         let mut queue = Queue::new(row, Deliveries::new(0), context.host.now_ms());
         if declare.exclusive {
@@ -353,11 +387,11 @@ impl Amqp {
             return Err(not_on_default());
         }
         let connection = &self.connections[&place.connection];
-        let topic = topic_for(&*context.host, exchange.as_str(), key.as_str());
-        require(context, &connection.user, Right::Send(topic))?;
+        connection.require_send(context, exchange.as_str(), key.as_str())?;
+        let declarer = connection.declarer_for(exchange.as_str());
         let (virtual_host, source) = (connection.virtual_host.clone(), source.to_string());
         let (key, exchange) = (key.to_string(), exchange.to_string());
-        Ok(BindingRow { virtual_host, source, key, exchange, ..BindingRow::default() })
+        Ok(BindingRow { virtual_host, source, key, exchange, declarer, ..BindingRow::default() })
     }
 
     pub(crate) fn bind(
@@ -367,8 +401,12 @@ impl Amqp {
         mut row: BindingRow,
         table: &FieldTable,
     ) -> Result<(), Error> {
-        let user = &self.connections[&place.connection].user;
-        require(context, user, Right::Consume(topic_for(&*context.host, &row.source, &row.key)))?;
+        let connection = &self.connections[&place.connection];
+        require(
+            context,
+            &connection.user,
+            Right::Consume(&connection.target(context, &row.source, &row.key)),
+        )?;
         arguments::check_binding(table, &self.exchange(place, &row.source)?.row.kind)?;
         if row.queue == 0 {
             self.exchange(place, &row.exchange)?;
@@ -377,7 +415,14 @@ impl Amqp {
             frames::encode_table(table).filter(|bytes| bytes.len() <= ARGUMENTS_BYTES_MAX);
         row.arguments =
             encoded.ok_or_else(|| PRECONDITION_FAILED.because("the arguments are too long"))?;
-        if self.bindings_like(&row).any(|id| self.bindings[&id].arguments == row.arguments) {
+        let same = self.bindings_like(&row).find(|id| self.bindings[id].arguments == row.arguments);
+        if let Some(id) = same {
+            if row.declarer.is_some()
+                && Declarer::is_replaced(self.bindings[&id].declarer.as_ref(), &*context.host)
+            {
+                context.put(format!("{}{id}", rows::BINDINGS), row.encode_to_vec());
+                self.bindings.insert(id, row);
+            }
             return Ok(());
         }
         if self.bindings.len() >= BINDINGS_MAX {

@@ -185,9 +185,9 @@ impl Amqp {
         let rights = queue
             .owner
             .is_none()
-            .then_some(Right::Join(&queue.row.name))
+            .then_some(Right::Queue(&queue.row.virtual_host, &queue.row.name))
             .into_iter()
-            .chain([Right::Read(stored)]);
+            .chain([Right::Read(stored, Some(queue.resource()))]);
         let refusal = rights.filter_map(|right| require(context, user, right).err()).next();
         if let Some(error) = refusal {
             self.close_channel(context, place, &error, CONSUME);
@@ -264,7 +264,8 @@ impl Amqp {
             if !context.connections.has_room_for(place.connection, stored.bytes()) {
                 break;
             }
-            require(context, &self.connections[&place.connection].user, Right::Read(stored))?;
+            let right = Right::Read(stored, Some(self.queues[&id].resource()));
+            require(context, &self.connections[&place.connection].user, right)?;
             let delivery = Unacked { queue: id, offset: stored.offset, consumer: 0 };
             let (delivery_tag, redelivered) = self.hand_over(context, place, delivery, get.no_ack);
             let message_count = counted(self.queues[&id].deliveries.waiting(context.host.end(id)));

@@ -29,6 +29,7 @@ mod load;
 mod publish;
 mod replies;
 mod report;
+mod rights;
 mod rows;
 #[cfg(test)]
 mod tests;

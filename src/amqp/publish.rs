@@ -10,7 +10,7 @@ use amq_protocol::protocol::basic::{self, AMQPMethod as Method, AMQPProperties};
 use amq_protocol::types::{AMQPValue, FieldTable};
 use bytes::{Bytes, BytesMut};
 use raftmq_gateway::{Context, Publication, Refusal};
-use raftmq_protocol::gateway;
+use raftmq_protocol::gateway::{self, SHARED_EXCHANGE, Target};
 
 use crate::consume::{Settling, Unacked};
 use crate::content::{self, Content, HEADER_BYTES_MAX, Route};
@@ -19,7 +19,7 @@ use crate::error::{
     UNEXPECTED_FRAME,
 };
 use crate::frames::{self, short};
-use crate::topology::{SHARED_EXCHANGE, SHARED_HOST, topic_for};
+use crate::topology::SHARED_HOST;
 use crate::{Amqp, Place, arguments};
 
 const NO_ROUTE: u16 = 312;
@@ -104,7 +104,7 @@ impl Amqp {
             );
             return Err(PRECONDITION_FAILED.because(reason));
         };
-        if header.len() > HEADER_BYTES_MAX && !context.host.takes_long_headers() {
+        if header.len() > HEADER_BYTES_MAX && !context.host.has_extensions() {
             return Err(CONTENT_TOO_LARGE.because(format!(
                 "headers have at most {HEADER_BYTES_MAX} bytes below feature level 13"
             )));
@@ -161,8 +161,12 @@ impl Amqp {
             Content { exchange, routing_key, properties, header, body },
             publish.mandatory,
         )?;
-        let user = &self.connections[&place.connection].user;
-        let admitted = context.host.admit(user, &checked.topic, checked.content.body.len());
+        let (connection, content) = (&self.connections[&place.connection], &checked.content);
+        let target = Target {
+            topic: &checked.topic,
+            ..connection.target(context, &content.exchange, &content.routing_key)
+        };
+        let admitted = context.host.admit(&connection.user, &target, content.body.len());
         let channel = self.channel(place);
         let is_taken = match admitted {
             Err(Refusal::Busy(_)) if channel.confirmed.is_some() => false,
@@ -214,7 +218,8 @@ impl Amqp {
                 PRECONDITION_FAILED.because("a routing key has no character U+0001 or U+0002")
             );
         }
-        let user = &self.connections[&place.connection].user.name;
+        let connection = &self.connections[&place.connection];
+        let user = &connection.user.name;
         if let Some(claimed) =
             content.properties.user_id().as_ref().filter(|_| context.host.has_accounts())
             && claimed.as_str() != user
@@ -224,13 +229,20 @@ impl Amqp {
             return Err(PRECONDITION_FAILED.because(reason));
         }
         let more_keys = [keys_in(&content, "CC")?, keys_in(&content, "BCC")?].concat();
-        let topic = topic_for(&*context.host, &content.exchange, &content.routing_key).to_owned();
+        let topic =
+            connection.target(context, &content.exchange, &content.routing_key).topic.to_owned();
         // Otherwise the right to one topic would reach the queues of another.
-        if more_keys.iter().any(|key| topic_for(&*context.host, &content.exchange, key) != topic) {
+        if more_keys
+            .iter()
+            .any(|key| connection.target(context, &content.exchange, key).topic != topic)
+        {
             return Err(
                 PRECONDITION_FAILED.because("the keys in CC and BCC belong to another topic")
             );
         }
+        more_keys
+            .iter()
+            .try_for_each(|key| connection.require_send(context, &content.exchange, key))?;
         if let Some(headers) =
             content.properties.headers().as_ref().filter(|it| it.contains_key("BCC"))
         {
@@ -256,7 +268,8 @@ impl Amqp {
             [&content.routing_key].into_iter().chain(&checked.more_keys).map(String::as_str),
         );
         let source = (&*connection.virtual_host, &*content.exchange);
-        let mut queues = self.route(source, &keys, content.properties.headers().as_ref());
+        let mut queues =
+            self.route(&*context.host, source, &keys, content.properties.headers().as_ref());
         let (is_returned, found) = (checked.is_mandatory && queues.is_empty(), queues.len());
         queues.retain(|id| self.has_room_in(context, *id));
         let mqtt_topic = (source == (SHARED_HOST, SHARED_EXCHANGE))
@@ -265,7 +278,9 @@ impl Amqp {
         // Clients of the other protocols may read what no queue gets.
         let is_read_elsewhere =
             found == 0 && !is_returned && (mqtt_topic.is_some() || topic != gateway::AMQP_TOPIC);
-        let route = Route { topic, is_copy: false, mqtt_topic, born_host: connection.user.address };
+        let name = gateway::amqp_name(&content.exchange, &content.routing_key);
+        let first = Target { topic, name, mqtt_topic: mqtt_topic.map(Into::into), amqp: None };
+        let route = Route { first, is_copy: false, born_host: connection.user.address };
         let records = if queues.is_empty() && !is_read_elsewhere {
             Some(Vec::new())
         } else {

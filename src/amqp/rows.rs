@@ -29,6 +29,17 @@ pub struct ExchangeRow {
     /// The exchange that gets what this one cannot route.
     #[prost(string, optional, tag = "7")]
     pub alternate: Option<String>,
+    #[prost(message, optional, tag = "8")]
+    pub declarer: Option<Declarer>,
+}
+
+/// The user with whose rights messages are forwarded under their own keys; see [`crate::rights`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Declarer {
+    #[prost(string, tag = "1")]
+    pub user: String,
+    #[prost(string, tag = "2")]
+    pub address: String,
 }
 
 /// A queue.
@@ -53,6 +64,8 @@ pub struct QueueRow {
     /// that a leader of 0b3e144 removes it and does not take it for a queue of the former name.
     #[prost(message, optional, tag = "8")]
     pub tombstone: Option<Tombstone>,
+    #[prost(message, optional, tag = "9")]
+    pub declarer: Option<Declarer>,
 }
 
 /// What the dead letters of a deleted queue need.
@@ -110,4 +123,6 @@ pub struct BindingRow {
     /// Its arguments, as a field table of AMQP.
     #[prost(bytes = "vec", tag = "6")]
     pub arguments: Vec<u8>,
+    #[prost(message, optional, tag = "7")]
+    pub declarer: Option<Declarer>,
 }

@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod frameworks;
+mod rights;
 
 use amq_protocol::protocol::basic::AMQPProperties;
 use amq_protocol::types::{AMQPValue, FieldTable};

@@ -7,15 +7,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use amq_protocol::types::FieldTable;
 use prost::Message as _;
 use raftmq_gateway::{ConnectionId, Context, Deliveries, Host};
-use raftmq_protocol::gateway::{self, AMQP_TOPIC, Gateway, Routes};
+use raftmq_protocol::gateway::{self, AmqpResource, Gateway, Routes, SHARED_EXCHANGE};
 
 use crate::dead_letters::{Death, Obstacle};
-use crate::rows::{self, BindingRow, ExchangeRow, QueueRow};
+use crate::rows::{self, BindingRow, Declarer, ExchangeRow, QueueRow};
 use crate::{Amqp, arguments, frames};
 
-/// The exchange that AMQP shares with the other protocols.
-pub const SHARED_EXCHANGE: &str = "amq.topic";
-/// The virtual host in which it does.
+/// The virtual host whose `amq.topic` the other protocols share.
 pub const SHARED_HOST: &str = "/";
 /// The exchanges that every virtual host has, with their kinds.
 const STANDARD: [(&str, &str); 6] = [
@@ -63,6 +61,10 @@ impl Exchange {
     pub fn new(id: u64, row: ExchangeRow) -> Exchange {
         let (bindings, tables, incoming) = Default::default();
         Exchange { id, row, bindings, patterns: Routes::new(Gateway::Amqp), tables, incoming }
+    }
+
+    pub fn save(&self, context: &mut Context) {
+        context.put(format!("{}{}", rows::EXCHANGES, self.id), self.row.encode_to_vec());
     }
 
     /// The bindings that a message follows.
@@ -126,6 +128,11 @@ impl Queue {
         context.put(format!("{}{id}", rows::QUEUES), self.row.encode_to_vec());
     }
 
+    /// Its name for rights.
+    pub fn resource(&self) -> AmqpResource<'_> {
+        AmqpResource::Queue(&self.row.virtual_host, &self.row.name)
+    }
+
     /// Notes that an open message has to become a dead letter.
     pub fn owe(&mut self, obstacle: Obstacle, offset: i64, death: Death) {
         self.owed.entry(obstacle).or_default().insert(offset, death);
@@ -157,16 +164,6 @@ impl BindingRow {
     }
 }
 
-/// The RocketMQ topic that stores what is published to an exchange with a key.
-pub fn topic_for<'a>(host: &dyn Host, exchange: &'a str, key: &'a str) -> &'a str {
-    let (named, default) = match exchange {
-        "" => (key, AMQP_TOPIC),
-        SHARED_EXCHANGE => (key.split('.').next().unwrap_or_default(), gateway::MQTT_TOPIC),
-        _ => (exchange, AMQP_TOPIC),
-    };
-    if host.is_topic(named) { named } else { default }
-}
-
 impl Amqp {
     pub(crate) fn host_mut(&mut self, name: &str) -> &mut VirtualHost {
         self.hosts.entry(name.to_owned()).or_insert_with(|| VirtualHost::new(name))
@@ -175,12 +172,16 @@ impl Amqp {
     /// The queues that a message reaches from an exchange.
     pub(crate) fn route(
         &self,
+        broker: &dyn Host,
         (virtual_host, exchange): (&str, &str),
         keys: &[&str],
         headers: Option<&FieldTable>,
     ) -> Vec<u64> {
         let (host, mut queues) = (&self.hosts[virtual_host], BTreeSet::new());
         let (mut seen, mut ahead) = (BTreeSet::new(), vec![exchange]);
+        let may_enter = |name: &str, declarer: Option<&Declarer>| {
+            declarer.is_none_or(|it| it.may_forward(broker, (virtual_host, name), keys))
+        };
         while let Some(name) = ahead.pop() {
             let Some(exchange) = host.exchanges.get(name).filter(|_| seen.insert(name)) else {
                 continue;
@@ -189,10 +190,14 @@ impl Amqp {
                 queues.extend(keys.iter().filter_map(|key| host.queues.get(*key)));
             }
             let followed = exchange.follow(keys, headers);
-            ahead.extend(exchange.row.alternate.as_deref().filter(|_| followed.is_empty()));
+            let alternate = exchange.row.alternate.as_deref().filter(|_| followed.is_empty());
+            ahead.extend(alternate.filter(|it| may_enter(it, exchange.row.declarer.as_ref())));
             for binding in followed.iter().map(|id| &self.bindings[id]) {
                 match binding.queue {
-                    0 => ahead.push(&binding.exchange),
+                    0 if may_enter(&binding.exchange, binding.declarer.as_ref()) => {
+                        ahead.push(&binding.exchange)
+                    }
+                    0 => {}
                     queue => _ = queues.insert(queue),
                 }
             }

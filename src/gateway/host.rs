@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
+use raftmq_protocol::gateway::{AmqpResource, Target};
 
 /// A client with its account. Where clients need none, the name is empty.
 #[derive(Clone, PartialEq, Eq)]
@@ -13,13 +14,15 @@ pub struct User {
     pub password: Option<Bytes>,
     /// Its address.
     pub address: SocketAddr,
+    /// Its client id of MQTT; empty for AMQP.
+    pub client_id: String,
 }
 
 impl User {
     /// A user who signed in earlier, or whom the configuration names. `address` is a text of [`SocketAddr`].
     pub fn vouched(name: &str, address: &str) -> User {
         let address = address.parse().unwrap_or(SocketAddr::new(IpAddr::from([0; 4]), 0));
-        User { name: name.to_owned(), password: None, address }
+        User { name: name.to_owned(), password: None, address, client_id: String::new() }
     }
 }
 
@@ -28,14 +31,18 @@ impl User {
 pub enum Right<'a> {
     /// An account that is enabled and still has this password. All other rights include it.
     SignIn,
-    /// To send to a topic.
-    Send(&'a str),
-    /// To consume from a topic.
-    Consume(&'a str),
-    /// To be a member of a consumer group. Queues and shared subscriptions count as groups.
+    /// To connect to a virtual host.
+    Open(&'a str),
+    /// To publish.
+    Send(&'a Target<'a>),
+    /// To subscribe or bind.
+    Consume(&'a Target<'a>),
+    /// To be a member of a shared subscription, which counts as a consumer group.
     Join(&'a str),
-    /// To get a message.
-    Read(&'a Stored),
+    /// To use a queue, by its virtual host and its name.
+    Queue(&'a str, &'a str),
+    /// To get a message, by MQTT or from a queue.
+    Read(&'a Stored, Option<AmqpResource<'a>>),
 }
 
 /// Why a message is not taken. The text says what to do.
@@ -84,8 +91,11 @@ pub trait Host: Send + Sync {
     /// Whether clients need an account.
     fn has_accounts(&self) -> bool;
 
-    /// Whether the group stores an account of this name, enabled or not.
+    /// Whether there is an account of this name, enabled or not.
     fn has_account(&self, name: &str) -> bool;
+
+    /// Whether a user has the same rights as another one that is enabled, and so may go on with its sessions.
+    fn may_replace(&self, name: &str, former: &str) -> bool;
 
     /// A number that changes whenever an account does.
     fn accounts_version(&self) -> u64;
@@ -102,17 +112,17 @@ pub trait Host: Send + Sync {
     /// Whether a topic of that name exists, and is one of the users'.
     fn is_topic(&self, name: &str) -> bool;
 
-    /// Checks whether a user may store a message with a body of so many bytes in a topic now.
+    /// Checks whether a user may store a message with a body of so many bytes now.
     ///
     /// # Errors
     /// Why not.
-    fn admit(&self, user: &User, topic: &str, body_bytes: usize) -> Result<(), Refusal>;
+    fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal>;
 
     /// Whether the group takes copies of messages now.
     fn takes_copies(&self) -> bool;
 
-    /// Whether all members can read a record of AMQP whose body begins with its content header.
-    fn takes_long_headers(&self) -> bool;
+    /// Whether all members know what feature level 13 has added to the records and rows of AMQP.
+    fn has_extensions(&self) -> bool;
 
     /// Checks whether the gateway may have more rows.
     ///

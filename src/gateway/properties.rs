@@ -3,8 +3,8 @@
 //! Invariant: no property that a client of a gateway names is one on which a broker or a RocketMQ client acts.
 
 use bytes::{Bytes, BytesMut};
-use raftmq_protocol::gateway::{self, PROPERTIES_BYTES_MAX};
-use raftmq_protocol::properties::{self, CONSUMED_FROM, INNER_MULTI_DISPATCH, KEYS};
+use raftmq_protocol::gateway::{self, COPIES_TOPIC, PROPERTIES_BYTES_MAX, Target};
+use raftmq_protocol::properties::{self, CONSUMED_FROM, INNER_MULTI_DISPATCH, KEYS, RETRY_TOPIC};
 use raftmq_protocol::{exactly_once, reserved};
 
 use super::host::Stored;
@@ -22,7 +22,7 @@ const IS_EMPTY: &str = "IS_EMPTY_MSG";
 /// Left free for the unique key and the region, which the broker adds.
 const ADDED_BYTES: usize = 128;
 
-const OWN: [&str; 11] = [
+const OWN: [&str; 13] = [
     QOS,
     CLIENT_ID,
     RETAIN,
@@ -32,6 +32,8 @@ const OWN: [&str; 11] = [
     gateway::AMQP_EXCHANGE,
     gateway::AMQP_ROUTING_KEY,
     gateway::AMQP_HEADER,
+    gateway::FIRST_MQTT_TOPIC,
+    gateway::FIRST_AMQP_NAME,
     INNER_MULTI_DISPATCH,
     CONSUMED_FROM,
 ];
@@ -73,6 +75,12 @@ impl Stored {
     /// The value of a property.
     pub fn property(&self, name: &str) -> Option<&str> {
         properties::get(&self.properties, name)
+    }
+
+    /// The names under which it was first published.
+    pub fn target(&self) -> Target<'_> {
+        let first = self.property(RETRY_TOPIC).filter(|_| self.topic == COPIES_TOPIC);
+        Target::of_message(first.unwrap_or(&self.topic), &self.properties)
     }
 
     /// The properties that its sender has given it.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use raftmq_protocol::gateway::report::Report;
-use raftmq_protocol::gateway::{self, Gateway, Routes};
+use raftmq_protocol::gateway::{self, Gateway, Routes, Target};
 use raftmq_protocol::properties;
 
 use super::{
@@ -44,6 +44,8 @@ pub struct World {
     pub topics: BTreeSet<String>,
     /// Each user's name, with a topic or group to which it has no right.
     pub denied: BTreeSet<(String, String)>,
+    /// The users whose accounts are deleted.
+    pub deleted: BTreeSet<String>,
 }
 
 impl Host for Mutex<World> {
@@ -56,7 +58,11 @@ impl Host for Mutex<World> {
     }
 
     fn has_account(&self, name: &str) -> bool {
-        !name.is_empty()
+        !name.is_empty() && !self.lock().deleted.contains(name)
+    }
+
+    fn may_replace(&self, name: &str, former: &str) -> bool {
+        name.strip_suffix('2') == Some(former)
     }
 
     fn accounts_version(&self) -> u64 {
@@ -66,8 +72,9 @@ impl Host for Mutex<World> {
     fn check(&self, user: &User, right: Right<'_>) -> Result<(), String> {
         let name = match right {
             Right::SignIn => "",
-            Right::Send(name) | Right::Consume(name) | Right::Join(name) => name,
-            Right::Read(message) => &message.topic,
+            Right::Open(name) | Right::Join(name) | Right::Queue(_, name) => name,
+            Right::Send(target) | Right::Consume(target) => target.name,
+            Right::Read(message, _) => message.target().name,
         };
         let lacks = |name: &str| self.lock().denied.contains(&(user.name.clone(), name.to_owned()));
         if lacks("") || lacks(name) { Err(format!("no right to {name}")) } else { Ok(()) }
@@ -79,8 +86,8 @@ impl Host for Mutex<World> {
         self.lock().topics.contains(name)
     }
 
-    fn admit(&self, user: &User, topic: &str, body_bytes: usize) -> Result<(), Refusal> {
-        self.check(user, Right::Send(topic)).map_err(Refusal::Denied)?;
+    fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
+        self.check(user, Right::Send(target)).map_err(Refusal::Denied)?;
         if body_bytes > LIMITS.message_bytes_max {
             return Err(Refusal::Invalid("too large".to_owned()));
         }
@@ -91,7 +98,7 @@ impl Host for Mutex<World> {
         !self.lock().is_full
     }
 
-    fn takes_long_headers(&self) -> bool {
+    fn has_extensions(&self) -> bool {
         !self.lock().has_old_members
     }
 

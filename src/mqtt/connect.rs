@@ -1,7 +1,7 @@
 //! Begins and ends connections.
 //!
-//! Invariant: a session has one connection at most, and only its user takes it over. A
-//! refused CONNECT changes nothing.
+//! Invariant: a session has one connection at most, and only its user takes that over. A user with the same rights
+//! may resume an absent session. A refused CONNECT changes nothing.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -17,7 +17,7 @@ use rmqtt_codec::v5::{
 
 use crate::Mqtt;
 use crate::codec::{self, CONTROL_BYTES_MAX, Fault, Version};
-use crate::publish::{RECEIVE_MAX, topic_for};
+use crate::publish::{RECEIVE_MAX, target_of};
 use crate::rows::{Message, SessionRow};
 use crate::session::Session;
 
@@ -178,17 +178,18 @@ impl Mqtt {
             let text = "a client id has at most 1,024 bytes, and no control character";
             return refused(Refused::ClientIdentifierNotValid, text);
         }
-        let user = self.sign_in(context, id, connect)?;
         let mut client_id = connect.client_id.to_string();
+        let mut user = User { client_id: client_id.clone(), ..self.sign_in(context, id, connect)? };
         let known = self.by_client_id.get(&client_id).map(|id| &self.sessions[id]);
         // The sessions of a deleted user, and those from a time without accounts, are anybody's.
-        let exists = |name: &str| {
-            context.host.has_account(name)
-                || context.host.check(&User::vouched(name, ""), Right::SignIn).is_ok()
+        let is_of_another = |session: &Session| {
+            let (host, owner) = (&context.host, &session.row.user);
+            *owner != user.name
+                && host.has_accounts()
+                && host.has_account(owner)
+                && (session.connection.is_some() || !host.may_replace(&user.name, owner))
         };
-        if known.map(|session| &session.row.user).is_some_and(|owner| {
-            *owner != user.name && context.host.has_accounts() && exists(owner)
-        }) {
+        if known.is_some_and(is_of_another) {
             let text = "the session of this client id belongs to another user";
             context.host.note_denied(&user, text);
             return refused(Refused::NotAuthorized, text);
@@ -214,6 +215,7 @@ impl Mqtt {
         {
             client_id = format!("raftmq-{}", context.new_id());
         }
+        user.client_id.clone_from(&client_id);
         let row = SessionRow {
             client_id,
             user: user.name.clone(),
@@ -349,9 +351,10 @@ fn check_will(context: &Context, user: &User, will: &Message) -> Result<(), Refu
             "the will or its properties are too long".to_owned(),
         ));
     }
-    let right = Right::Send(topic_for(&*context.host, &will.topic));
-    context.host.check(user, right).map_err(|reason| {
-        context.host.note_denied(user, &reason);
-        (Refused::NotAuthorized, reason)
-    })
+    context.host.check(user, Right::Send(&target_of(&*context.host, &will.topic))).map_err(
+        |reason| {
+            context.host.note_denied(user, &reason);
+            (Refused::NotAuthorized, reason)
+        },
+    )
 }

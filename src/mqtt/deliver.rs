@@ -132,7 +132,7 @@ impl Mqtt {
                 return Some(None);
             };
             return Some(
-                self.may_get(context, id, Right::Consume(&message.stored_in))?.then_some(message),
+                self.may_get(context, id, Right::Consume(&message.target()))?.then_some(message),
             );
         }
         let (_, found) = context.read(flight.feed, flight.offset, 1)?;
@@ -140,7 +140,10 @@ impl Mqtt {
             context.note_removed(1, &self.sessions[&id].row.client_id);
             return Some(None);
         };
-        Some(self.may_get(context, id, Right::Read(stored))?.then(|| Message::of_record(stored)))
+        Some(
+            self.may_get(context, id, Right::Read(stored, None))?
+                .then(|| Message::of_record(stored)),
+        )
     }
 
     fn send_retained(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {
@@ -157,7 +160,7 @@ impl Mqtt {
             {
                 return Left::More;
             }
-            let Some(may) = self.may_get(context, id, Right::Consume(&message.stored_in)) else {
+            let Some(may) = self.may_get(context, id, Right::Consume(&message.target())) else {
                 return Left::Later;
             };
             if may {
@@ -184,7 +187,7 @@ impl Mqtt {
             if !self.has_room_for(context, id, stored.bytes()) {
                 return Left::More;
             }
-            let Some(may) = self.may_get(context, id, Right::Read(&stored)) else {
+            let Some(may) = self.may_get(context, id, Right::Read(&stored, None)) else {
                 return Left::Later;
             };
             let message = Message::of_record(&stored);
@@ -276,7 +279,7 @@ impl Mqtt {
         let share = &self.shares[&id];
         let may = |context: &Context, session: u64| {
             let is_member = self.may_get(context, session, Right::Join(&share.group))?;
-            is_member.then(|| self.may_get(context, session, Right::Read(stored)))?
+            is_member.then(|| self.may_get(context, session, Right::Read(stored, None)))?
         };
         let turn = share.members.iter().position(|(session, _)| {
             self.free_room(context, *session) > 0

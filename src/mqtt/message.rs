@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use prost::Message as _;
 use raftmq_gateway::properties::{CLIENT_ID, MQTT_PROPERTIES, QOS, RETAIN, complete, spread};
 use raftmq_gateway::{Publication, Stored};
-use raftmq_protocol::gateway::ORIGIN_TOPIC;
+use raftmq_protocol::gateway::{ORIGIN_TOPIC, Target};
 use raftmq_protocol::properties::{TAGS, append};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{LastWill, PublishProperties};
@@ -117,6 +117,11 @@ impl Message {
         let (properties, body) = complete(own, self.properties.pairs(), self.payload.clone())?;
         let (topic, spread) = (self.stored_in.as_str().into(), spread(&self.topic));
         Some(Publication { topic, spread, queues: Vec::new(), born_host, properties, body })
+    }
+
+    /// Its names, for rights.
+    pub fn target(&self) -> Target<'_> {
+        Target::of_mqtt(&self.stored_in, &self.topic)
     }
 
     /// Whether its expiry interval is over.

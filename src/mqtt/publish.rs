@@ -8,7 +8,7 @@ use std::num::NonZeroU16;
 use bytes::Bytes;
 use prost::Message as _;
 use raftmq_gateway::{ConnectionId, Context, Host, Refusal, User};
-use raftmq_protocol::gateway::{self, MQTT_TOPIC};
+use raftmq_protocol::gateway::{self, MQTT_TOPIC, Target};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{
     DisconnectReasonCode as Reason, Packet, PublishAck, PublishAck2, PublishAck2Reason,
@@ -23,9 +23,10 @@ use crate::rows::{self, Message};
 /// The most messages with QoS 2 that a client of version 5 may leave unreleased.
 pub const RECEIVE_MAX: u16 = 1_024;
 
-/// The RocketMQ topic that stores the messages of an MQTT topic.
-pub fn topic_for<'a>(host: &dyn Host, topic: &'a str) -> &'a str {
-    Some(gateway::first_level(topic)).filter(|first| host.is_topic(first)).unwrap_or(MQTT_TOPIC)
+/// An MQTT topic or filter, with the RocketMQ topic that stores its messages.
+pub fn target_of<'a>(host: &dyn Host, topic: &'a str) -> Target<'a> {
+    let stored_in = Some(gateway::first_level(topic)).filter(|first| host.is_topic(first));
+    Target::of_mqtt(stored_in.unwrap_or(MQTT_TOPIC), topic)
 }
 
 impl Mqtt {
@@ -132,8 +133,8 @@ impl Mqtt {
         mut message: Message,
         is_will: bool,
     ) -> Result<(), Refusal> {
-        message.stored_in = topic_for(&*context.host, &message.topic).to_owned();
-        context.host.admit(user, &message.stored_in, message.payload.len())?;
+        message.stored_in = target_of(&*context.host, &message.topic).topic.to_owned();
+        context.host.admit(user, &message.target(), message.payload.len())?;
         let too_long = || Refusal::Invalid("the properties of a message are too long".to_owned());
         let record = message.record(user.address).ok_or_else(too_long)?;
         if message.is_retained {

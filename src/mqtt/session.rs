@@ -74,7 +74,10 @@ pub struct Session {
 impl Session {
     pub fn new(row: SessionRow) -> Session {
         Session {
-            user: User::vouched(&row.user, &row.address),
+            user: User {
+                client_id: row.client_id.clone(),
+                ..User::vouched(&row.user, &row.address)
+            },
             row,
             connection: None,
             subscriptions: BTreeMap::new(),

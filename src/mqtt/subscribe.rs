@@ -15,7 +15,7 @@ use rmqtt_codec::v5::{
 };
 
 use crate::codec::Fault;
-use crate::publish::topic_for;
+use crate::publish::target_of;
 use crate::rows::SubscriptionRow;
 use crate::session::{PIECE_BYTES, Share};
 use crate::{Mqtt, Work};
@@ -116,8 +116,8 @@ impl Mqtt {
         (group, filter): (Option<&str>, &str),
     ) -> Result<(), Reason> {
         let (host, session) = (&*context.host, &self.sessions[&id]);
-        let topic = (!filter.starts_with(['+', '#'])).then(|| topic_for(host, filter));
-        for right in topic.map(Right::Consume).into_iter().chain(group.map(Right::Join)) {
+        let target = (!filter.starts_with(['+', '#'])).then(|| target_of(host, filter));
+        for right in target.as_ref().map(Right::Consume).into_iter().chain(group.map(Right::Join)) {
             host.check(&session.user, right).map_err(|reason| {
                 host.note_denied(&session.user, &reason);
                 Reason::NotAuthorized

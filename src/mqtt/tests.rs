@@ -338,6 +338,22 @@ fn no_wildcard_retained_message_or_session_leads_round_a_right() {
 }
 
 #[test]
+fn a_user_with_the_same_rights_resumes_only_an_absent_session() {
+    let mut broker = Broker::new();
+    broker.deny("nobody", "");
+    let as_user = |name| Connect {
+        client_id: "truck",
+        user: Some((name, "")),
+        expiry_s: 60,
+        ..Connect::default()
+    };
+    let (client, _) = broker.connect_as(as_user("fleet"));
+    assert_eq!(broker.connect_as(as_user("fleet2")).1, [Packet::Refused(NOT_AUTHORIZED)]);
+    broker.say(client, &mqtt::DISCONNECT);
+    assert_eq!(broker.connect_as(as_user("fleet2")).1, [Packet::Connected(true)]);
+}
+
+#[test]
 fn a_bad_packet_ends_its_connection_with_its_reason() {
     let mut broker = Broker::new();
     let cases: [(&[u8], u8); 6] = [

@@ -91,12 +91,20 @@ impl Account {
         actions: &[Action],
         from: IpAddr,
     ) -> Result<&Rule, &'static str> {
-        let own = deciding(&self.custom, need, actions, from);
-        match own.or_else(|| deciding(&self.default, need, actions, from)) {
+        match self
+            .rules_in_order()
+            .into_iter()
+            .find_map(|rules| deciding(rules, need, actions, from))
+        {
             Some(rule) if rule.decision == Decision::Allow => Ok(rule),
             Some(_) => Err("the decision is deny"),
             None => Err("no matched policies"),
         }
+    }
+
+    /// The first list with a matching rule decides.
+    pub(super) fn rules_in_order(&self) -> [&[Rule]; 2] {
+        [&self.custom, &self.default]
     }
 
     /// The user as tools read it.

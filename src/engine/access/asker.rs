@@ -10,13 +10,15 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use raftmq_protocol::gateway::{AmqpResource, Target};
 use raftmq_protocol::properties::{self, CONSUMED_FROM, ORIGIN_GROUP, REAL_TOPIC, RETRY_TOPIC};
 use raftmq_protocol::{gateway, light_queue, names};
 
-use super::account::Account;
+use super::account::{Account, subject};
+use super::gateway_rules::Question;
 use super::guard::Denied;
 use super::needs::{DELETE, Need, PUB, SUB, SUB_OR_GET, UPDATE, to_topic};
-use super::policy::{Action, Resource, ResourceKind, Rule};
+use super::policy::{Action, Decision, Resource, ResourceKind, Rule};
 
 /// The sender of a request, with its rights at the time of the request. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -39,7 +41,7 @@ pub enum Reading {
 }
 
 /// Whether messages in a topic may have been sent to other topics.
-pub fn holds_copies(topic: &str) -> bool {
+fn holds_copies(topic: &str) -> bool {
     names::is_retry_topic(topic)
         || names::is_dead_letter_topic(topic)
         || names::is_for_waiting(topic)
@@ -83,6 +85,49 @@ impl Asker {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(&names::retry_topic(group), SUB).map(drop))
     }
 
+    /// Checks the right to publish under a name of MQTT or AMQP. Only a client of MQTT has a client id.
+    ///
+    /// # Errors
+    /// The missing right.
+    pub fn may_publish(&self, target: &Target<'_>, client_id: &str) -> Result<(), Denied> {
+        self.0.as_ref().map_or(Ok(()), |user| user.reach(target, client_id, PUB))
+    }
+
+    /// As [`Asker::may_publish`], to subscribe or bind.
+    ///
+    /// # Errors
+    /// The missing right.
+    pub fn may_subscribe(&self, target: &Target<'_>, client_id: &str) -> Result<(), Denied> {
+        self.0.as_ref().map_or(Ok(()), |user| user.reach(target, client_id, SUB))
+    }
+
+    /// Checks the right to declare, consume or delete a queue of AMQP.
+    ///
+    /// # Errors
+    /// The missing right.
+    pub fn may_use_queue(&self, virtual_host: &str, name: &str) -> Result<(), Denied> {
+        let Some(user) = &self.0 else { return Ok(()) };
+        user.ask("", SUB)
+            .about_queue(virtual_host, name)
+            .map_or_else(|| self.may_consume_as(name), |rule| user.obey(rule))
+    }
+
+    /// Checks the right to connect to a virtual host of AMQP.
+    ///
+    /// # Errors
+    /// The denial.
+    pub fn may_open(&self, virtual_host: &str) -> Result<(), Denied> {
+        let Some(user) = &self.0 else { return Ok(()) };
+        user.ask("", SUB).about_host(virtual_host).map_or(Ok(()), |rule| user.obey(rule))
+    }
+
+    /// Whether the right to consume a topic may not cover all of its messages.
+    pub fn checks_each_message_of(&self, topic: &str) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|user| holds_copies(topic) || user.ask("", SUB).may_deny_in(topic))
+    }
+
     /// Checks the right to change a topic.
     ///
     /// # Errors
@@ -115,9 +160,32 @@ impl Asker {
     /// The missing right.
     pub fn may_read<'m>(
         &self,
+        stored: (&'m str, &'m [u8]),
+        reading: Reading,
+        whole: impl Fn(&'m str) -> Cow<'m, str>,
+    ) -> Result<(), Denied> {
+        self.check_read(stored, reading, whole, ("", None))
+    }
+
+    /// As [`Asker::may_read`], for a client of MQTT with its id, or for a consumer of an AMQP queue.
+    ///
+    /// # Errors
+    /// The missing right.
+    pub fn may_receive(
+        &self,
+        stored: (&str, &[u8]),
+        client_id: &str,
+        queue: Option<AmqpResource<'_>>,
+    ) -> Result<(), Denied> {
+        self.check_read(stored, Reading::Consumes, Cow::Borrowed, (client_id, queue))
+    }
+
+    fn check_read<'m>(
+        &self,
         (mut topic, message): (&'m str, &'m [u8]),
         reading: Reading,
         whole: impl Fn(&'m str) -> Cow<'m, str>,
+        (client_id, amqp): (&str, Option<AmqpResource<'_>>),
     ) -> Result<(), Denied> {
         let Some(user) = &self.0 else { return Ok(()) };
         let actions = if reading == Reading::Consumes { SUB } else { SUB_OR_GET };
@@ -142,7 +210,8 @@ impl Asker {
             Some(group) => names::retry_topic(group).into(),
             None => whole(topic),
         };
-        let Err(denied) = user.rule(&topic, actions) else { return Ok(()) };
+        let target = Target { amqp, ..Target::of_message(&topic, message) };
+        let Err(denied) = user.reach(&target, client_id, actions) else { return Ok(()) };
         let mut light_queues =
             light_queue::places(message).filter(|(queue, _)| !gateway::is_queue(queue));
         match light_queues.any(|(queue, _)| user.rule(queue, actions).is_ok()) {
@@ -153,6 +222,35 @@ impl Asker {
 }
 
 impl User {
+    fn ask<'a>(&'a self, client_id: &'a str, actions: &'static [Action]) -> Question<'a> {
+        Question { account: &self.account, user: &self.name, client_id, from: self.from, actions }
+    }
+
+    fn reach(
+        &self,
+        target: &Target<'_>,
+        client_id: &str,
+        actions: &'static [Action],
+    ) -> Result<(), Denied> {
+        let has_own_name = target.mqtt_topic.is_some()
+            || target.amqp.is_some()
+            || gateway::is_default_topic(target.topic);
+        match has_own_name.then(|| self.ask(client_id, actions).about_target(target)).flatten() {
+            Some(rule) => self.obey(rule),
+            None => self.rule(target.topic, actions).map(drop),
+        }
+    }
+
+    fn obey(&self, rule: &Rule) -> Result<(), Denied> {
+        if rule.decision == Decision::Allow {
+            return Ok(());
+        }
+        let (who, what, from) = (subject(&self.name), &rule.resource, self.from);
+        Err(Denied::forbidden(format!(
+            "{who} has no permission to access {what} from {from}, the decision is deny."
+        )))
+    }
+
     fn rule(&self, topic: &str, actions: &'static [Action]) -> Result<&Rule, Denied> {
         self.rule_for(&to_topic(topic.into(), actions))
     }
@@ -173,7 +271,7 @@ fn names_copies(rule: &Rule) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     #![allow(clippy::unwrap_used)]
 
     use raftmq_protocol::body::PolicyEntryInfo;
@@ -182,7 +280,7 @@ mod tests {
     use super::*;
 
     /// A user with rules such as `Topic:t Sub Allow`.
-    fn asker(rules: &[&str]) -> Asker {
+    pub fn account(rules: &[&str]) -> Account {
         let rule = |text: &&str| {
             let words: Vec<String> = text.split(' ').map(str::to_owned).collect();
             let [resource, action, decision] = words.try_into().unwrap();
@@ -190,11 +288,14 @@ mod tests {
             Rule::read(&PolicyEntryInfo { actions, decision, resource, source_ips }).unwrap()
         };
         let custom = rules.iter().map(rule).collect();
-        let account = Account { custom, ..Account::new(Secret::new("s"), false) };
-        Asker::user("ann".into(), Arc::new(account), [0; 4].into())
+        Account { custom, ..Account::new(Secret::new("s"), false) }
     }
 
-    fn reads(asker: &Asker, reading: Reading, topic: &str, properties: &str) -> bool {
+    pub fn asker(rules: &[&str]) -> Asker {
+        Asker::user("ann".into(), Arc::new(account(rules)), [0; 4].into())
+    }
+
+    pub fn reads(asker: &Asker, reading: Reading, topic: &str, properties: &str) -> bool {
         let properties = properties.replace('=', "\u{1}").replace(';', "\u{2}");
         asker.may_read((topic, properties.as_bytes()), reading, Cow::Borrowed).is_ok()
     }

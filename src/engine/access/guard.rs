@@ -74,7 +74,7 @@ impl Denied {
         Denied { code: response::NO_PERMISSION, remark: remark.into(), is_unknown: true }
     }
 
-    fn forbidden(remark: impl Into<String>) -> Denied {
+    pub(super) fn forbidden(remark: impl Into<String>) -> Denied {
         Denied { is_unknown: false, ..Denied::unknown(remark) }
     }
 

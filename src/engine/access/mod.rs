@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`account`], [`accounts`] | one user with its rights, and all users of a group |
 //! | [`policy`] | a rule: which actions on which resources, from where |
+//! | [`gateway_rules`] | rules for the names of MQTT and AMQP |
 //! | [`changes`] | what operators change about users and rules |
 //! | [`needs`] | the rights that each request needs |
 //! | [`guard`] | lets a request in, or says why not |
@@ -17,6 +18,7 @@ pub mod account;
 pub mod accounts;
 pub mod asker;
 pub mod changes;
+pub mod gateway_rules;
 pub mod guard;
 pub mod needs;
 pub mod policy;

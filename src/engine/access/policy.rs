@@ -254,11 +254,10 @@ impl Rule {
         }
     }
 
-    /// Whether the rule says something about one of some actions on the resource of a need, for a client at `from`.
-    fn matches(&self, need: &Need<'_>, actions: &[Action], from: IpAddr) -> bool {
+    /// Whether the rule is about one of some actions, for a client at `from`.
+    pub(super) fn applies(&self, actions: &[Action], from: IpAddr) -> bool {
         let acts = |action: &Action| *action == Action::All || actions.contains(action);
-        self.resource.covers(need)
-            && self.actions.iter().any(acts)
+        self.actions.iter().any(acts)
             && (self.sources.is_empty() || self.sources.iter().any(|net| net.contains(&from)))
     }
 }
@@ -276,12 +275,13 @@ pub fn decide(rules: &[Rule], need: &Need<'_>, from: IpAddr) -> Option<Decision>
 
 /// The rule that decides about some actions on the resource of a need.
 pub(super) fn deciding<'r>(
-    rules: &'r [Rule],
+    rules: impl IntoIterator<Item = &'r Rule>,
     need: &Need<'_>,
     actions: &[Action],
     from: IpAddr,
 ) -> Option<&'r Rule> {
-    let matching = rules.iter().filter(|rule| rule.matches(need, actions, from));
+    let matching =
+        rules.into_iter().filter(|rule| rule.resource.covers(need) && rule.applies(actions, from));
     matching.min_by_key(|rule| (rule.resource.rank(), rule.decision))
 }
 

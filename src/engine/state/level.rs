@@ -113,5 +113,6 @@ pub const REPLACED_KEYS: u32 = 13;
 /// From this level on, a group can have standbys.
 pub const STANDBYS: u32 = 13;
 
-/// From this level on, every leader finds a long content header of AMQP in the body of its record.
-pub const LONG_HEADERS: u32 = 13;
+/// From this level on, every leader knows AMQP's long headers, priorities, byte limits and delivery counts, and obeys
+/// the rules for names of MQTT and AMQP.
+pub const GATEWAY_EXTENSIONS: u32 = 13;

@@ -13,8 +13,10 @@
 
 pub mod report;
 mod routes;
+mod target;
 
 pub use self::routes::Routes;
+pub use self::target::{AMQP_PREFIX, AmqpResource, Target, amqp_name, is_default_topic};
 
 /// The topic for messages of MQTT whose first level names no topic.
 pub const MQTT_TOPIC: &str = "MQTT_DEFAULT";
@@ -22,6 +24,8 @@ pub const MQTT_TOPIC: &str = "MQTT_DEFAULT";
 pub const AMQP_TOPIC: &str = "AMQP_DEFAULT";
 /// The topic for AMQP's second copies of a message. Rights to a dead letter follow the topic that it came from.
 pub const COPIES_TOPIC: &str = "%DLQ%AMQP_DEFAULT";
+/// The exchange that AMQP shares with the other protocols.
+pub const SHARED_EXCHANGE: &str = "amq.topic";
 
 /// The property with a message's MQTT topic. The name is that of Apache's bridge.
 pub const ORIGIN_TOPIC: &str = "originMqttTopic";
@@ -31,6 +35,10 @@ pub const AMQP_EXCHANGE: &str = "amqpExchange";
 pub const AMQP_ROUTING_KEY: &str = "amqpRoutingKey";
 /// The property with the properties of its content header, in base64.
 pub const AMQP_HEADER: &str = "amqpHeader";
+/// The property in which a copy has the MQTT topic of its original, so that rights follow the message.
+pub const FIRST_MQTT_TOPIC: &str = "firstMqttTopic";
+/// The same for the [`Target::name`] of an original without an MQTT topic.
+pub const FIRST_AMQP_NAME: &str = "firstAmqpName";
 
 /// The longest MQTT topic or filter.
 pub const TOPIC_BYTES_MAX: usize = 2_048;

@@ -1,6 +1,5 @@
 //! Checks the rights to messages after a request has found them; see [`raftmq_engine::access::asker`].
 
-use raftmq_engine::access::asker::holds_copies;
 use raftmq_engine::access::{Asker, Reading};
 use raftmq_net::remoting::Connection;
 use raftmq_protocol::record::records;
@@ -28,7 +27,7 @@ impl Core {
 
     /// The same for messages that a consumer has found in a topic to which it has the right.
     pub fn check_copies(&self, asker: &Asker, topic: &str, stored: &[u8]) -> Result<(), Failure> {
-        match asker.is_restricted() && holds_copies(topic) {
+        match asker.checks_each_message_of(topic) {
             true => self.check_reads(asker, stored, Reading::Consumes),
             false => Ok(()),
         }

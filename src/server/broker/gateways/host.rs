@@ -4,13 +4,13 @@
 
 use std::sync::Arc;
 
-use raftmq_engine::access::{Asker, Denied, Reading};
+use raftmq_engine::access::{Asker, Denied, gateway_rules};
 use raftmq_engine::state::level;
 use raftmq_engine::{FetchLimits, FetchStatus};
 use raftmq_front::grpc::plain_body;
 use raftmq_gateway::{Batch, Host, Refusal, Right, Stored, User};
 use raftmq_protocol::code::{request, response};
-use raftmq_protocol::gateway::Gateway;
+use raftmq_protocol::gateway::{Gateway, Target};
 use raftmq_protocol::record::records;
 use raftmq_protocol::topic::permission;
 use raftmq_protocol::{light_queue, sysflag};
@@ -68,7 +68,13 @@ impl Host for BrokerHost {
     }
 
     fn has_account(&self, name: &str) -> bool {
-        self.core.accounts().get(name).is_some()
+        self.core.accounts().get(name).is_some() || self.asker(&User::vouched(name, "")).is_ok()
+    }
+
+    fn may_replace(&self, name: &str, former: &str) -> bool {
+        let accounts = self.core.accounts();
+        let both = accounts.get(name).zip(accounts.get(former).filter(|it| it.is_enabled));
+        both.is_some_and(|(new, former)| gateway_rules::have_same_rights(new, former))
     }
 
     fn accounts_version(&self) -> u64 {
@@ -81,11 +87,13 @@ impl Host for BrokerHost {
         }
         let checked = self.asker(user).and_then(|asker| match right {
             Right::SignIn => Ok(()),
-            Right::Send(topic) => asker.may_send(topic),
-            Right::Consume(topic) => asker.may_consume(topic),
+            Right::Open(virtual_host) => asker.may_open(virtual_host),
+            Right::Send(target) => asker.may_publish(target, &user.client_id),
+            Right::Consume(target) => asker.may_subscribe(target, &user.client_id),
             Right::Join(group) => asker.may_consume_as(group),
-            Right::Read(message) => {
-                asker.may_read((&message.topic, &message.properties), Reading::Consumes, Into::into)
+            Right::Queue(virtual_host, name) => asker.may_use_queue(virtual_host, name),
+            Right::Read(message, queue) => {
+                asker.may_receive((&message.topic, &message.properties), &user.client_id, queue)
             }
         });
         checked.map_err(|denied| denied.remark)
@@ -104,9 +112,9 @@ impl Host for BrokerHost {
             && !view.is_light_queue(name)
     }
 
-    fn admit(&self, user: &User, topic: &str, body_bytes: usize) -> Result<(), Refusal> {
-        let core = &self.core;
-        self.check(user, Right::Send(topic)).map_err(|reason| {
+    fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal> {
+        let (core, topic) = (&self.core, target.topic);
+        self.check(user, Right::Send(target)).map_err(|reason| {
             self.note_denied(user, &reason);
             Refusal::Denied(reason)
         })?;
@@ -140,8 +148,8 @@ impl Host for BrokerHost {
         self.core.admit(Origin::Redelivery, None).is_ok()
     }
 
-    fn takes_long_headers(&self) -> bool {
-        self.core.view.level() >= level::LONG_HEADERS
+    fn has_extensions(&self) -> bool {
+        self.core.view.level() >= level::GATEWAY_EXTENSIONS
     }
 
     fn may_grow(&self) -> Result<(), String> {

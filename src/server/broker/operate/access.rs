@@ -6,7 +6,7 @@
 //! Invariant: only a super user makes super users, changes them, or reads passwords.
 
 use raftmq_engine::access::changes::{self, ChangeError, USERS_MAX};
-use raftmq_engine::access::{Account, account};
+use raftmq_engine::access::{Account, Rule, account, gateway_rules};
 use raftmq_engine::state::audit::AuditRecord;
 use raftmq_engine::state::{Command, level};
 use raftmq_net::remoting::RemotingCommand;
@@ -73,6 +73,7 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
         request::AUTH_CREATE_ACL | request::AUTH_UPDATE_ACL => {
             let acl: AclInfo = body(command)?;
             let subject = if field("subject").is_empty() { &acl.subject } else { field("subject") };
+            check_gateway_rules(core, &acl)?;
             let add = |known: Option<&Account>| {
                 Ok(Some(changes::add_rules(known.ok_or_else(|| no_subject(subject))?, &acl)?))
             };
@@ -88,6 +89,19 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
             set(core, user_of(subject)?, sender, remove).await
         }
     }
+}
+
+/// Refuses a rule for MQTT or AMQP that would have no effect, under this leader or another one.
+fn check_gateway_rules(core: &Core, acl: &AclInfo) -> Result<(), Failure> {
+    let rules = acl.policies.iter().flat_map(|it| &it.entries).filter_map(|it| Rule::read(it).ok());
+    rules.filter(gateway_rules::is_gateway_rule).try_for_each(|rule| {
+        gateway_rules::validate(&rule).map_err(Failure::invalid)?;
+        feature_level::require(
+            core.view.level(),
+            level::GATEWAY_EXTENSIONS,
+            "a rule for names of MQTT or AMQP",
+        )
+    })
 }
 
 /// Replaces a user's account by what `make` makes of it. `make` may be called again.

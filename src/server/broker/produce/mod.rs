@@ -4,6 +4,7 @@ pub mod admission;
 pub mod delayed;
 pub mod ended_transaction;
 pub mod forwarding;
+mod gateway_messages;
 mod held_message;
 pub mod light_queues;
 pub(crate) mod mirrored;

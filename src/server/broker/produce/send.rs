@@ -32,6 +32,7 @@ use tokio::time::Instant;
 use super::admission::{Origin, WritePermit};
 use super::delayed::{self, Place};
 use super::forwarding;
+use super::gateway_messages;
 use super::light_queues;
 use super::outputs;
 use super::priority;
@@ -124,6 +125,8 @@ struct Features {
     was_delivered: bool,
     /// Whether it has properties that only raftmq acts on.
     has_own: bool,
+    /// Whether it names a topic of MQTT.
+    has_mqtt_topic: bool,
     half: bool,
     timed: bool,
     /// The delivery time, if the message has to wait for one.
@@ -291,7 +294,7 @@ fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &
     fields.set(properties::TRACE_ON, true);
 }
 
-/// Checks whether a send may be stored, and prepares its messages. Only outputs need the `asker`.
+/// Checks whether a send may be stored, and prepares its messages. Few messages need the `asker`.
 pub fn check(
     core: &Core,
     sending: &Sending<'_>,
@@ -336,6 +339,9 @@ pub fn check(
     if !may_be_empty && messages.iter().any(|message| message.body.is_empty()) {
         // Java consumers would get such a message with a body that is null.
         return Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body"));
+    }
+    if features.has_mqtt_topic {
+        gateway_messages::check(&asker(), &topic, &messages)?;
     }
     if let Some(rules) = &rules {
         topic_rules::check(core, rules, (&topic, queue_id), &messages, features.waits())?;
@@ -537,10 +543,11 @@ fn batch_messages(core: &Core, sending: &Sending<'_>) -> Result<(Messages, Featu
     let illegal = |remark: String| Failure::new(response::MESSAGE_ILLEGAL, remark);
     let elements = batch::decode(sending.body.clone(), BATCH_MESSAGES_MAX)
         .map_err(|error| illegal(error.to_string()))?;
-    let mut has_own = false;
+    let mut of_any = Features::default();
     let message = |element: batch::BatchElement| {
         let features = features(&element.properties)?;
-        has_own |= features.has_own;
+        of_any.has_own |= features.has_own;
+        of_any.has_mqtt_topic |= features.has_mqtt_topic;
         if features.half {
             return Err(illegal("messages of a batch cannot be in a transaction".to_owned()));
         }
@@ -556,7 +563,7 @@ fn batch_messages(core: &Core, sending: &Sending<'_>) -> Result<(Messages, Featu
         Ok(new_message(core, sending, content))
     };
     let messages = elements.into_iter().map(message).collect::<Result<_, _>>()?;
-    Ok((messages, Features { has_own, ..Features::default() }))
+    Ok((messages, of_any))
 }
 
 pub fn check_body(core: &Core, bytes: usize) -> Result<(), Failure> {
@@ -591,6 +598,7 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
             b"MSG_REGION" => features.has_region = true,
             b"TRAN_MSG" => features.half = value.eq_ignore_ascii_case(b"true"),
             b"REPLY_TO_CLIENT" => features.request = true,
+            b"originMqttTopic" => features.has_mqtt_topic = true,
             b"DELAY" => features.delay_level = delayed::level(&String::from_utf8_lossy(value))?,
             b"TIMER_DELAY_SEC" | b"TIMER_DELAY_MS" | b"TIMER_DELIVER_MS" => features.timed = true,
             b"POP_CK" | b"ORIGIN_GROUP" => features.was_delivered = true,

@@ -93,7 +93,17 @@ pub fn reopen() -> Vec<u8> {
 
 /// exchange.declare
 pub fn declare_exchange(name: &str, kind: &str) -> Vec<u8> {
-    method(40, 10, &[&[0, 0], &short(name), &short(kind), &[DURABLE], &table(&[])])
+    declare_exchange_with(name, kind, &[])
+}
+
+/// exchange.declare, with arguments.
+pub fn declare_exchange_with(name: &str, kind: &str, arguments: Arguments<'_>) -> Vec<u8> {
+    method(40, 10, &[&[0, 0], &short(name), &short(kind), &[DURABLE], &table(arguments)])
+}
+
+/// exchange.bind
+pub fn bind_exchange(destination: &str, source: &str, key: &str) -> Vec<u8> {
+    method(40, 30, &[&[0, 0], &short(destination), &short(source), &short(key), &[0], &table(&[])])
 }
 
 /// queue.declare

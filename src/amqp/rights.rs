@@ -1,0 +1,90 @@
+//! The names under which rights are checked, and the rights of messages that the broker forwards.
+//!
+//! Invariant: a dead letter exchange, an alternate exchange or a binding leads a message only to where the user who
+//! has declared it may publish. If that depends on the routing key, each message is checked.
+
+use raftmq_gateway::{Context, Host, Right, User};
+use raftmq_protocol::gateway::{
+    self, AMQP_TOPIC, AmqpResource, MQTT_TOPIC, SHARED_EXCHANGE, Target,
+};
+
+use crate::connection::Connection;
+use crate::error::{Error, require};
+use crate::rows::Declarer;
+use crate::topology::SHARED_HOST;
+
+/// Where a message goes that is published with a key to an exchange of a virtual host.
+pub fn target_of<'a>(
+    host: &dyn Host,
+    (virtual_host, exchange): (&'a str, &'a str),
+    key: &'a str,
+) -> Target<'a> {
+    let name = gateway::amqp_name(exchange, key);
+    let default = if exchange == SHARED_EXCHANGE { MQTT_TOPIC } else { AMQP_TOPIC };
+    let is_shared = (virtual_host, exchange) == (SHARED_HOST, SHARED_EXCHANGE);
+    Target {
+        topic: if host.is_topic(name) { name } else { default },
+        name,
+        mqtt_topic: is_shared.then(|| gateway::translated(key).into()),
+        amqp: Some(match exchange {
+            "" => AmqpResource::Queue(virtual_host, key),
+            _ => AmqpResource::Exchange(virtual_host, exchange),
+        }),
+    }
+}
+
+/// Whether the right to publish to an exchange depends on the routing key.
+fn depends_on_key(exchange: &str) -> bool {
+    exchange.is_empty() || exchange == SHARED_EXCHANGE
+}
+
+impl Connection {
+    pub fn target<'a>(&'a self, context: &Context, exchange: &'a str, key: &'a str) -> Target<'a> {
+        target_of(&*context.host, (&self.virtual_host, exchange), key)
+    }
+
+    pub fn require_send(&self, context: &Context, exchange: &str, key: &str) -> Result<(), Error> {
+        require(context, &self.user, Right::Send(&self.target(context, exchange, key)))
+    }
+
+    /// Checks the right to have messages forwarded to an exchange, under this key or their own ones. Returns whose
+    /// rights each message needs later.
+    pub fn require_forward(
+        &self,
+        context: &Context,
+        exchange: &str,
+        key: Option<&str>,
+    ) -> Result<Option<Declarer>, Error> {
+        let is_open = key.is_none() && depends_on_key(exchange);
+        // A leader of 0b3e144 would not check the messages.
+        if !is_open || !context.host.has_extensions() {
+            self.require_send(context, exchange, key.unwrap_or_default())?;
+        }
+        Ok(self.declarer_for(exchange).filter(|_| is_open))
+    }
+
+    /// This user, if messages that are forwarded to an exchange have to be checked one by one.
+    pub fn declarer_for(&self, exchange: &str) -> Option<Declarer> {
+        let User { name, address, .. } = &self.user;
+        (depends_on_key(exchange) && !name.is_empty())
+            .then(|| Declarer { user: name.clone(), address: address.to_string() })
+    }
+}
+
+impl Declarer {
+    /// Whether the next user who declares the same takes over from this one.
+    pub fn is_replaced(known: Option<&Declarer>, host: &dyn Host) -> bool {
+        host.has_accounts() && known.is_none_or(|it| !host.has_account(&it.user))
+    }
+
+    /// Whether a message with these keys may be forwarded to an exchange. What a deleted user has declared still
+    /// reaches the default topics, so that the replacement of a secret stops no retries.
+    pub fn may_forward(&self, host: &dyn Host, exchange: (&str, &str), keys: &[&str]) -> bool {
+        let (user, is_deleted) =
+            (User::vouched(&self.user, &self.address), Declarer::is_replaced(Some(self), host));
+        keys.iter().map(|key| target_of(host, exchange, key)).all(|target| match is_deleted {
+            true => gateway::is_default_topic(target.topic),
+            false => host.check(&user, Right::Send(&target)).is_ok(),
+        })
+    }
+}
