@@ -23,6 +23,7 @@ mod aliases;
 mod auth;
 mod controller;
 mod ended;
+mod gateways;
 mod group_address;
 mod histories;
 mod kv;

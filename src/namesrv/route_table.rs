@@ -46,6 +46,8 @@ pub(super) struct Group {
     pub addresses: BTreeMap<i64, String>,
     /// The address of the group's balancer.
     pub address: Option<GroupAddress>,
+    /// Whether its last leader served MQTT or AMQP.
+    pub serves_gateways: bool,
     /// The followers with an alias, as the last leader said. They outlive it, because producers need them then.
     pub alias_addresses: Vec<String>,
     /// The topics that aliases do not suit.

@@ -14,6 +14,7 @@ use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::ended::LastWords;
 use raftmq_protocol::fastjson::{BodyError, JsonBody};
+use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
 use raftmq_protocol::history::{GROUP_EXISTS, HIGHEST_TERM, HISTORY, SET_BACK_FROM, UNSURE_MS};
 use raftmq_protocol::liveness::{IS_UNKNOWN, NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::route::MASTER_ID;
@@ -241,6 +242,7 @@ impl Service {
                     let followers = fields.get(alias::ADDRESSES).unwrap_or_default();
                     self.table.set_aliases(&name, followers, unaliased);
                     self.table.set_group_address(&name, fields);
+                    self.table.set_serves_gateways(&name, fields.get(SERVES_GATEWAYS).is_some());
                     self.table.set_mappings(&name, mappings);
                 }
                 if new_member {
@@ -268,6 +270,9 @@ impl Service {
             && leader != address
         {
             answer = answer.with_ext("masterAddr", leader).with_ext("haServerAddr", ha_server_addr);
+        }
+        if let Some(group) = self.table.other_gateway_group(&name) {
+            answer = answer.with_ext(GATEWAY_GROUP, group);
         }
         if self.config.return_order_topic_config_to_broker
             && let Some(table) = self.kv.namespace(ORDER_TOPIC_CONFIG)

@@ -40,6 +40,11 @@ pub const FIRST_MQTT_TOPIC: &str = "firstMqttTopic";
 /// The same for the [`Target::name`] of an original without an MQTT topic.
 pub const FIRST_AMQP_NAME: &str = "firstAmqpName";
 
+/// The field of a registration with which a leader says that its group serves MQTT or AMQP.
+pub const SERVES_GATEWAYS: &str = "servesGateways";
+/// The field of the answer that names another group of the cluster that does.
+pub const GATEWAY_GROUP: &str = "gatewayGroup";
+
 /// The longest MQTT topic or filter.
 pub const TOPIC_BYTES_MAX: usize = 2_048;
 /// The most queues of one gateway that one record enters. Their names and offsets are among its properties.

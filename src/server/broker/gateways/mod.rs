@@ -37,6 +37,9 @@ pub struct Gateways {
     unserved: Mutex<LogThrottle>,
     /// Changes whenever this member's role does. The status itself changes with each entry.
     role: watch::Sender<()>,
+    /// Another group of the cluster that serves a gateway. It is remembered, because its sessions and queues still
+    /// wait for messages while it is down.
+    pub other_group: Mutex<Option<String>>,
 }
 
 #[derive(Default)]
@@ -87,6 +90,11 @@ impl Gateways {
     pub fn reports(&self) -> Vec<Report> {
         self.each.iter().filter_map(|it| it.machine.lock().as_ref().map(Machine::report)).collect()
     }
+}
+
+/// Whether this member takes clients of MQTT or AMQP.
+pub fn has_port(core: &Core) -> bool {
+    Gateway::ALL.into_iter().any(|gateway| port::number(&core.config, gateway) > 0)
 }
 
 /// Starts the gateways for a term. One that has rows runs without a port too: its followers may have one, and wills,

@@ -17,6 +17,7 @@ use raftmq_protocol::body::{RegisterBrokerBody, TopicConfigSerializeWrapper};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::data_version::DataVersion;
 use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::gateway::{GATEWAY_GROUP, SERVES_GATEWAYS};
 use raftmq_protocol::history::SET_BACK_FROM;
 use raftmq_protocol::liveness::{NAME_SERVERS, TAKES_HEARTBEATS};
 use raftmq_protocol::names::SCHEDULE_TOPIC;
@@ -25,9 +26,9 @@ use raftmq_protocol::{alias, group_address};
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::history;
-use crate::broker::aliases;
 use crate::broker::core::Core;
 use crate::broker::operate::retirement::routed_permission;
+use crate::broker::{aliases, gateways};
 
 /// Up to this many topics are listed in every registration, which takes a millisecond.
 const LISTED_MAX: usize = 256;
@@ -249,6 +250,9 @@ async fn register(
             fields.insert(group_address::LEADER_ID, core.config.follower_broker_id());
         }
     }
+    if gateways::has_port(core) {
+        fields.insert(SERVES_GATEWAYS, true);
+    }
     let aliases = aliases::addresses(core);
     if !aliases.is_empty() {
         fields.insert(alias::ADDRESSES, aliases.join(",").as_str());
@@ -271,6 +275,9 @@ async fn register(
     if answer.code != response::SUCCESS {
         let remark = answer.remark.unwrap_or_default();
         return Err(Untold { reason: format!("it answered {}: {remark}", answer.code), rival });
+    }
+    if let Some(group) = answer.ext_fields.get(GATEWAY_GROUP) {
+        *core.gateways.other_group.lock() = Some(group.to_owned());
     }
     let mut heartbeats = core.registrar.heartbeats.lock();
     match answer.ext_fields.get(TAKES_HEARTBEATS) {

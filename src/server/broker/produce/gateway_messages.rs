@@ -2,18 +2,46 @@
 
 use raftmq_engine::NewMessage;
 use raftmq_engine::access::Asker;
-use raftmq_protocol::gateway::Target;
+use raftmq_protocol::code::response;
+use raftmq_protocol::gateway::{Gateway, ROUTE_ROWS, Target};
+use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH};
 
 use crate::broker::answer::Failure;
+use crate::broker::core::Core;
+use crate::broker::gateways;
 
 /// Checks the messages with an MQTT topic among those for `topic`.
-pub fn check(asker: &Asker, topic: &str, messages: &[NewMessage]) -> Result<(), Failure> {
+pub fn check(
+    core: &Core,
+    asker: &Asker,
+    topic: &str,
+    messages: &[NewMessage],
+) -> Result<(), Failure> {
     for message in messages {
         let target = Target::of_message(topic, &message.properties);
         if target.mqtt_topic.is_none() {
             continue;
         }
         asker.may_publish(&target, "")?;
+        // Apache's MQTT proxy names light queues, and reads them in every group.
+        if properties::get(&message.properties, INNER_MULTI_DISPATCH).is_none() {
+            check_served_here(core)?;
+        }
     }
     Ok(())
+}
+
+/// Refuses with a code at which producers try another group.
+fn check_served_here(core: &Core) -> Result<(), Failure> {
+    let Some(other) = core.gateways.other_group.lock().clone() else { return Ok(()) };
+    let has_routes = |gateway| {
+        core.view.with_state(|state| state.rows(gateway).below(ROUTE_ROWS).next().is_some())
+    };
+    if gateways::has_port(core) || Gateway::ALL.into_iter().any(has_routes) {
+        return Ok(());
+    }
+    let remark = format!(
+        "clients of MQTT and AMQP are served by {other}: send messages with originMqttTopic there"
+    );
+    Err(Failure::new(response::NO_PERMISSION, remark))
 }

@@ -341,7 +341,7 @@ pub fn check(
         return Err(Failure::new(response::MESSAGE_ILLEGAL, "the message has no body"));
     }
     if features.has_mqtt_topic {
-        gateway_messages::check(&asker(), &topic, &messages)?;
+        gateway_messages::check(core, &asker(), &topic, &messages)?;
     }
     if let Some(rules) = &rules {
         topic_rules::check(core, rules, (&topic, queue_id), &messages, features.waits())?;

@@ -10,6 +10,7 @@ struct Known<'a> {
     name: &'a str,
     cluster: Option<&'a String>,
     creates_groups: bool,
+    serves_gateways: bool,
     catalog: &'a Catalog,
 }
 
@@ -23,6 +24,9 @@ pub(super) fn between(groups: &[Group<'_>]) -> Vec<Finding> {
                     .config
                     .get("autoCreateSubscriptionGroup")
                     .is_none_or(|it| it == "true"),
+                serves_gateways: ["mqttPort", "amqpPort"]
+                    .iter()
+                    .any(|key| said.config.get(*key).is_some_and(|port| port != "0")),
                 catalog: said.catalog.as_deref()?,
             })
         })
@@ -34,6 +38,7 @@ pub(super) fn between(groups: &[Group<'_>]) -> Vec<Finding> {
         findings.extend(peers().find_map(|other| own.lacks_users_of(other)));
         findings.extend(peers().find_map(|other| own.lacks_groups_of(other)));
         findings.extend(peers().find_map(|other| own.lacks_topics_of(other)));
+        findings.extend(known[..at].iter().find_map(|other| own.serves_gateways_beside(other)));
         if let Some(first) = known[..at].iter().find(|it| it.cluster == own.cluster) {
             own.differs_from(first, &mut findings);
         }
@@ -62,6 +67,18 @@ impl Known<'_> {
         format!(
             "raftmq admin addBrokerGroup -g {} --from {} copies what it lacks",
             self.name, other.name
+        )
+    }
+
+    fn serves_gateways_beside(&self, other: &Known<'_>) -> Option<Finding> {
+        (self.serves_gateways && other.serves_gateways && self.cluster == other.cluster).then(
+            || {
+                let what = format!(
+                    "serves MQTT or AMQP beside {}, and shares no queue or session with it",
+                    other.name
+                );
+                warning(self.name, what, "set mqttPort and amqpPort in one broker group only")
+            },
         )
     }
 
