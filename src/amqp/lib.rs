@@ -107,7 +107,7 @@ impl Protocol for Amqp {
         }
     }
 
-    fn arrive(&mut self, queue: u64) {
+    fn arrive(&mut self, queue: u64, _: i64) {
         self.wake(queue);
     }
 

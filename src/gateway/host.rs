@@ -64,6 +64,8 @@ pub enum Refusal {
 pub struct Stored {
     /// Its offset in that queue.
     pub offset: i64,
+    /// The position of its record in the log, which orders the messages of different queues.
+    pub position: i64,
     /// The topic that holds it.
     pub topic: String,
     /// When it was stored.

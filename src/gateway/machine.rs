@@ -73,8 +73,8 @@ pub trait Protocol: Send {
     /// A connection that had no room for messages may have some.
     fn relieve(&mut self, id: ConnectionId);
 
-    /// A queue has got messages.
-    fn arrive(&mut self, queue: u64);
+    /// A queue has got messages, and ends at this offset.
+    fn arrive(&mut self, queue: u64, end: i64);
 
     /// Time has passed.
     fn tick(&mut self, context: &mut Context);
@@ -138,9 +138,9 @@ impl Machine {
         }
     }
 
-    /// A queue has got messages.
-    pub fn arrive(&mut self, queue: u64) {
-        self.protocol.arrive(queue);
+    /// A queue has got messages, and ends at this offset.
+    pub fn arrive(&mut self, queue: u64, end: i64) {
+        self.protocol.arrive(queue, end);
     }
 
     /// [`TICK_MS`] have passed.

@@ -111,7 +111,8 @@ mod tests {
         let users = names.into_iter().chain(["colour", "a\u{2}DELAY", "KEYS"]).map(|it| (it, "1"));
         let (properties, body) = complete(BytesMut::new(), users, Bytes::new()).unwrap();
         assert_eq!(properties, "IS_EMPTY_MSG\u{1}true\u{2}colour\u{1}1\u{2}KEYS\u{1}1\u{2}");
-        let stored = Stored { offset: 0, topic: String::new(), stored_ms: 0, properties, body };
+        let stored =
+            Stored { offset: 0, position: 0, topic: String::new(), stored_ms: 0, properties, body };
         assert_eq!(Vec::from_iter(stored.users_properties()), [("colour", "1"), ("KEYS", "1")]);
         assert!(stored.payload().is_empty());
     }

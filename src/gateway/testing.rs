@@ -267,16 +267,18 @@ impl Rig {
                 routes.find(topic, &mut ids);
             }
             world.records += 1;
+            let position = world.records as i64;
             for id in ids {
                 let (stored_ms, queue) = (world.now_ms, world.queues.entry(id).or_default());
                 queue.push(Stored {
                     offset: queue.len() as i64,
+                    position,
                     topic: message.topic.to_string(),
                     stored_ms,
                     properties: message.properties.clone(),
                     body: message.body.clone(),
                 });
-                self.machine.arrive(id);
+                self.machine.arrive(id, queue.len() as i64);
             }
         }
     }

@@ -16,6 +16,7 @@ use rmqtt_codec::v5::{
 };
 
 use crate::Mqtt;
+use crate::backlog::Backlog;
 use crate::codec::{self, CONTROL_BYTES_MAX, Fault, Version};
 use crate::publish::{RECEIVE_MAX, target_of};
 use crate::rows::{Message, SessionRow};
@@ -35,7 +36,7 @@ pub struct Connection {
     /// Set when its CONNECT is accepted.
     pub session: Option<u64>,
     pub opened_ms: i64,
-    /// The last step in which it has published.
+    /// The last step in which it has published; zero if it has caught up since.
     pub published_in: u64,
     /// A packet that is handled after a step or a tick.
     pub waiting: Option<Box<Packet>>,
@@ -129,7 +130,7 @@ impl Mqtt {
         let session = self.sessions.entry(session_id).or_insert_with(|| Session::new(row.clone()));
         (session.row, session.user, session.connection) = (row, user, Some(id));
         (session.unsent, session.spared_until_ms) = (session.flights.len(), None);
-        session.behind = session.subscriptions.keys().copied().collect();
+        session.backlog = Backlog::of(session.subscriptions.keys().copied());
         session.save(context, session_id);
         self.schedule(session_id, 0);
         self.wake(session_id);

@@ -1,7 +1,8 @@
 //! Delivers messages, and takes their acknowledgements.
 //!
-//! Invariant: a subscription gets its retained messages first, and then those of its feed in their order. A message is
-//! passed over only if it has expired, if retention has removed it, or if the client may not or cannot take it.
+//! Invariant: a subscription gets its retained messages first, and then those of its feed. A session gets the
+//! messages of all its feeds in the order of the log. A message is passed over only if it has expired, if retention has
+//! removed it, or if the client may not or cannot take it.
 
 use std::num::NonZeroU16;
 
@@ -15,13 +16,25 @@ use crate::{Mqtt, Work};
 
 /// The most messages that a subscription gets in one turn.
 const TURN_MAX: usize = 64;
+/// The same while other subscriptions of its session have messages, which may come first.
+const MERGED_TURN_MAX: usize = 4;
 /// The lowest reason code that says that a packet has failed.
 const FAILURE: u8 = 0x80;
+
+/// How far feeds are read.
+#[derive(Clone, Copy)]
+pub enum Horizon {
+    /// See [`crate::session::Feed::announced_end`].
+    Announced,
+    Applied,
+}
 
 /// What a turn has left.
 enum Left {
     Nothing,
     More,
+    /// Messages from this position on, which wait for older ones of other subscriptions.
+    From(i64),
     /// Messages that cannot be read or checked at the moment.
     Later,
 }
@@ -53,33 +66,66 @@ impl Mqtt {
         }
     }
 
-    /// Gives a session one turn: what was sent before comes again, or one subscription gets messages.
-    pub(crate) fn serve_session(&mut self, context: &mut Context, id: u64) {
+    /// Delivers what a client's earlier packets have led to, as far as the step and the client have room. False if
+    /// that has to wait for a step.
+    pub(crate) fn catch_up(&mut self, context: &mut Context, connection: ConnectionId) -> bool {
+        let client = self.connections.get_mut(&connection).expect("it is being read");
+        let Some(id) = client.session else { return true };
+        let session = self.sessions.get_mut(&id).expect("a connection names a known one");
+        if client.published_in == 0 && session.backlog.first_position().is_none() {
+            return true;
+        }
+        if !context.is_applied(client.published_in.max(context.step_number() - 1)) {
+            return false;
+        }
+        if std::mem::take(&mut client.published_in) > 0 {
+            let behind =
+                session.subscriptions.iter().filter(|(_, it)| it.next < context.host.end(it.feed));
+            behind.for_each(|(subscription, _)| session.backlog.add(*subscription));
+            context.weigh(session.subscriptions.len() * PIECE_BYTES);
+        }
+        self.place_joined(context);
+        while !context.is_full() && self.serve_session(context, id, Horizon::Applied) {}
+        true
+    }
+
+    /// Gives a session one turn: what was sent before comes again, or one subscription gets messages. Returns whether
+    /// another turn may follow at once.
+    pub(crate) fn serve_session(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+        horizon: Horizon,
+    ) -> bool {
         if !self.sessions.contains_key(&id) || self.room(context, id) == 0 {
-            return;
+            return false;
         }
         let session = self.sessions.get_mut(&id).expect("it was found");
         let left = if session.unsent > 0 {
             self.send_again(context, id)
-        } else if let Some(subscription) = session.behind.pop_front() {
+        } else if let Some(subscription) = session.backlog.take() {
             let left = match session.subscriptions.get(&subscription) {
                 Some(row) if row.retained_after.is_some() => {
                     self.send_retained(context, id, subscription)
                 }
-                Some(row) if row.share == 0 => self.send_new(context, id, subscription),
+                Some(row) if row.share == 0 => self.send_new(context, id, subscription, horizon),
                 _ => Left::Nothing,
             };
-            if let (Left::More | Left::Later, Some(session)) = (&left, self.sessions.get_mut(&id)) {
-                session.fall_behind(subscription);
+            let backlog = &mut self.sessions.get_mut(&id).expect("it was found").backlog;
+            match left {
+                Left::Nothing => {}
+                Left::More | Left::Later => backlog.add(subscription),
+                Left::From(position) => backlog.add_at(position, subscription),
             }
             left
         } else {
-            return;
+            return false;
         };
         match left {
             Left::Later => _ = self.agenda.later.insert(Work::Session(id)),
-            Left::Nothing | Left::More => self.agenda.add(Work::Session(id)),
+            _ => self.agenda.add(Work::Session(id)),
         }
+        !matches!(left, Left::Later)
     }
 
     /// Repeats the oldest packet that an earlier connection has not acknowledged.
@@ -169,14 +215,34 @@ impl Mqtt {
             }
             self.move_on(context, id, subscription).retained_after = Some(message.topic);
         }
+        if found.reached.is_none() {
+            self.changing(context, id).subscribed_in.remove(&subscription);
+        }
         self.move_on(context, id, subscription).retained_after = found.reached;
         Left::More
     }
 
-    fn send_new(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {
+    fn send_new(
+        &mut self,
+        context: &mut Context,
+        id: u64,
+        subscription: u64,
+        horizon: Horizon,
+    ) -> Left {
         let row = &self.sessions[&id].subscriptions[&subscription];
         let (feed, next, no_local) = (row.feed, row.next, row.no_local);
-        let count = self.room(context, id).min(TURN_MAX);
+        let until = match horizon {
+            Horizon::Announced => self.feeds[&feed].announced_end,
+            Horizon::Applied => context.host.end(feed),
+        };
+        if next >= until {
+            return Left::Nothing;
+        }
+        let rival = self.sessions[&id].backlog.first_position();
+        let count = self
+            .room(context, id)
+            .min(rival.map_or(TURN_MAX, |_| MERGED_TURN_MAX))
+            .min((until - next) as usize);
         let Some((first, messages)) = context.read(feed, next, count) else { return Left::Later };
         if first > next {
             context.note_removed(first.abs_diff(next), &self.sessions[&id].row.client_id);
@@ -184,6 +250,9 @@ impl Mqtt {
         }
         let end = first + messages.len() as i64;
         for stored in messages {
+            if rival.is_some_and(|position| position < stored.position) {
+                return Left::From(stored.position);
+            }
             if !self.has_room_for(context, id, stored.bytes()) {
                 return Left::More;
             }
@@ -197,7 +266,7 @@ impl Mqtt {
             }
             self.move_on(context, id, subscription).next = stored.offset + 1;
         }
-        if end > next && end < context.host.end(feed) { Left::More } else { Left::Nothing }
+        if end > next && end < until { Left::More } else { Left::Nothing }
     }
 
     /// A subscription that has to be saved with this step.

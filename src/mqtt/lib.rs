@@ -17,6 +17,7 @@
 #[macro_use]
 extern crate raftmq_base;
 
+mod backlog;
 mod codec;
 mod connect;
 mod deliver;
@@ -41,6 +42,7 @@ use rmqtt_codec::v5::{DisconnectReasonCode as Reason, Packet};
 
 use self::codec::Fault;
 use self::connect::Connection;
+use self::deliver::Horizon;
 use self::retained::Retained;
 use self::session::{Feed, Session, Share};
 
@@ -158,11 +160,21 @@ impl Mqtt {
     }
 
     /// Whether a packet would overtake earlier ones.
-    fn has_to_wait(&self, context: &Context, id: ConnectionId, packet: &Packet) -> bool {
+    fn has_to_wait(&mut self, context: &mut Context, id: ConnectionId, packet: &Packet) -> bool {
         let connection = &self.connections[&id];
         match packet {
             // A step's routes apply to all of its messages.
-            Packet::Subscribe(_) => !context.is_applied(connection.published_in),
+            Packet::Subscribe(_) | Packet::Unsubscribe(_) => !self.catch_up(context, id),
+            // It would replace a value that the client's own subscription is still to get.
+            Packet::Publish(publish) if publish.retain => {
+                let has_subscribed = connection.session.is_some_and(|it| {
+                    self.sessions[&it]
+                        .subscribed_in
+                        .values()
+                        .any(|step| *step == context.step_number())
+                });
+                has_subscribed && !self.catch_up(context, id)
+            }
             // The former connection's last messages and its DISCONNECT may still be on their way, or unread.
             Packet::Connect(connect) if connection.session.is_none() => {
                 let former = self
@@ -258,11 +270,12 @@ impl Protocol for Mqtt {
         }
     }
 
-    fn arrive(&mut self, queue: u64) {
-        let Some(feed) = self.feeds.get(&queue) else { return };
+    fn arrive(&mut self, queue: u64, end: i64) {
+        let Some(feed) = self.feeds.get_mut(&queue) else { return };
+        feed.announced_end = feed.announced_end.max(end);
         for (id, subscription) in &feed.subscribers {
             if let Some(session) = self.sessions.get_mut(id).filter(|it| it.connection.is_some()) {
-                session.fall_behind(*subscription);
+                session.backlog.add(*subscription);
                 self.agenda.add(Work::Session(*id));
             }
         }
@@ -290,7 +303,7 @@ impl Protocol for Mqtt {
             && let Some(work) = self.agenda.take()
         {
             match work {
-                Work::Session(id) => self.serve_session(context, id),
+                Work::Session(id) => _ = self.serve_session(context, id, Horizon::Announced),
                 Work::Share(id) => self.serve_share(context, id),
             }
         }

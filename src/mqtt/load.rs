@@ -38,7 +38,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         accounts_version: host.accounts_version(),
     };
     for (id, filter) in rows.0.iter().filter_map(|(key, _)| gateway::route_of(key)) {
-        mqtt.add_feed(id, filter);
+        mqtt.add_feed(id, filter, host.end(id));
         mqtt.unconfirmed.1.push(id);
     }
     for (topic, row) in rows.below(rows::RETAINED) {
@@ -65,9 +65,10 @@ fn bad(prefix: &str, id: u64) -> BadRow {
 }
 
 impl Mqtt {
-    pub(crate) fn add_feed(&mut self, id: u64, filter: &str) {
+    pub(crate) fn add_feed(&mut self, id: u64, filter: &str, announced_end: i64) {
         let (subscribers, shares) = (BTreeSet::new(), BTreeMap::new());
-        self.feeds.insert(id, Feed { filter: filter.to_owned(), subscribers, shares });
+        self.feeds
+            .insert(id, Feed { filter: filter.to_owned(), announced_end, subscribers, shares });
         self.by_filter.insert(filter.to_owned(), id);
         self.routes.insert(filter, id);
     }

@@ -37,8 +37,6 @@ impl Mqtt {
         publish: Publish,
     ) -> Result<(), Fault> {
         let topic = self.topic_of(id, &publish)?;
-        self.connections.get_mut(&id).expect("it is being read").published_in =
-            context.step_number();
         let (connection, session) = (&self.connections[&id], &self.sessions[&session_id]);
         let is_five = connection.version == Some(Version::Five);
         let once = publish.packet_id.filter(|_| publish.qos == QoS::ExactlyOnce);
@@ -63,6 +61,10 @@ impl Mqtt {
         let user = session.user.clone();
         let stored =
             if is_repeated { Ok(()) } else { self.publish(context, &user, message, false) };
+        if stored.is_ok() && !is_repeated {
+            self.connections.get_mut(&id).expect("it is being read").published_in =
+                context.step_number();
+        }
         let mut ack = PublishAck::default();
         match (&stored, once) {
             (Ok(()), Some(packet_id)) => {

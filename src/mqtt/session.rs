@@ -11,6 +11,7 @@ use prost::Message as _;
 use raftmq_gateway::{ConnectionId, Context, Deliveries, Refusal, User};
 use raftmq_protocol::gateway;
 
+use crate::backlog::Backlog;
 use crate::rows::{self, Flight, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
 use crate::{Mqtt, Work};
 
@@ -24,6 +25,8 @@ pub const PIECE_BYTES: usize = 32;
 /// The light queue of a filter.
 pub struct Feed {
     pub filter: String,
+    /// Its end at the last arrival. A later message could overtake one of another feed that is not announced yet.
+    pub announced_end: i64,
     /// Each session with its subscription. Members of shared subscriptions are not among them.
     pub subscribers: BTreeSet<(u64, u64)>,
     /// The shared subscriptions, by group.
@@ -57,8 +60,7 @@ pub struct Session {
     pub unsent: usize,
     pub last_packet_id: u32,
     pub received: BTreeSet<u32>,
-    /// The subscriptions that may have messages. The first one has the next turn.
-    pub behind: VecDeque<u64>,
+    pub backlog: Backlog,
     /// The subscriptions that have moved in this step.
     pub moved: BTreeSet<u64>,
     /// For subscriptions that get retained messages, the step of their SUBSCRIBE if it was in this term.
@@ -85,7 +87,7 @@ impl Session {
             unsent: 0,
             last_packet_id: 0,
             received: BTreeSet::new(),
-            behind: VecDeque::new(),
+            backlog: Backlog::default(),
             moved: BTreeSet::new(),
             subscribed_in: BTreeMap::new(),
             spared_until_ms: None,
@@ -97,13 +99,6 @@ impl Session {
     /// Whether it outlasts its connection.
     pub fn is_lasting(&self) -> bool {
         self.row.expiry_s > 0
-    }
-
-    /// Notes that a subscription may have messages.
-    pub fn fall_behind(&mut self, subscription: u64) {
-        if !self.behind.contains(&subscription) {
-            self.behind.push_back(subscription);
-        }
     }
 
     pub fn save(&mut self, context: &mut Context, id: u64) {

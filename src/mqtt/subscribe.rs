@@ -163,7 +163,7 @@ impl Mqtt {
         }
         let share = row.share;
         owner.moved.insert(id);
-        owner.fall_behind(id);
+        owner.backlog.add(id);
         self.agenda.add(if share > 0 { Work::Share(share) } else { Work::Session(session) });
     }
 
@@ -187,7 +187,7 @@ impl Mqtt {
     ) -> u64 {
         let feed = self.by_filter.get(filter).copied().unwrap_or_else(|| {
             let feed = context.new_id();
-            self.add_feed(feed, filter);
+            self.add_feed(feed, filter, 0);
             context.put(gateway::queue_key(feed), Bytes::new());
             context.put(gateway::route_key(feed, filter), Bytes::new());
             feed

@@ -185,10 +185,41 @@ fn a_value_comes_either_as_retained_or_in_its_place_among_the_new_ones() {
     let after = ["1", "2", "3"].map(|value| retained("b", value));
     let [before, after] = [before, after].map(|messages| messages.map(|it| it.encode()).concat());
     let heard = broker.say(client, &[before, mqtt::subscribe("+", 0), after].concat());
-    assert_eq!(payloads(&heard), ["kept", "1", "2", "3"]);
+    assert_eq!(payloads(&heard), ["kept", "0", "1", "2", "3"]);
     assert_eq!(
         Vec::from_iter(messages(&heard).map(|it| it.is_retained)),
-        [true, false, false, false]
+        [true, true, false, false, false]
+    );
+}
+
+#[test]
+fn a_session_gets_the_messages_of_all_its_filters_in_the_order_of_publishing() {
+    let (mut broker, topics) = (Broker::new(), ["birth", "data", "death"]);
+    let (client, _) = broker.connect("host");
+    broker.say(client, &topics.map(|topic| mqtt::subscribe(topic, 0)).concat());
+    let sent =
+        Vec::from_iter((0..300).map(|n| Publish::new(topics[n * n / 70 % 3], n.to_string(), 1)));
+    broker.0.fail_over();
+    broker.publish_all(sent);
+    assert_eq!(
+        payloads(&broker.connect("host").1),
+        Vec::from_iter((0..300).map(|n| n.to_string()))
+    );
+}
+
+#[test]
+fn an_unsubscribe_does_not_overtake_the_clients_own_message() {
+    let mut broker = Broker::new();
+    let client = broker.subscriber("s", "t", 0);
+    let publish = |payload| Publish::new("t", payload, 0).encode();
+    assert_eq!(
+        payloads(
+            &broker.say(
+                client,
+                &[publish("before"), mqtt::unsubscribe("t"), publish("after")].concat()
+            )
+        ),
+        ["before"]
     );
 }
 

@@ -269,7 +269,9 @@ impl<'a> Driver<'a> {
                     }
                     Event::Received(id, bytes) => machine.receive(id, bytes),
                     Event::Sent(id, bytes) => machine.sent(id, bytes),
-                    Event::Arrived(queue) => machine.arrive(queue),
+                    Event::Arrived(queues) => {
+                        queues.into_iter().for_each(|(queue, end)| machine.arrive(queue, end))
+                    }
                 }
             }
             machine.read(|id| pipes.get(&id).into_iter().for_each(|pipe| pipe.ask_for_more()));

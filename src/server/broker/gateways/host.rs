@@ -194,6 +194,7 @@ impl Host for BrokerHost {
                 (record.topic.to_owned(), found.records.slice_ref(record.properties));
             batch.messages.push(Stored {
                 offset,
+                position: record.physical_offset,
                 topic,
                 stored_ms: record.store_timestamp_ms,
                 properties,

@@ -22,7 +22,8 @@ pub enum Event {
     /// A client's bytes, or their end.
     Received(ConnectionId, Option<Bytes>),
     Sent(ConnectionId, usize),
-    Arrived(u64),
+    /// Queues with their new ends. Those of one entry come together, so that sessions can keep their order.
+    Arrived(Vec<(u64, i64)>),
 }
 
 /// The events for one gateway.
@@ -49,8 +50,10 @@ impl Inbox {
         }
     }
 
-    pub fn arrived(&self, queue: u64) {
-        self.push(Event::Arrived(queue));
+    pub fn arrived(&self, queues: Vec<(u64, i64)>) {
+        if !queues.is_empty() {
+            self.push(Event::Arrived(queues));
+        }
     }
 
     pub fn open(&self) {

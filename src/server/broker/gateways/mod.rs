@@ -20,6 +20,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raft_log::Term;
 use raftmq_base::log_throttle::LogThrottle;
+use raftmq_engine::Arrival;
 use raftmq_gateway::Machine;
 use raftmq_protocol::gateway::report::Report;
 use raftmq_protocol::gateway::{self, Gateway};
@@ -56,10 +57,15 @@ impl Gateways {
         &self.each[gateway as usize]
     }
 
-    /// Takes note that a light queue has got messages.
-    pub fn arrived(&self, queue: &str) {
-        if let Some((gateway, id)) = gateway::queue_of(queue) {
-            self.of(gateway).inbox.arrived(id);
+    /// Takes note that queues have got messages.
+    pub fn arrived(&self, arrivals: &[Arrival]) {
+        for gateway in Gateway::ALL {
+            let own = |it: &Arrival| {
+                gateway::queue_of(&it.topic)
+                    .filter(|(of, _)| *of == gateway)
+                    .map(|(_, id)| (id, it.max_offset))
+            };
+            self.of(gateway).inbox.arrived(arrivals.iter().filter_map(own).collect());
         }
     }
 

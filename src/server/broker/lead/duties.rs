@@ -54,8 +54,8 @@ impl EffectsSink for Effects {
             self.long_polling.arrived(&arrival.topic, arrival.queue_id, arrival.max_offset);
             self.waiting_pops.arrived(&arrival.topic, arrival.queue_id);
             self.lite.arrived(&arrival.topic);
-            self.gateways.arrived(&arrival.topic);
         }
+        self.gateways.arrived(arrivals);
     }
 
     fn topics_changed(&self, topics: &[Arc<str>]) {
