@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use raftmq_gateway::Context;
-use raftmq_protocol::gateway;
 
 use crate::Amqp;
 use crate::dead_letters::{Death, Obstacle};
@@ -88,6 +87,6 @@ impl Amqp {
         self.set_timer(id, None);
         self.queues.remove(&id);
         context.remove(format!("{}{id}", rows::QUEUES));
-        context.remove(gateway::queue_key(id));
+        context.end_queue(id);
     }
 }

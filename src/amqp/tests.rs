@@ -134,6 +134,7 @@ fn a_queue_that_is_made_again_is_empty_and_old_tags_do_not_touch_it() {
     assert_eq!(bodies(&broker.say(client, &[amqp::get("q")])), ["taken"]);
     broker.ask(&[amqp::delete_queue("q")]);
     assert_eq!(Vec::from_iter(broker.0.world.lock().rows.keys()), ["id"]);
+    assert!(broker.0.world.lock().queues.is_empty());
     broker.declare("q", &[]);
     broker.publish("q", &["new"]);
     assert_eq!(broker.ask(&[amqp::publish("amq.topic", "a", "unbound")]), [Event::Returned]);

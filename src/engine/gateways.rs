@@ -139,7 +139,14 @@ impl GroupSequencer {
         self.routing.change(gateway, &rows);
         let mut commands =
             vec![Command::from(Kind::ChangeRows(ChangeRows { gateway: gateway as u32, rows }))];
-        for GatewayMessage { mut topic, spread, queues, mut message } in step.messages.drain(..) {
+        let known =
+            |name: &String| self.overlay.light_queues.next(name, &self.shared.state.read()) > 0;
+        let ended =
+            Vec::from_iter(step.ended_queues.iter().map(|id| gateway.queue(*id)).filter(known));
+        commands.extend((!ended.is_empty()).then(|| Command::forget_light_queues(ended)));
+        for GatewayMessage { mut topic, spread, mut queues, mut message } in step.messages.drain(..)
+        {
+            queues.retain(|id| !step.ended_queues.contains(id));
             if !self.will_exist(&topic) && *topic != *gateway::COPIES_TOPIC {
                 // The topic was deleted after the check. A moment later the message would have gone here too.
                 topic = gateway.default_topic().into();

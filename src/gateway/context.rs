@@ -3,13 +3,13 @@
 //! Invariant: a protocol begins no further work while [`Context::is_full`]. So a step exceeds its target by one piece
 //! of work at most, and fits an entry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raftmq_base::log_throttle::LogThrottle;
-use raftmq_protocol::gateway::QUEUE_BYTES_MAX;
+use raftmq_protocol::gateway::{QUEUE_BYTES_MAX, queue_key};
 
 use super::connections::{Connections, Output};
 use super::host::{Host, Stored};
@@ -67,6 +67,8 @@ pub struct Step {
     pub rows: BTreeMap<String, Option<Bytes>>,
     /// The messages.
     pub messages: Vec<Publication>,
+    /// The queues that are never read again.
+    pub ended_queues: BTreeSet<u64>,
     /// The bytes for clients.
     pub outputs: Vec<Output>,
 }
@@ -132,6 +134,13 @@ impl Context {
     pub fn remove(&mut self, key: String) {
         self.weigh(key.len());
         self.step.rows.insert(key, None);
+    }
+
+    /// Removes the row of a queue, and frees all that the group holds for it.
+    pub fn end_queue(&mut self, id: u64) {
+        self.remove(queue_key(id));
+        self.weigh(QUEUE_BYTES_MAX);
+        self.step.ended_queues.insert(id);
     }
 
     /// Counts work that is done, or the bytes of a row that is set when the step is taken.

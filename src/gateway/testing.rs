@@ -249,6 +249,7 @@ impl Rig {
                 None => world.rows.remove(key),
             };
         }
+        step.ended_queues.iter().for_each(|id| drop(world.queues.remove(id)));
         let mut routes = Routes::new(Gateway::Mqtt);
         for (id, filter) in world
             .rows
@@ -268,7 +269,7 @@ impl Rig {
             }
             world.records += 1;
             let position = world.records as i64;
-            for id in ids {
+            for &id in ids.difference(&step.ended_queues) {
                 let (stored_ms, queue) = (world.now_ms, world.queues.entry(id).or_default());
                 queue.push(Stored {
                     offset: queue.len() as i64,

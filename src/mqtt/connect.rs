@@ -333,6 +333,7 @@ impl Mqtt {
         (returned, session.flights) =
             flights.partition(|flight| flight.share > 0 && flight.qos == 1);
         for flight in returned {
+            self.end_flight(context, &flight);
             if let Some(share) = self.changing_share(context, flight.share) {
                 share.deliveries.give_back(flight.offset);
             }

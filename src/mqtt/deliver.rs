@@ -308,6 +308,7 @@ impl Mqtt {
         let is_in_flight = client.deliver(context, connection, packet) && flight.qos > 0;
         if is_in_flight {
             context.weigh(PIECE_BYTES + flight.retained_topic.len());
+            *self.flights_by_feed.entry(flight.feed).or_default() += 1;
             let session = self.changing(context, id);
             session.last_packet_id = flight.packet_id;
             session.flights.push_back(flight);
@@ -383,7 +384,9 @@ impl Mqtt {
         let Some(at) = self.find_flight(id, packet_id) else { return };
         let session = self.changing(context, id);
         session.unsent -= usize::from(at >= session.flights.len() - session.unsent);
-        if let Some(flight) = session.flights.remove(at).filter(|flight| !flight.is_released)
+        let flight = session.flights.remove(at).expect("it was found");
+        self.end_flight(context, &flight);
+        if !flight.is_released
             && let Some(share) = self.changing_share(context, flight.share)
         {
             share.deliveries.settle(flight.offset);

@@ -104,6 +104,8 @@ struct Mqtt {
     /// By the number of the light queue.
     feeds: BTreeMap<u64, Feed>,
     by_filter: BTreeMap<String, u64>,
+    /// How many flights name each feed. They may have to read it after its last subscription has ended.
+    flights_by_feed: BTreeMap<u64, usize>,
     /// The filters of the feeds, to bound how many of them one message matches.
     routes: Routes,
     shares: BTreeMap<u64, Share>,

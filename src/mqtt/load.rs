@@ -26,6 +26,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         by_client_id: BTreeMap::new(),
         feeds: BTreeMap::new(),
         by_filter: BTreeMap::new(),
+        flights_by_feed: BTreeMap::new(),
         routes: Routes::new(Gateway::Mqtt),
         shares: BTreeMap::new(),
         retained: Retained::default(),
@@ -110,6 +111,9 @@ impl Mqtt {
                     share.deliveries.keep(flight.offset);
                 }
             }
+            row.flights
+                .iter()
+                .for_each(|flight| *self.flights_by_feed.entry(flight.feed).or_default() += 1);
             session.flights = row.flights.into();
             session.last_packet_id = row.last_packet_id;
             session.received = row.received.into_iter().collect();

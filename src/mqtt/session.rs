@@ -237,6 +237,7 @@ impl Mqtt {
                 share.deliveries.settle(flight.offset);
             }
         }
+        session.flights.iter().for_each(|flight| self.end_flight(context, flight));
         if let Some(timer_ms) = session.timer_ms {
             self.timers.remove(&(timer_ms, id));
         }
@@ -275,10 +276,25 @@ impl Mqtt {
         context.remove(format!("{}{id}", rows::SHARES));
     }
 
+    /// Notes that a session no longer has a flight.
+    pub(crate) fn end_flight(&mut self, context: &mut Context, flight: &Flight) {
+        if let Some(count @ 2..) = self.flights_by_feed.get_mut(&flight.feed) {
+            *count -= 1;
+            return;
+        }
+        self.flights_by_feed.remove(&flight.feed);
+        if flight.feed > 0 && !self.feeds.contains_key(&flight.feed) {
+            context.end_queue(flight.feed);
+        }
+    }
+
     fn drop_feed_if_unused(&mut self, context: &mut Context, id: u64) {
         let is_unused = |feed: &&Feed| feed.subscribers.is_empty() && feed.shares.is_empty();
         let Some(Feed { filter, .. }) = self.feeds.get(&id).filter(is_unused) else { return };
-        context.remove(gateway::queue_key(id));
+        match self.flights_by_feed.contains_key(&id) {
+            true => context.remove(gateway::queue_key(id)),
+            false => context.end_queue(id),
+        }
         context.remove(gateway::route_key(id, filter));
         self.routes.remove(filter, id);
         self.by_filter.remove(filter);

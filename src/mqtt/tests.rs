@@ -224,6 +224,19 @@ fn an_unsubscribe_does_not_overtake_the_clients_own_message() {
 }
 
 #[test]
+fn a_feed_is_freed_when_its_last_delivery_is_acknowledged() {
+    let mut broker = Broker::new();
+    let client = broker.subscriber("s", "t", 1);
+    broker.publish("t", "open", 1);
+    broker.say(client, &mqtt::unsubscribe("t"));
+    broker.0.fail_over();
+    let (client, heard) = broker.connect("s");
+    assert_eq!(payloads(&heard), ["open"]);
+    broker.say(client, &mqtt::ack(PUBACK, 1));
+    assert!(broker.0.world.lock().queues.is_empty());
+}
+
+#[test]
 fn a_will_is_published_for_a_client_that_is_gone_and_not_for_one_that_has_lost_its_leader() {
     let mut broker = Broker::new();
     let watcher = broker.subscriber("watcher", "wills", 0);

@@ -366,7 +366,9 @@ impl State {
     /// Forgets light queues. With a lite topic goes what groups have consumed of it. They begin at its next message.
     fn forget_light_queues(&mut self, queues: &[String]) {
         let forgotten: BTreeSet<Arc<str>> = self.light_queues.forget(queues).into_iter().collect();
-        if self.level >= level::LITE_TOPICS {
+        // The search is saved for the queues of gateways, which end often and have no groups.
+        if self.level >= level::LITE_TOPICS && !forgotten.iter().all(|name| gateway::is_queue(name))
+        {
             self.end_popped_where(|queue| forgotten.contains(&queue.topic));
             let is_lite = |name: &Arc<str>| lite_topic::is_queue(name) && forgotten.contains(name);
             for (group, topic) in self.offsets.remove_where(lite_topic::QUEUE_PREFIX, is_lite) {

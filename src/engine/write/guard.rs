@@ -1,5 +1,6 @@
 //! The conditions under which a write enters the log.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -94,6 +95,8 @@ pub struct GatewayStep {
     pub rows: Vec<Row>,
     /// The messages. They enter light queues in this order.
     pub messages: Vec<GatewayMessage>,
+    /// The light queues that are never read again.
+    pub ended_queues: BTreeSet<u64>,
 }
 
 /// A message of a gateway.

@@ -88,7 +88,14 @@ async fn store(
             let (rows, now_ms) =
                 (step.rows.iter().map(row).collect(), raftmq_base::clock::now_ms());
             let messages = step.messages.iter().map(|it| completed(core, it, now_ms)).collect();
-            Write::new(Guard::Gateway(Box::new(GatewayStep { gateway, term, rows, messages })), [])
+            let step = GatewayStep {
+                gateway,
+                term,
+                rows,
+                messages,
+                ended_queues: step.ended_queues.clone(),
+            };
+            Write::new(Guard::Gateway(Box::new(step)), [])
         };
         match core.write(WritePermit::ACCEPTED, write).await {
             Err(WriteError::Refused(Refusal::Overloaded)) if began.elapsed() < RETRY_LIMIT => {
