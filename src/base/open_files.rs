@@ -18,6 +18,9 @@ const KEPT_MAX: u64 = 1024;
 /// The files that one broker needs for its log and state, other members, name servers and metrics.
 const KEPT_MIN: u64 = 96;
 
+/// The most files that the ports for MQTT and AMQP leave to operators and RocketMQ's clients.
+const LEFT_BY_GATEWAYS_MAX: u64 = 4096;
+
 /// The limit on open files that this process has now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OpenFiles {
@@ -50,6 +53,11 @@ impl OpenFiles {
     /// The number of files that clients may not take.
     pub fn kept(self) -> u64 {
         (self.limit / 4).clamp(KEPT_MIN, KEPT_MAX).min(self.limit / 2)
+    }
+
+    /// The lower limit that holds for clients of MQTT and AMQP.
+    pub fn for_gateways(self) -> OpenFiles {
+        OpenFiles::limited_to(self.limit - (self.limit / 4).min(LEFT_BY_GATEWAYS_MAX))
     }
 
     /// Whether a client may keep a connection with this descriptor.

@@ -46,7 +46,18 @@ impl Admission {
         connections: usize,
         connections_max: usize,
     ) -> Option<TcpStream> {
-        let files = OpenFiles::now();
+        self.admit_within(OpenFiles::now(), stream, connections, connections_max)
+    }
+
+    /// As [`Admission::admit`], with a given limit on open files.
+    #[doc(hidden)]
+    pub fn admit_within(
+        &self,
+        files: OpenFiles,
+        stream: TcpStream,
+        connections: usize,
+        connections_max: usize,
+    ) -> Option<TcpStream> {
         let has_file = files.has_room_for_client(open_files::number_of(&stream));
         if has_file && connections < connections_max {
             return Some(stream);

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::task::{Poll, ready};
 
 use bytes::Bytes;
+use raftmq_base::open_files::OpenFiles;
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{AddressLimit, listen_if_free};
 use raftmq_net::spare_port;
@@ -97,7 +98,8 @@ async fn accept(core: Arc<Core>, gateway: Gateway, listener: TcpListener, tls: O
                 continue;
             }
         };
-        let admitted = core.admission.admit(
+        let admitted = core.admission.admit_within(
+            OpenFiles::now().for_gateways(),
             stream,
             Arc::strong_count(&open) - 1,
             core.config.server_connections_max,
