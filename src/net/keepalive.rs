@@ -35,3 +35,13 @@ pub fn limit_silence(stream: &TcpStream, limit: Duration) {
         tracing::debug!(%error, "a connection has no limit for unacknowledged bytes");
     }
 }
+
+/// Bounds the unsent bytes in the kernel. Otherwise a write waits until megabytes have left, and a slow peer seems
+/// silent.
+#[cfg_attr(madsim, allow(unused_variables))]
+pub fn limit_unsent(stream: &TcpStream, bytes_max: u32) {
+    #[cfg(not(madsim))]
+    if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(bytes_max) {
+        tracing::debug!(%error, "a connection has no limit for unsent bytes");
+    }
+}

@@ -15,8 +15,8 @@ use bytes::Bytes;
 use raftmq_base::open_files::OpenFiles;
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{AddressLimit, listen_if_free};
-use raftmq_net::spare_port;
 use raftmq_net::tls::{Port, Stream};
+use raftmq_net::{keepalive, spare_port};
 use raftmq_protocol::gateway::Gateway;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -33,7 +33,9 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// How long a new connection waits for a leader.
 const ELECTION_WAIT: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// How long a client may take to read one output.
+/// The most bytes of one write, and of those that wait unsent in the kernel. So a slow link shows its progress.
+const WRITE_BYTES: u32 = 16 << 10;
+/// How long a client may take to read them.
 const WRITE_MAX: Duration = Duration::from_secs(60);
 /// How long a client's further bytes are read and dropped at the end. Otherwise the system would reset the connection,
 /// and the client might never see why it was closed.
@@ -172,6 +174,7 @@ async fn converse(
     let peer = core.config.proxy_protocol_addresses.client_of(&mut stream).await?;
     let _place = limit.take(peer.ip()).ok_or(io::ErrorKind::QuotaExceeded)?;
     stream.set_nodelay(true)?;
+    keepalive::limit_unsent(&stream, WRITE_BYTES);
     // On the heap, because a connection should not keep room for its handshakes.
     let opening = Box::pin(timeout(HANDSHAKE_MAX, async {
         let mut stream = match &tls {
@@ -277,8 +280,13 @@ impl Way {
                 Way::Own(link) => link.next().await,
                 Way::Relayed(relay) => Box::pin(relay.next()).await,
             };
-            let Some(bytes) = next else { return Ok(()) };
-            timeout(WRITE_MAX, outlet.put(bytes)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+            let Some(mut bytes) = next else { return Ok(()) };
+            while !bytes.is_empty() {
+                let piece = bytes.split_to(bytes.len().min(WRITE_BYTES as usize));
+                timeout(WRITE_MAX, outlet.put(piece))
+                    .await
+                    .map_err(|_| io::ErrorKind::TimedOut)??;
+            }
         }
     }
 
