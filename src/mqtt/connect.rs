@@ -18,7 +18,7 @@ use rmqtt_codec::v5::{
 use crate::Mqtt;
 use crate::backlog::Backlog;
 use crate::codec::{self, CONTROL_BYTES_MAX, Fault, Version};
-use crate::publish::{RECEIVE_MAX, target_of};
+use crate::publish::{RECEIVE_MAX, is_served, target_of};
 use crate::rows::{Message, SessionRow};
 use crate::session::Session;
 
@@ -343,8 +343,11 @@ impl Mqtt {
 }
 
 fn check_will(context: &Context, user: &User, will: &Message) -> Result<(), Refusal> {
-    if !gateway::is_topic_name(&will.topic) {
-        return Err((Refused::TopicNameInvalid, "the will's topic is no topic name".to_owned()));
+    if !gateway::is_topic_name(&will.topic) || !is_served(&will.topic) {
+        return Err((
+            Refused::TopicNameInvalid,
+            "the will's topic is no topic name, or is not served".to_owned(),
+        ));
     }
     if will.record(user.address).is_none() || will.payload.len() > context.limits.message_bytes_max
     {

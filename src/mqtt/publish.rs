@@ -23,6 +23,26 @@ use crate::rows::{self, Message};
 /// The most messages with QoS 2 that a client of version 5 may leave unreleased.
 pub const RECEIVE_MAX: u16 = 1_024;
 
+/// First levels to which other brokers give a meaning. As ordinary topics they would fail silently.
+const UNSERVED: [&str; 9] = [
+    "$SYS",
+    "$CONTROL",
+    "$share",
+    "$queue",
+    "$delayed",
+    "$exclusive",
+    "$local",
+    "$oshare",
+    "$events",
+];
+/// Where bridges publish their own state.
+const BRIDGE_STATES: &str = "$SYS/broker/connection/";
+
+/// Whether a topic or filter asks for nothing that is missing here.
+pub fn is_served(name: &str) -> bool {
+    !UNSERVED.contains(&gateway::first_level(name)) || name.starts_with(BRIDGE_STATES)
+}
+
 /// An MQTT topic or filter, with the RocketMQ topic that stores its messages.
 pub fn target_of<'a>(host: &dyn Host, topic: &'a str) -> Target<'a> {
     let stored_in = Some(gateway::first_level(topic)).filter(|first| host.is_topic(first));
@@ -135,6 +155,12 @@ impl Mqtt {
         mut message: Message,
         is_will: bool,
     ) -> Result<(), Refusal> {
+        if !is_served(&message.topic) {
+            return Err(Refusal::Invalid(format!(
+                "{} is not served: use another first level",
+                gateway::first_level(&message.topic)
+            )));
+        }
         message.stored_in = target_of(&*context.host, &message.topic).topic.to_owned();
         context.host.admit(user, &message.target(), message.payload.len())?;
         let too_long = || Refusal::Invalid("the properties of a message are too long".to_owned());

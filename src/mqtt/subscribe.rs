@@ -15,7 +15,7 @@ use rmqtt_codec::v5::{
 };
 
 use crate::codec::Fault;
-use crate::publish::target_of;
+use crate::publish::{is_served, target_of};
 use crate::rows::SubscriptionRow;
 use crate::session::{PIECE_BYTES, Share};
 use crate::{Mqtt, Work};
@@ -60,7 +60,9 @@ impl Mqtt {
         }
         let identifier = subscribe.id.map_or(0, |id| id.get());
         let add = |(text, options): &(_, SubscriptionOptions)| {
-            let asked = parts(AsRef::<str>::as_ref(text)).ok_or(Reason::TopicFilterInvalid)?;
+            let asked = parts(AsRef::<str>::as_ref(text))
+                .filter(|(_, filter)| is_served(filter))
+                .ok_or(Reason::TopicFilterInvalid)?;
             self.check_subscription(context, session, asked)?;
             self.add_subscription(context, session, asked, (options, identifier));
             Ok(match options.qos {

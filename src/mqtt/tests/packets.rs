@@ -53,3 +53,23 @@ fn a_bridge_gets_the_retain_flag_and_not_its_own_messages() {
     broker.publish_all([retained("b", "y")]);
     assert_eq!(broker.0.received(bridge)[..], *b"\x20\x02\0\0\x90\x03\0\x01\0\x31\x04\0\x01by");
 }
+
+#[test]
+fn names_that_other_brokers_act_on_are_refused() {
+    let mut broker = Broker::new();
+    let (client, _) = broker.connect("c");
+    for (name, published, subscribed) in [
+        ("$delayed/5/t", 0x83, 0x8f),
+        ("$SYS/broker/uptime", 0x83, 0x8f),
+        ("$SYS/broker/connection/edge/state", 0, 0),
+        ("$own", 0, 0),
+    ] {
+        let heard = broker
+            .say(client, &[Publish::new(name, "", 1).encode(), mqtt::subscribe(name, 0)].concat());
+        assert_eq!(
+            heard,
+            [Packet::Ack(PUBACK, 1, published), Packet::Subscribed(subscribed)],
+            "{name}"
+        );
+    }
+}
