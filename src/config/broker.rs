@@ -115,6 +115,9 @@ settings_with_tls! {
              it they are refused. The leader's counts.";
         [Equal] mqtt_keep_alive_max_s: u16 = "mqttKeepAliveMax", "0", "s", Any,
             "Clients of MQTT 5 get no longer keep-alive; 0 for no limit. The leader's counts.";
+        [Equal] mqtt_session_expiry_s: u32 = "mqttSessionExpiry", "0", "s", Any,
+            "A lasting session of MQTT 3.1.1 ends when its client is away for so long; 0 for never. \
+             The leader's value at the client's last CONNECT counts.";
         [Member] amqp_port: u16 = "amqpPort", "0", "", Any,
             "The port for AMQP 0-9-1 over TCP and TLS, usually 5672; 0 for none. Give all members \
              of one broker group a port.";

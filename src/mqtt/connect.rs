@@ -217,11 +217,15 @@ impl Mqtt {
             client_id = format!("raftmq-{}", context.new_id());
         }
         user.client_id.clone_from(&client_id);
+        let expiry_s = match (self.connections[&id].version, self.settings.session_expiry_s) {
+            (Some(Version::Three(_)), expiry_s @ 1..) if !connect.clean_start => expiry_s,
+            _ => connect.session_expiry_interval_secs,
+        };
         let row = SessionRow {
             client_id,
             user: user.name.clone(),
             address: user.address.to_string(),
-            expiry_s: connect.session_expiry_interval_secs,
+            expiry_s,
             will: will.map(Box::new),
             will_delay_s: connect
                 .last_will

@@ -65,6 +65,8 @@ pub struct Settings {
     pub anonymous_user: String,
     /// The longest keep-alive that a client of version 5 gets; zero for no limit.
     pub keep_alive_max_s: u16,
+    /// How long a lasting session of 3.1.1 outlasts its connection; zero for ever.
+    pub session_expiry_s: u32,
 }
 
 /// Something that may have messages to deliver.

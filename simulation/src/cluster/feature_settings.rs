@@ -142,6 +142,7 @@ mod tests {
             "authenticationWhitelist authorizationWhitelist mqttAnonymousUser clientRequestsPerSecond \
              clientBytesPerSecond",
         ),
+        ("the devices speak MQTT 5, without TLS", "mqttSessionExpiry"),
         ("no operator of a run drains a disk", "readOnlyCommitLogStorePaths"),
     ];
 

@@ -73,3 +73,17 @@ fn names_that_other_brokers_act_on_are_refused() {
         );
     }
 }
+
+#[test]
+fn a_lasting_session_of_version_3_expires_if_that_is_configured() {
+    let mut broker = Broker(Rig::new(|rows, host| {
+        load(rows, host, Settings { session_expiry_s: 5, ..Settings::default() })
+    }));
+    for (away_ms, is_present) in [(0, 0), (4_900, 1), (5_000, 0)] {
+        broker.0.fail_over();
+        broker.0.pass(away_ms);
+        let client = broker.0.connect();
+        broker.0.send(client, Some(b"\x10\x0d\0\x04MQTT\x04\0\0\0\0\x01a\xe0\0"));
+        assert_eq!(broker.0.received(client)[..], [0x20, 2, is_present, 0]);
+    }
+}

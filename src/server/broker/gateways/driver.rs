@@ -173,13 +173,12 @@ impl<'a> Driver<'a> {
         let host = Arc::new(BrokerHost { core: Arc::clone(core), gateway });
         let protocol = match gateway {
             Gateway::Mqtt => {
-                let (anonymous_user, keep_alive_max_s) =
-                    (config.mqtt_anonymous_user.clone(), config.mqtt_keep_alive_max_s);
-                raftmq_mqtt::load(
-                    &rows,
-                    &*host,
-                    raftmq_mqtt::Settings { anonymous_user, keep_alive_max_s },
-                )?
+                let settings = raftmq_mqtt::Settings {
+                    anonymous_user: config.mqtt_anonymous_user.clone(),
+                    keep_alive_max_s: config.mqtt_keep_alive_max_s,
+                    session_expiry_s: config.mqtt_session_expiry_s,
+                };
+                raftmq_mqtt::load(&rows, &*host, settings)?
             }
             Gateway::Amqp => {
                 // Commas separate too. A name with a comma, as earlier releases read it, stays valid.
