@@ -92,7 +92,12 @@ impl Connection {
         }
     }
 
-    fn sign_in(&mut self, context: &Context, start: &StartOk) -> Result<Method, Error> {
+    fn sign_in(
+        &mut self,
+        context: &Context,
+        id: ConnectionId,
+        start: &StartOk,
+    ) -> Result<Method, Error> {
         let told = start.client_properties.inner();
         let name =
             ["connection_name", "product"].iter().find_map(|it| arguments::text(told.get(*it)?));
@@ -100,11 +105,11 @@ impl Connection {
         let capabilities = told.get("capabilities").and_then(AMQPValue::as_field_table);
         let cancels = capabilities.and_then(|it| it.inner().get("consumer_cancel_notify"));
         self.takes_cancels = cancels == Some(&AMQPValue::Boolean(true));
-        let Some((name, password)) = credentials(start) else {
+        let Some((name, password)) = credentials(start, context.connections.identity(id)) else {
             return Err(ACCESS_REFUSED.because("sign in with the mechanism PLAIN or AMQPLAIN"));
         };
         if context.host.has_accounts() {
-            (self.user.name, self.user.password) = (name, Some(password));
+            (self.user.name, self.user.password) = (name, password);
         }
         if let Err(reason) = context.host.check(&self.user, Right::SignIn) {
             context.host.note_denied(&self.user, &reason);
@@ -131,15 +136,16 @@ impl Connection {
     }
 }
 
-/// The user name and the password in a client's response.
-fn credentials(start: &StartOk) -> Option<(String, Bytes)> {
+/// The user name and the password in a client's response, or the user of its certificate.
+fn credentials(start: &StartOk, identity: Option<&str>) -> Option<(String, Option<Bytes>)> {
     let response = start.response.as_bytes();
     match start.mechanism.as_str() {
+        "EXTERNAL" => Some((identity?.to_owned(), None)),
         "PLAIN" => {
             let mut parts = response.splitn(3, |byte| *byte == 0).skip(1);
             Some((
                 str::from_utf8(parts.next()?).ok()?.to_owned(),
-                Bytes::copy_from_slice(parts.next()?),
+                Some(Bytes::copy_from_slice(parts.next()?)),
             ))
         }
         // A field table without its length.
@@ -147,7 +153,7 @@ fn credentials(start: &StartOk) -> Option<(String, Bytes)> {
             let length = u32::try_from(response.len()).ok()?.to_be_bytes();
             let table = frames::decode_table(&[&length, response].concat())?;
             let field = |name: &str| Some(arguments::text(table.inner().get(name)?)?.to_owned());
-            Some((field("LOGIN")?, field("PASSWORD")?.into()))
+            Some((field("LOGIN")?, Some(field("PASSWORD")?.into())))
         }
         _ => None,
     }
@@ -157,7 +163,7 @@ fn send(context: &mut Context, connection: ConnectionId, method: Method) {
     frames::send(context, Place { connection, channel: 0 }, AMQPClass::Connection(method));
 }
 
-fn start() -> Method {
+fn start(has_identity: bool) -> Method {
     let table = |pairs: &[(&str, AMQPValue)]| {
         FieldTable::from(BTreeMap::from_iter(
             pairs.iter().map(|(name, value)| (short(name), value.clone())),
@@ -168,7 +174,8 @@ fn start() -> Method {
         ("version", AMQPValue::LongString(env!("CARGO_PKG_VERSION").into())),
         ("capabilities", table(&CAPABILITIES.map(|name| (name, true.into()))).into()),
     ]);
-    let (mechanisms, locales) = ("PLAIN AMQPLAIN".into(), "en_US".into());
+    let mechanisms = if has_identity { "PLAIN AMQPLAIN EXTERNAL" } else { "PLAIN AMQPLAIN" };
+    let (mechanisms, locales) = (mechanisms.into(), "en_US".into());
     Method::Start(Start {
         version_major: 0,
         version_minor: 9,
@@ -232,7 +239,7 @@ impl Amqp {
         };
         if header[..] == *PROTOCOL_HEADER {
             self.connection(id).stage = Stage::StartOk;
-            send(context, id, start());
+            send(context, id, start(context.connections.identity(id).is_some()));
         } else {
             context.connections.write(id, |output| output.extend_from_slice(PROTOCOL_HEADER));
             self.end_connection(context, id);
@@ -266,7 +273,7 @@ impl Amqp {
         };
         match (stage, method) {
             (Stage::StartOk, Method::StartOk(start)) => {
-                let tune = self.connection(id).sign_in(context, start)?;
+                let tune = self.connection(id).sign_in(context, id, start)?;
                 send(context, id, tune);
             }
             (Stage::TuneOk, Method::TuneOk(tune)) => self.connection(id).tune(tune)?,

@@ -123,6 +123,9 @@ settings_with_tls! {
              of one broker group a port.";
         [Equal] amqp_virtual_hosts: String = "amqpVirtualHosts", "/", "", Any,
             "The virtual hosts that clients may open, with semicolons between. The leader's counts.";
+        [Equal] gateway_certificate_identity: bool = "gatewayCertificateIdentity", "false", "", Any,
+            "The common name in a client's verified certificate is its user: for MQTT without a \
+             password, for AMQP with the mechanism EXTERNAL. The leader's counts.";
         [Group] gateway_state_bytes_max: usize = "gatewayStateBytesMax", "268435456", "bytes", Between(0, i64::MAX),
             "Memory for the sessions, subscriptions and retained messages of MQTT, and as much for \
              the exchanges, queues and bindings of AMQP. Above it, new ones are refused.";

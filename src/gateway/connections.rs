@@ -29,6 +29,15 @@ const LAST_PACKETS_MS: i64 = 30_000;
 /// The number of a connection. None is used twice.
 pub type ConnectionId = u64;
 
+/// What a port knows of a client.
+#[derive(Debug, Clone)]
+pub struct Peer {
+    /// Its address.
+    pub address: SocketAddr,
+    /// The user that its verified certificate names.
+    pub identity: Option<String>,
+}
+
 /// Bytes for a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output {
@@ -55,7 +64,7 @@ pub struct Connections {
 }
 
 struct Connection {
-    peer: SocketAddr,
+    peer: Peer,
     input: BytesMut,
     /// Its share of [`Connections::held_bytes`].
     held_bytes: usize,
@@ -94,7 +103,12 @@ impl Connections {
 
     /// The address of a client.
     pub fn peer(&self, id: ConnectionId) -> Option<SocketAddr> {
-        self.open.get(&id).map(|connection| connection.peer)
+        self.open.get(&id).map(|connection| connection.peer.address)
+    }
+
+    /// See [`Peer::identity`].
+    pub fn identity(&self, id: ConnectionId) -> Option<&str> {
+        self.open.get(&id)?.peer.identity.as_deref()
     }
 
     /// For how long nothing came from a client, and for how long it got nothing. A client whose bytes wait for their
@@ -163,7 +177,7 @@ impl Connections {
         self.outputs.entry(id).or_default().1 = true;
     }
 
-    pub(crate) fn add(&mut self, id: ConnectionId, peer: SocketAddr) {
+    pub(crate) fn add(&mut self, id: ConnectionId, peer: Peer) {
         let (heard_ms, told_ms, input) = (self.elapsed_ms, self.elapsed_ms, BytesMut::new());
         let (held_bytes, unsent_bytes, is_unread, is_at_end) = Default::default();
         let new = Connection {
@@ -207,7 +221,7 @@ impl Connections {
             || (held_bytes > SMALL_BYTES && self.held_bytes > ALL_HELD_BYTES + largest)
             || connection.unsent_bytes > UNREAD_ANSWERS_BYTES + largest;
         if is_greedy {
-            let (peer, unsent_bytes) = (connection.peer, connection.unsent_bytes);
+            let (peer, unsent_bytes) = (connection.peer.address, connection.unsent_bytes);
             tracing::warn!(%peer, held_bytes, unsent_bytes, "a connection takes too much memory");
         }
         !is_greedy && !connection.is_at_end

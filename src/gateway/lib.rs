@@ -27,7 +27,7 @@ pub mod properties;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use self::connections::{ConnectionId, Connections, Output};
+pub use self::connections::{ConnectionId, Connections, Output, Peer};
 pub use self::context::{Context, Limits, Publication, Step};
 pub use self::deliveries::Deliveries;
 pub use self::host::{Batch, Host, Refusal, Right, Stored, User};

@@ -4,13 +4,12 @@
 //! so that no client starves another.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raftmq_protocol::gateway::report::Report;
 
-use super::connections::ConnectionId;
+use super::connections::{ConnectionId, Peer};
 use super::context::{Context, LAST_ID_KEY, Limits, Step};
 use super::host::Host;
 
@@ -120,7 +119,7 @@ impl Machine {
     }
 
     /// A client has connected.
-    pub fn open(&mut self, id: ConnectionId, peer: SocketAddr) {
+    pub fn open(&mut self, id: ConnectionId, peer: Peer) {
         self.context.connections.add(id, peer);
         self.protocol.open(&mut self.context, id);
     }

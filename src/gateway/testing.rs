@@ -11,8 +11,8 @@ use raftmq_protocol::gateway::{self, Gateway, Routes, Target};
 use raftmq_protocol::properties;
 
 use super::{
-    BadRow, Batch, ConnectionId, Host, Limits, Machine, Protocol, Refusal, Right, Rows, Stored,
-    TICK_MS, User,
+    BadRow, Batch, ConnectionId, Host, Limits, Machine, Peer, Protocol, Refusal, Right, Rows,
+    Stored, TICK_MS, User,
 };
 
 /// Small, so that tests meet full steps.
@@ -165,7 +165,8 @@ impl Rig {
         let id = self.received.len() as u64;
         self.received.insert(id, BytesMut::new());
         self.open.insert(id);
-        self.machine.open(id, SocketAddr::from(([127, 0, 0, 1], 1)));
+        self.machine
+            .open(id, Peer { address: SocketAddr::from(([127, 0, 0, 1], 1)), identity: None });
         id
     }
 

@@ -246,6 +246,11 @@ impl Mqtt {
         let address = context.connections.peer(id).map(|it| it.to_string()).unwrap_or_default();
         let user = match &connect.username {
             _ if !context.host.has_accounts() => User::vouched("", &address),
+            _ if connect.password.is_none()
+                && let Some(name) = context.connections.identity(id) =>
+            {
+                User::vouched(name, &address)
+            }
             Some(name) => {
                 let password =
                     Bytes::copy_from_slice(connect.password.as_deref().unwrap_or_default());

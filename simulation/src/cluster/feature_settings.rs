@@ -142,7 +142,7 @@ mod tests {
             "authenticationWhitelist authorizationWhitelist mqttAnonymousUser clientRequestsPerSecond \
              clientBytesPerSecond",
         ),
-        ("the devices speak MQTT 5, without TLS", "mqttSessionExpiry"),
+        ("the devices speak MQTT 5, without TLS", "mqttSessionExpiry gatewayCertificateIdentity"),
         ("no operator of a run drains a disk", "readOnlyCommitLogStorePaths"),
     ];
 

@@ -15,6 +15,11 @@ pub fn socket(stream: &Stream) -> &TcpStream {
     stream
 }
 
+/// No client has a certificate.
+pub fn common_name(_: &Stream) -> Option<String> {
+    None
+}
+
 /// There are no certificates.
 #[allow(clippy::unused_async, reason = "the function is that of the product")]
 pub async fn ends_at_ms(_: Vec<PathBuf>) -> Vec<Option<i64>> {

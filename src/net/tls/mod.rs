@@ -30,4 +30,4 @@ pub use self::certificate::{CertificateError, TlsError, ends_at_ms};
 pub use self::dialer::Dialer;
 pub use self::members::Members;
 pub use self::port::Port;
-pub use self::stream::{Stream, socket};
+pub use self::stream::{Stream, common_name, socket};

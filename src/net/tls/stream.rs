@@ -38,6 +38,16 @@ pub fn socket(stream: &Stream) -> &TcpStream {
     }
 }
 
+/// The common name in the certificate that the other side has shown, if it has exactly one.
+pub fn common_name(stream: &Stream) -> Option<String> {
+    let Stream::Tls(stream) = stream else { return None };
+    let (_, certificate) =
+        x509_parser::parse_x509_certificate(stream.get_ref().1.peer_certificates()?.first()?)
+            .ok()?;
+    let [name] = Vec::from_iter(certificate.subject().iter_common_name())[..] else { return None };
+    name.as_str().ok().map(str::to_owned)
+}
+
 impl From<TcpStream> for Stream {
     fn from(stream: TcpStream) -> Stream {
         Stream::Plain(stream)

@@ -102,7 +102,9 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         (request::HEART_BEAT, _) => clients::heartbeat::heartbeat(core, request, &admitted.caller),
         (request::TELL_FRONT_END_CLIENTS, _) => clients::heartbeat::front_end(core, request),
         (request::STORE_SUBSCRIPTIONS, _) => clients::heartbeat::of_follower(core, request),
-        (request::RELAY_CONNECTION, _) => gateways::relay::handle(core, request),
+        (request::RELAY_CONNECTION, _) => {
+            gateways::relay::handle(core, request, admitted.caller.is_super)
+        }
         (_, Some(duty)) => spawn(core, request, duty, admitted.asker(core, code)),
         (_, None) => {
             let remark = format!(" request type {code} not supported");

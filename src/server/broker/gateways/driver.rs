@@ -131,6 +131,12 @@ fn completed(core: &Core, given: &Publication, now_ms: i64) -> GatewayMessage {
     }
 }
 
+/// Whether a certificate with this common name signs a user in. None does so for the cluster's own user.
+fn is_identity(core: &Core, name: &str) -> bool {
+    core.config.gateway_certificate_identity
+        && core.guard.options().own.as_ref().is_none_or(|own| own.access_key != name)
+}
+
 fn limits(core: &Core) -> Limits {
     let segment_bytes =
         usize::try_from(core.config.mapped_file_size_commit_log).unwrap_or(usize::MAX);
@@ -265,11 +271,12 @@ impl<'a> Driver<'a> {
     }
 
     fn take_events(&mut self) {
-        let events = self.shared.inbox.take();
+        let (core, events) = (self.core, self.shared.inbox.take());
         self.with_machine(|machine, pipes| {
             for event in events {
                 match event {
-                    Event::Opened(id, peer, pipe) => {
+                    Event::Opened(id, mut peer, pipe) => {
+                        peer.identity.take_if(|name| !is_identity(core, name));
                         pipes.insert(id, pipe);
                         machine.open(id, peer);
                     }

@@ -4,12 +4,11 @@
 //! So the inbox is bounded by the number of connections.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
 use parking_lot::Mutex;
-use raftmq_gateway::ConnectionId;
+use raftmq_gateway::{ConnectionId, Peer};
 use tokio::sync::Notify;
 
 /// The most bytes that go to a gateway, or come from it, at once.
@@ -18,7 +17,7 @@ const OUTPUT_BYTES: usize = 4 * PIECE_BYTES;
 
 /// What a gateway has to know.
 pub enum Event {
-    Opened(ConnectionId, SocketAddr, Arc<Pipe>),
+    Opened(ConnectionId, Peer, Arc<Pipe>),
     /// A client's bytes, or their end.
     Received(ConnectionId, Option<Bytes>),
     Sent(ConnectionId, usize),
@@ -75,7 +74,7 @@ impl Inbox {
     }
 
     /// A link for a new connection; none if the gateway does not run.
-    pub fn connect(self: &Arc<Self>, peer: SocketAddr) -> Option<Link> {
+    pub fn connect(self: &Arc<Self>, peer: Peer) -> Option<Link> {
         let mut inner = self.inner.lock();
         inner.last_id += 1;
         let (id, pipe) = (inner.last_id, Arc::<Pipe>::default());

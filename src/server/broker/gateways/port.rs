@@ -14,8 +14,9 @@ use std::task::{Poll, ready};
 use bytes::Bytes;
 use raftmq_base::open_files::OpenFiles;
 use raftmq_config::BrokerConfig;
+use raftmq_gateway::Peer;
 use raftmq_net::remoting::{AddressLimit, listen_if_free};
-use raftmq_net::tls::{Port, Stream};
+use raftmq_net::tls::{Port, Stream, common_name};
 use raftmq_net::{keepalive, spare_port};
 use raftmq_protocol::gateway::Gateway;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
@@ -185,6 +186,7 @@ async fn converse(
         Ok::<_, io::Error>((stream, first))
     }));
     let (stream, first) = opening.await.map_err(|_| io::ErrorKind::TimedOut)??;
+    let peer = Peer { address: peer, identity: common_name(&stream) };
     let way = Box::pin(Way::open(core, gateway, peer)).await.map_err(io::Error::other)?;
     #[cfg(not(madsim))]
     if gateway == Gateway::Mqtt && first.starts_with(b"G") {
@@ -208,17 +210,19 @@ enum Way {
 }
 
 impl Way {
-    async fn open(core: &Arc<Core>, gateway: Gateway, peer: SocketAddr) -> Result<Way, String> {
+    async fn open(core: &Arc<Core>, gateway: Gateway, peer: Peer) -> Result<Way, String> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
-            let opened =
-                match (core.gateways.of(gateway).inbox.connect(peer), core.leader_elsewhere()) {
-                    (Some(link), _) => Ok(Way::Own(link)),
-                    (None, Some(leader)) => {
-                        Relay::open(core, leader, gateway, peer).await.map(Way::Relayed)
-                    }
-                    (None, None) => Err("no leader serves it at the moment".to_owned()),
-                };
+            let opened = match (
+                core.gateways.of(gateway).inbox.connect(peer.clone()),
+                core.leader_elsewhere(),
+            ) {
+                (Some(link), _) => Ok(Way::Own(link)),
+                (None, Some(leader)) => {
+                    Relay::open(core, leader, gateway, &peer).await.map(Way::Relayed)
+                }
+                (None, None) => Err("no leader serves it at the moment".to_owned()),
+            };
             match opened {
                 Err(_) if Instant::now() < deadline && !core.is_stopping() => {
                     sleep(RETRY_PAUSE).await

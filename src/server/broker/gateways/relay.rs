@@ -7,12 +7,12 @@
 //! no byte is lost, repeated or reordered within a connection.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use raftmq_gateway::Peer;
 use raftmq_net::remoting::{Connection, RemotingCommand, Request, Responder};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::gateway::Gateway;
@@ -30,6 +30,7 @@ const OPEN_PATIENCE: Duration = Duration::from_secs(1);
 const ROOM_PAUSE: Duration = Duration::from_millis(20);
 const LINK: &str = "link";
 const ACTION: &str = "action";
+const IDENTITY: &str = "identity";
 
 /// The connections that followers relay to this member.
 #[derive(Default)]
@@ -52,11 +53,15 @@ impl Relayed {
 }
 
 /// Carries out a follower's request.
-pub fn handle(core: &Arc<Core>, Request { command, connection, responder }: Request) {
+pub fn handle(
+    core: &Arc<Core>,
+    Request { command, connection, responder }: Request,
+    is_super: bool,
+) {
     // A read is held for long, so it must not keep the connection's buffer.
     let (core, command) = (Arc::clone(core), command.detached());
     tokio::spawn(async move {
-        let outcome = carry_out(&core, command, &connection, &responder).await;
+        let outcome = carry_out(&core, command, &connection, &responder, is_super).await;
         respond(responder, outcome);
     });
 }
@@ -66,6 +71,7 @@ async fn carry_out(
     command: RemotingCommand,
     connection: &Connection,
     responder: &Responder,
+    is_super: bool,
 ) -> Outcome {
     let (fields, relayed) = (&command.ext_fields, &core.gateways.relayed);
     let key = (connection.id(), fields.get_i64(LINK)?.unwrap_or_default());
@@ -75,8 +81,12 @@ async fn carry_out(
         "open" => {
             let named = Gateway::named(fields.require("gateway")?)
                 .zip(fields.require("client")?.parse().ok());
-            let (gateway, client) =
+            let (gateway, address) =
                 named.ok_or_else(|| Failure::invalid("no gateway or no client is named"))?;
+            // A user who may change the cluster must not pose as any other one.
+            let identity =
+                fields.get(IDENTITY).filter(|it| is_super && !it.is_empty()).map(str::to_owned);
+            let client = Peer { address, identity };
             let mut links = relayed.links.lock();
             let members = core.members().voters.len().max(1);
             if links.len() >= members * core.config.server_connections_max
@@ -132,14 +142,15 @@ impl Relay {
         core: &Arc<Core>,
         leader: String,
         gateway: Gateway,
-        client: SocketAddr,
+        client: &Peer,
     ) -> Result<Relay, String> {
         let number = core.gateways.relayed.last_number.fetch_add(1, Ordering::Relaxed);
         let relay = Relay { core: Arc::clone(core), leader, number };
         let request = relay
             .request("open")
             .with_ext("gateway", gateway.name())
-            .with_ext("client", client.to_string());
+            .with_ext("client", client.address.to_string())
+            .with_ext(IDENTITY, client.identity.as_deref().unwrap_or_default());
         relay.ask(request, OPEN_PATIENCE).await.map(|_| relay)
     }
 
