@@ -3,12 +3,16 @@
 //! Invariant: an argument has its effect, or is refused. Only a name that does not begin with `x-` may be a mere label.
 
 use amq_protocol::types::{AMQPValue, FieldTable};
+use raftmq_gateway::Host;
 
 use crate::error::{Error, PRECONDITION_FAILED};
 use crate::rows::Rules;
 
 /// The longest time in an argument: ten years, as in RabbitMQ.
 pub const TIME_MS_MAX: i64 = 315_360_000_000;
+/// The arguments that a leader of 0b3e144 would not obey.
+const EXTENSIONS: [&str; 4] =
+    ["x-max-priority", "x-max-length-bytes", "x-delivery-limit", "x-consumer-timeout"];
 
 /// The text of a value, if it is one.
 pub fn text(value: &AMQPValue) -> Option<&str> {
@@ -56,7 +60,13 @@ fn name(value: &AMQPValue) -> Option<String> {
 }
 
 /// The rules of a queue.
-pub fn of_queue(table: &FieldTable) -> Result<Rules, Error> {
+pub fn of_queue(table: &FieldTable, host: &dyn Host) -> Result<Rules, Error> {
+    if let Some(name) =
+        EXTENSIONS.iter().find(|it| table.contains_key(it)).filter(|_| !host.has_extensions())
+    {
+        return Err(PRECONDITION_FAILED
+            .because(format!("invalid arg '{name}': raise the feature level to 13")));
+    }
     let mut rules = Rules::default();
     each(table, |argument, value| {
         let time_ms = |least| integer(value).filter(|it| (least..=TIME_MS_MAX).contains(it));
@@ -67,6 +77,11 @@ pub fn of_queue(table: &FieldTable) -> Result<Rules, Error> {
             "x-message-ttl" => rules.message_ttl_ms = Some(time_ms(0)?),
             "x-expires" => rules.expires_ms = Some(time_ms(1)?),
             "x-max-length" => rules.length_max = Some(integer(value)?.try_into().ok()?),
+            "x-max-length-bytes" => rules.bytes_max = Some(integer(value)?.try_into().ok()?),
+            "x-max-priority" => rules.priority_max = u8::try_from(integer(value)?).ok()?.into(),
+            // RabbitMQ takes -1 for no limit.
+            "x-delivery-limit" => rules.delivery_limit = integer(value)?.try_into().ok(),
+            "x-consumer-timeout" => rules.consumer_timeout_ms = Some(time_ms(1)?),
             "x-overflow" => rules.refuses_overflow = one_of(&["drop-head", "reject-publish"])? == 1,
             "x-single-active-consumer" => rules.has_single_consumer = value.as_bool()?,
             // Every queue is replicated, lies on disk, and is led by the group's leader.
@@ -88,6 +103,12 @@ pub fn of_queue(table: &FieldTable) -> Result<Rules, Error> {
         return Err(PRECONDITION_FAILED.because(reason));
     }
     Ok(rules)
+}
+
+/// Whether a queue with these arguments counts deliveries, as RabbitMQ's quorum queues do.
+pub fn counts_deliveries(table: &FieldTable, host: &dyn Host) -> bool {
+    let is_quorum = table.inner().get("x-queue-type").and_then(text) == Some("quorum");
+    (is_quorum || table.contains_key("x-delivery-limit")) && host.has_extensions()
 }
 
 /// The alternate exchange of an exchange.
@@ -114,14 +135,19 @@ pub fn check_binding(table: &FieldTable, kind: &str) -> Result<(), Error> {
     })
 }
 
-/// Checks the arguments of a consumer.
-pub fn check_consumer(table: &FieldTable) -> Result<(), Error> {
+/// The priority of a consumer.
+pub fn of_consumer(table: &FieldTable) -> Result<i64, Error> {
+    let mut priority = 0;
     each(table, |argument, value| match argument {
-        "x-priority" => Some(integer(value) == Some(0)),
+        "x-priority" => {
+            priority = integer(value)?;
+            Some(true)
+        }
         // A failover ends the connection, so a consumer always learns of it.
         "x-cancel-on-ha-failover" => value.as_bool().map(|_| true),
         _ => Some(false),
-    })
+    })?;
+    Ok(priority)
 }
 
 /// Whether one header is enough for a binding, and whether those that begin with `x-` count.

@@ -69,6 +69,8 @@ pub struct Connection {
     waiting: Option<(u16, Box<AMQPClass>)>,
     /// The bytes of unfinished messages and transactions.
     pub held_bytes: usize,
+    /// No deadline of its channels is earlier.
+    pub due_ms: i64,
 }
 
 impl Connection {
@@ -89,6 +91,7 @@ impl Connection {
             published_in: 0,
             waiting: None,
             held_bytes: 0,
+            due_ms: i64::MAX,
         }
     }
 
@@ -360,6 +363,9 @@ impl Amqp {
         let version = context.host.accounts_version();
         let have_changed = std::mem::replace(&mut self.accounts_version, version) != version;
         for id in Vec::from_iter(self.connections.keys().copied()) {
+            if self.connections[&id].due_ms <= context.connections.elapsed_ms() {
+                self.meet_deadlines(context, id);
+            }
             let connection = &self.connections[&id];
             let ((unheard_ms, untold_ms), beat_ms) =
                 (context.connections.silence_ms(id), i64::from(connection.heartbeat_s) * 1_000);

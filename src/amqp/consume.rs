@@ -4,12 +4,14 @@
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
-use raftmq_gateway::Context;
+use raftmq_gateway::{ConnectionId, Context};
 
-use crate::dead_letters::{Death, Obstacle};
-use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, NOT_IMPLEMENTED, PRECONDITION_FAILED};
+use crate::dead_letters::Obstacle;
+use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, PRECONDITION_FAILED};
 use crate::frames::{self, short};
+use crate::lane::MessageId;
 use crate::replies::REPLY_TO;
+use crate::rows::Death;
 use crate::{Amqp, Place, arguments};
 
 /// The most consumers of one channel.
@@ -21,6 +23,7 @@ pub struct Consumer {
     pub queue: u64,
     pub no_ack: bool,
     is_exclusive: bool,
+    priority: i64,
     /// The most unacknowledged messages; zero for no limit.
     pub prefetch: usize,
     pub unacked: usize,
@@ -30,7 +33,9 @@ pub struct Consumer {
 #[derive(Debug, Clone, Copy)]
 pub struct Unacked {
     pub queue: u64,
-    pub offset: i64,
+    pub message: MessageId,
+    /// When its channel is closed for `x-consumer-timeout`, on the clock of the connections.
+    pub due_ms: i64,
     /// Zero if it answered a get.
     pub consumer: u64,
 }
@@ -50,10 +55,8 @@ impl Amqp {
         place: Place,
         consume: &basic::Consume,
     ) -> Result<Option<Method>, Error> {
-        if consume.no_local {
-            return Err(NOT_IMPLEMENTED.because("no_local=true"));
-        }
-        arguments::check_consumer(&consume.arguments)?;
+        // `no_local` has no effect in RabbitMQ either, and some clients set it.
+        let priority = arguments::of_consumer(&consume.arguments)?;
         let id = match consume.queue.as_str() {
             REPLY_TO => self.create_reply_queue(context, place, consume)?,
             name => self.queue(context, place, name)?,
@@ -88,16 +91,37 @@ impl Amqp {
         let (no_ack, is_exclusive) = (consume.no_ack, consume.exclusive);
         self.consumers.insert(
             number,
-            Consumer { place, tag, queue: id, no_ack, is_exclusive, prefetch, unacked: 0 },
+            Consumer {
+                place,
+                tag,
+                queue: id,
+                no_ack,
+                is_exclusive,
+                priority,
+                prefetch,
+                unacked: 0,
+            },
         );
         self.last_consumer = number;
+        self.line_up(id, number);
         let queue = self.queues.get_mut(&id).expect("it was found");
-        queue.consumers.push_back(number);
         if queue.row.is_auto_delete && !std::mem::replace(&mut queue.row.was_consumed, true) {
             queue.save(context, id);
         }
         self.wake(id);
         Ok((!consume.nowait).then_some(Method::ConsumeOk(basic::ConsumeOk { consumer_tag })))
+    }
+
+    /// Puts a consumer behind those of its queue with at least its priority. A single active consumer stays first.
+    pub(crate) fn line_up(&mut self, id: u64, consumer: u64) {
+        let (queue, priority) = (
+            self.queues.get_mut(&id).expect("a consumer has its queue"),
+            self.consumers[&consumer].priority,
+        );
+        let before =
+            queue.consumers.iter().rposition(|other| self.consumers[other].priority >= priority);
+        let first = usize::from(queue.row.rules.has_single_consumer && !queue.consumers.is_empty());
+        queue.consumers.insert(before.map_or(first, |at| at + 1), consumer);
     }
 
     pub(crate) fn cancel(
@@ -182,12 +206,46 @@ impl Amqp {
         if queue.row.tombstone.is_some() {
             return;
         }
-        match how {
-            Settling::Requeue => queue.deliveries.give_back(unacked.offset),
-            Settling::Reject if queue.row.rules.dead_letter_exchange.is_some() => {
-                queue.owe(Obstacle::Broker, unacked.offset, Death::Rejected)
+        let (message, rules) = (unacked.message, &queue.row.rules);
+        let (limit, has_dead_letters) =
+            (rules.delivery_limit, rules.dead_letter_exchange.is_some());
+        let lane = queue.changing_lane(message.lane);
+        let death = match how {
+            Settling::Accept => None,
+            Settling::Reject => Some(Death::Rejected),
+            Settling::Requeue
+                if limit.is_some_and(|limit| lane.redeliveries(message.offset) >= limit) =>
+            {
+                Some(Death::DeliveryLimit)
             }
-            Settling::Accept | Settling::Reject => queue.deliveries.settle(unacked.offset),
+            Settling::Requeue => return lane.requeue(message.offset),
+        };
+        match death.filter(|_| has_dead_letters) {
+            Some(death) => queue.owe(Obstacle::Broker, message, death),
+            None => lane.settle(message.offset),
         }
+    }
+
+    /// Closes the channels of a connection whose deliveries have timed out, and sets its next deadline.
+    pub(crate) fn meet_deadlines(&mut self, context: &mut Context, connection: ConnectionId) {
+        let (now_ms, mut next_ms) = (context.connections.elapsed_ms(), i64::MAX);
+        for channel in Vec::from_iter(self.connection(connection).channels.keys().copied()) {
+            let place = Place { connection, channel };
+            match self.channel(place).unacked.values().map(|it| it.due_ms).min() {
+                Some(due_ms) if due_ms <= now_ms => {
+                    let reason = format!(
+                        "delivery acknowledgement on channel {channel} timed out (x-consumer-timeout)"
+                    );
+                    self.close_channel(
+                        context,
+                        place,
+                        &PRECONDITION_FAILED.because(reason),
+                        (0, 0),
+                    );
+                }
+                due_ms => next_ms = next_ms.min(due_ms.unwrap_or(i64::MAX)),
+            }
+        }
+        self.connection(connection).due_ms = next_ms;
     }
 }

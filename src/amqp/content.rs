@@ -75,6 +75,19 @@ impl Content {
         self.properties.headers().as_ref()?.inner().get(name)
     }
 
+    /// Sets the header that says how often it was delivered before.
+    pub fn set_delivery_count(&mut self, count: u32) {
+        let mut headers = self.properties.headers().clone().unwrap_or_default();
+        headers.insert(frames::short("x-delivery-count"), i64::from(count).into());
+        self.properties = rebuilt(&self.properties, headers, true);
+        // A client ends its connection at a longer frame.
+        if let Some(header) =
+            frames::header(&self.properties).filter(|it| it.len() <= frames::PROPERTIES_BYTES_MAX)
+        {
+            self.header = header;
+        }
+    }
+
     /// The time to live that it names. The error says that it is no such time.
     pub fn expiration_ms(&self) -> Result<Option<i64>, ()> {
         let parse = |text: &ShortString| {
@@ -136,6 +149,11 @@ impl Content {
 pub fn stored_header_bytes_max(first: &Target<'_>) -> usize {
     let topic_bytes = first.mqtt_topic.as_ref().map_or(0, |it| it.len());
     STORED_HEADER_BYTES_MAX.saturating_sub(topic_bytes.saturating_sub(u8::MAX.into()))
+}
+
+/// The size of the body that a consumer gets.
+pub fn body_bytes(stored: &Stored) -> u64 {
+    header_and_body(stored).map_or_else(|| stored.payload(), |(_, body)| body).len() as u64
 }
 
 /// None for a record of another protocol.

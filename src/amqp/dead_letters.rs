@@ -11,17 +11,11 @@ use raftmq_gateway::{Context, Stored, User};
 use crate::content::{self, Content, Route};
 use crate::deliver::Stuck;
 use crate::frames::{self, short};
+use crate::lane::MessageId;
+use crate::rows::Death;
 use crate::{Amqp, arguments, publish};
 
 const DEATHS: &str = "x-death";
-
-/// Why a message leaves its queue.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Death {
-    Rejected,
-    Expired,
-    Overflow,
-}
 
 impl Death {
     /// RabbitMQ's word.
@@ -30,6 +24,7 @@ impl Death {
             Death::Rejected => "rejected",
             Death::Expired => "expired",
             Death::Overflow => "maxlen",
+            Death::DeliveryLimit => "delivery_limit",
         }
     }
 }
@@ -131,16 +126,16 @@ impl Amqp {
     pub(crate) fn bury_first(
         &mut self,
         context: &mut Context,
-        id: u64,
+        (id, lane): (u64, u64),
         stored: &Stored,
         death: Death,
     ) {
         let outcome = self.store_dead_letter(context, id, stored, death);
         let queue = self.changing(context, id).expect("it is being served");
-        queue.deliveries.take(stored.offset);
+        queue.changing_lane(lane).take(stored, false);
         match outcome {
-            Ok(()) => queue.deliveries.settle(stored.offset),
-            Err(obstacle) => queue.owe(obstacle, stored.offset, death),
+            Ok(()) => queue.lane(lane).settle(stored.offset),
+            Err(obstacle) => queue.owe(obstacle, MessageId { lane, offset: stored.offset }, death),
         }
     }
 
@@ -149,17 +144,17 @@ impl Amqp {
         for obstacle in Vec::from_iter(self.queues[&id].owed.keys().copied()) {
             while !context.is_full()
                 && !self.is_still_full(context, obstacle)
-                && let Some((&offset, &death)) = self.queues[&id].owed[&obstacle].first_key_value()
+                && let Some((&message, &death)) = self.queues[&id].owed[&obstacle].first_key_value()
             {
-                let outcome = self.store_owed_at(context, id, offset, death);
+                let outcome = self.store_owed_at(context, id, message, death);
                 if outcome == Err(obstacle) {
                     break;
                 }
                 let queue = self.changing(context, id).expect("it is being served");
-                queue.owed.entry(obstacle).or_default().remove(&offset);
+                queue.owed.entry(obstacle).or_default().remove(&message);
                 match outcome {
-                    Ok(()) => queue.deliveries.settle(offset),
-                    Err(other) => queue.owe(other, offset, death),
+                    Ok(()) => queue.changing_lane(message.lane).settle(message.offset),
+                    Err(other) => queue.owe(other, message, death),
                 }
             }
         }
@@ -170,17 +165,17 @@ impl Amqp {
 
     fn is_still_full(&self, context: &Context, obstacle: Obstacle) -> bool {
         let exists = |id| self.queues.get(&id).is_some_and(|queue| queue.row.tombstone.is_none());
-        matches!(obstacle, Obstacle::Full(id) if exists(id) && !self.has_room_in(context, id))
+        matches!(obstacle, Obstacle::Full(id) if exists(id) && !self.has_room_in(context, id, 0))
     }
 
     fn store_owed_at(
         &mut self,
         context: &mut Context,
         id: u64,
-        offset: i64,
+        MessageId { lane, offset }: MessageId,
         death: Death,
     ) -> Result<(), Obstacle> {
-        let (_, found) = context.read(id, offset, 1).ok_or(Obstacle::Broker)?;
+        let (_, found) = context.read(lane, offset, 1).ok_or(Obstacle::Broker)?;
         match found.first().filter(|stored| stored.offset == offset) {
             Some(stored) => self.store_dead_letter(context, id, stored, death)?,
             None => context.note_removed(1, &self.queues[&id].row.name),
@@ -230,8 +225,9 @@ impl Amqp {
         }
         let mut queues = self.route(host, exchange, &keys, content.properties.headers().as_ref());
         // A message that went round without any consumer's rejection would go round for ever.
+        let by_consumers = [Death::Rejected, Death::DeliveryLimit].map(|it| Some(it.reason()));
         let unattended =
-            deaths.iter().take_while(|it| field(it, "reason") != Some(Death::Rejected.reason()));
+            deaths.iter().take_while(|it| !by_consumers.contains(&field(it, "reason")));
         let passed = Vec::from_iter(unattended.filter_map(|it| field(it, "queue")));
         queues.retain(|queue| !passed.contains(&&*self.queues[queue].row.name));
         if queues.is_empty() {
@@ -243,7 +239,9 @@ impl Amqp {
         if !context.host.takes_copies() {
             return Err(Obstacle::Broker);
         }
-        if let Some(full) = queues.iter().find(|queue| !self.has_room_in(context, **queue)) {
+        if let Some(full) =
+            queues.iter().find(|queue| !self.has_room_in(context, **queue, content.body.len()))
+        {
             return Err(Obstacle::Full(*full));
         }
         let route = Route {
@@ -252,9 +250,11 @@ impl Amqp {
             born_host: User::vouched("", "").address,
         };
         let fits = |records: &Vec<_>| publish::weight(records) <= context.limits.work_bytes_max;
-        let records =
-            content.records(&route, &queues).filter(fits).ok_or_else(|| too_large(context))?;
-        self.enqueue(context, records);
+        let records = content
+            .records(&route, &self.lanes_for(&queues, &content))
+            .filter(fits)
+            .ok_or_else(|| too_large(context))?;
+        self.enqueue(context, records, &content);
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use amq_protocol::protocol::{AMQPClass, exchange, queue};
 use amq_protocol::types::{FieldTable, ShortString};
 use bytes::Bytes;
 use prost::Message as _;
-use raftmq_gateway::{Context, Deliveries, Right};
+use raftmq_gateway::{Context, Right};
 use raftmq_protocol::gateway::{self, QUEUES_MAX};
 
 use crate::error::{
@@ -14,8 +14,10 @@ use crate::error::{
     require,
 };
 use crate::frames::{self, short};
+use crate::lane::Lane;
+use crate::queue::Queue;
 use crate::rows::{self, BindingRow, Declarer, ExchangeRow, QueueRow, Rules};
-use crate::topology::{Exchange, Queue};
+use crate::topology::Exchange;
 use crate::{Amqp, Place, arguments};
 
 /// The most bindings of a group. One step can then remove them all.
@@ -204,8 +206,10 @@ impl Amqp {
         let id = match found {
             Ok(id) if declare.passive => id,
             Ok(id) => {
-                let (first, rules) =
-                    (&self.queues[&id].row, arguments::of_queue(&declare.arguments)?);
+                let (first, rules) = (
+                    &self.queues[&id].row,
+                    arguments::of_queue(&declare.arguments, &*context.host)?,
+                );
                 if declare.exclusive != first.is_exclusive {
                     let reason = format!("cannot obtain exclusive access to locked queue '{name}'");
                     return Err(RESOURCE_LOCKED.because(reason));
@@ -216,7 +220,7 @@ impl Amqp {
                     ("arguments", first.rules == rules),
                 ];
                 check_same("queue", name, &parts)?;
-                self.update_queue(context, place, id);
+                self.update_queue(context, place, id, &declare.arguments);
                 id
             }
             Err(error) if error.code == NOT_FOUND && !declare.passive => {
@@ -230,7 +234,7 @@ impl Amqp {
         }
         let answer = queue::DeclareOk {
             queue: short(&queue.row.name),
-            message_count: counted(queue.deliveries.waiting(context.host.end(id))),
+            message_count: counted(queue.waiting(&*context.host)),
             consumer_count: counted(queue.consumers.len() as u64),
         };
         self.channel(place).last_queue = answer.queue.to_string();
@@ -252,8 +256,9 @@ impl Amqp {
     }
 
     /// Completes the row of a queue that is declared again.
-    fn update_queue(&mut self, context: &mut Context, place: Place, id: u64) {
+    fn update_queue(&mut self, context: &mut Context, place: Place, id: u64, table: &FieldTable) {
         let mut row = self.queues[&id].row.clone();
+        row.counts_deliveries |= arguments::counts_deliveries(table, &*context.host);
         if row.rules.dead_letter_key.is_none()
             && Declarer::is_replaced(row.declarer.as_ref(), &*context.host)
             && let Ok(declarer) = self.require_dead_letters(context, place, &row.rules)
@@ -276,7 +281,7 @@ impl Amqp {
     ) -> Result<u64, Error> {
         let (given, connection) = (declare.queue.as_str(), &self.connections[&place.connection]);
         check_new_name("queue", given)?;
-        let rules = arguments::of_queue(&declare.arguments)?;
+        let rules = arguments::of_queue(&declare.arguments, &*context.host)?;
         let declarer = self.require_dead_letters(context, place, &rules)?;
         // Nobody else can use a private queue whose name the server chooses, so it needs no right.
         if !given.is_empty() || !declare.exclusive {
@@ -284,7 +289,7 @@ impl Amqp {
             require(context, &connection.user, Right::Queue(&connection.virtual_host, name))?;
         }
         may_grow(context)?;
-        let id = context.new_id();
+        let id = context.new_ids(1 + u64::from(rules.priority_max));
         let row = QueueRow {
             virtual_host: connection.virtual_host.clone(),
             name: if given.is_empty() { format!("{prefix}{id}") } else { given.to_owned() },
@@ -295,8 +300,10 @@ impl Amqp {
             was_consumed: false,
             tombstone: None,
             declarer,
+            counts_deliveries: arguments::counts_deliveries(&declare.arguments, &*context.host),
         };
-        let mut queue = Queue::new(row, Deliveries::new(0), context.host.now_ms());
+        let lanes = vec![Lane::new(id, &row)];
+        let mut queue = Queue::new(row, lanes, context.host.now_ms());
         if declare.exclusive {
             queue.owner = Some(place.connection);
             self.connection(place.connection).queues.insert(id);
@@ -314,10 +321,8 @@ impl Amqp {
         purge: &queue::Purge,
     ) -> Result<queue::PurgeOk, Error> {
         let id = self.queue(context, place, purge.queue.as_str())?;
-        let end = context.host.end(id);
-        let deliveries = &mut self.changing(context, id).expect("it was found").deliveries;
-        let message_count = counted(deliveries.waiting(end));
-        deliveries.purge(end);
+        let message_count =
+            counted(self.changing(context, id).expect("it was found").purge(&*context.host));
         Ok(queue::PurgeOk { message_count })
     }
 
@@ -341,11 +346,11 @@ impl Amqp {
             found => found?,
         };
         let queue = &self.queues[&id];
-        let waiting = queue.deliveries.waiting(context.host.end(id));
+        let waiting = queue.waiting(&*context.host);
         if delete.if_unused && !queue.consumers.is_empty() {
             return Err(PRECONDITION_FAILED.because(format!("queue '{}' in use", queue.row.name)));
         }
-        if delete.if_empty && waiting + queue.deliveries.in_flight() as u64 > 0 {
+        if delete.if_empty && waiting + queue.in_flight() as u64 > 0 {
             return Err(
                 PRECONDITION_FAILED.because(format!("queue '{}' not empty", queue.row.name))
             );

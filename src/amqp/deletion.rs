@@ -8,40 +8,29 @@ use std::collections::BTreeSet;
 use raftmq_gateway::Context;
 
 use crate::Amqp;
-use crate::dead_letters::{Death, Obstacle};
+use crate::dead_letters::Obstacle;
 use crate::deliver::RETRY_MS;
-use crate::rows::{self, Tombstone};
-use crate::topology::Queue;
+use crate::lane::MessageId;
+use crate::queue::Queue;
+use crate::rows::{self, Death, Owed, Tombstone};
 
 impl Queue {
     fn tombstone(&self, now_ms: i64) -> Tombstone {
-        let owed = |reason: Death| {
-            let all = self.owed.values().flatten();
-            all.filter(|(_, death)| **death == reason).map(|(offset, _)| *offset).collect()
+        let owed = |(&MessageId { lane, offset }, death): (_, &Death)| Owed {
+            lane,
+            offset,
+            death: (*death).into(),
         };
-        Tombstone {
-            name: self.row.name.clone(),
-            deleted_ms: now_ms,
-            rejected: owed(Death::Rejected),
-            expired: owed(Death::Expired),
-            overflowed: owed(Death::Overflow),
-        }
+        let owed = self.owed.values().flatten().map(owed).collect();
+        Tombstone { name: self.row.name.clone(), deleted_ms: now_ms, owed }
     }
 
     /// Takes over the dead letters of a deleted queue from a former leader. No consumer could reject them again.
     pub fn load_owed(&mut self) {
-        let Some(Tombstone { rejected, expired, overflowed, .. }) = self.row.tombstone.clone()
-        else {
-            return;
-        };
-        for (offsets, death) in
-            [(rejected, Death::Rejected), (expired, Death::Expired), (overflowed, Death::Overflow)]
-        {
-            for offset in offsets {
-                if self.deliveries.has_unsettled(offset..=offset) {
-                    self.deliveries.keep(offset);
-                    self.owe(Obstacle::Broker, offset, death);
-                }
+        for owed in self.row.tombstone.clone().into_iter().flat_map(|it| it.owed) {
+            let Owed { lane, offset, .. } = owed;
+            if self.lane(lane).keep(offset) {
+                self.owe(Obstacle::Broker, MessageId { lane, offset }, owed.death());
             }
         }
     }
@@ -63,7 +52,10 @@ impl Amqp {
         queue.row.tombstone = Some(queue.tombstone(now_ms));
         (queue.row.name, queue.row.is_exclusive) = (format!("amq.deleted-{id}"), true);
         let owed = BTreeSet::from_iter(queue.owed.values().flat_map(|it| it.keys().copied()));
-        queue.deliveries.settle_in_flight(|offset| !owed.contains(&offset));
+        for lane in &mut queue.lanes {
+            let id = lane.id;
+            lane.abandon_in_flight(|offset| owed.contains(&MessageId { lane: id, offset }));
+        }
         let (consumers, bindings) =
             (std::mem::take(&mut queue.consumers), std::mem::take(&mut queue.bindings));
         consumers.into_iter().for_each(|consumer| self.cancel_by_server(context, consumer));
@@ -78,15 +70,15 @@ impl Amqp {
     pub(crate) fn finish_deletion(&mut self, context: &mut Context, id: u64, deleted_ms: i64) {
         let queue = &self.queues[&id];
         if queue.row.rules.dead_letter_exchange.is_some() {
-            let is_applied = queue.expected_end <= context.host.end(id);
+            let is_applied = queue.lanes.iter().all(|lane| lane.is_applied(&*context.host));
             let stored = self.apply_limits(context, id, deleted_ms);
             if !is_applied || stored.is_err() || !self.queues[&id].owed.is_empty() {
                 return self.set_timer(id, Some(context.host.now_ms() + RETRY_MS));
             }
         }
         self.set_timer(id, None);
-        self.queues.remove(&id);
+        let Queue { row, lanes, .. } = self.queues.remove(&id).expect("it was found");
         context.remove(format!("{}{id}", rows::QUEUES));
-        context.end_queue(id);
+        lanes.iter().for_each(|lane| lane.remove(context, &row));
     }
 }

@@ -9,14 +9,17 @@ use raftmq_gateway::{ConnectionId, Context, Right, Stored};
 use crate::channel::Done;
 use crate::consume::Unacked;
 use crate::content::Content;
-use crate::dead_letters::Death;
 use crate::declare::counted;
 use crate::error::{Error, require};
 use crate::frames::{self, short};
+use crate::lane::{Lane, MessageId};
+use crate::rows::Death;
 use crate::{Amqp, Place};
 
 /// The most messages of one queue in one turn.
-const TURN_MAX: usize = 64;
+pub const TURN_MAX: usize = 64;
+/// The most turns that consumers get before a method looks at their queue. A backlog must not starve the method.
+const CATCH_UP_TURNS: usize = 16;
 /// The credit of a consumer without a prefetch count: the messages of two full steps.
 const CREDIT_MAX: usize = 1_024;
 /// The pause before a queue goes on whose message could not be read, or stored as a dead letter.
@@ -44,7 +47,11 @@ impl Amqp {
         // A dead letter that cannot be stored does not hold up the other messages.
         let turn = self.store_owed(context, id).and(self.hand_out(context, id, now_ms));
         let Some(queue) = self.queues.get(&id) else { return };
-        let next_ms = if turn.is_ok() { queue.head_expires_ms() } else { Some(now_ms + RETRY_MS) };
+        let next_ms = if turn.is_ok() {
+            queue.front(&*context.host).and_then(Lane::head_expires_ms)
+        } else {
+            Some(now_ms + RETRY_MS)
+        };
         self.set_timer(id, next_ms.into_iter().chain(ends_ms).filter(|it| *it < i64::MAX).min());
     }
 
@@ -58,77 +65,102 @@ impl Amqp {
     ) -> Result<(), Stuck> {
         // Those that are owed are older. The ones that have to wait hold nothing up.
         let _ = self.store_owed(context, id);
-        let mut before = None;
-        while let Some(queue) = self.queues.get(&id) {
-            let (waiting, head) =
-                (queue.deliveries.waiting(context.host.end(id)), queue.deliveries.head());
-            let stays = queue.head_expires_ms() > Some(now_ms)
-                || self.next_consumer(context, id, 0).is_some();
-            if waiting == 0 || (stays && queue.excess(waiting) == 0) {
-                break;
+        for turn in 0.. {
+            let Some(queue) = self.queues.get(&id) else { break };
+            let has_consumer = self.next_consumer(context, id, 0).is_some();
+            let host = &*context.host;
+            let Some(front) = queue.front(host) else { break };
+            let is_due = (!has_consumer && front.head_expires_ms() <= Some(now_ms))
+                || queue.overflows(host)
+                || queue.lanes.iter().any(|lane| lane.has_uncounted(host));
+            let goes_on = is_due || (has_consumer && turn < CATCH_UP_TURNS);
+            if !goes_on || context.is_full() || !self.hand_out(context, id, now_ms)? {
+                return if is_due { Err(Stuck) } else { Ok(()) };
             }
-            if context.is_full() || before.replace(head) == Some(head) {
-                return Err(Stuck);
-            }
-            self.hand_out(context, id, now_ms)?;
         }
         Ok(())
     }
 
-    fn hand_out(&mut self, context: &mut Context, id: u64, now_ms: i64) -> Result<(), Stuck> {
-        let queue = &self.queues[&id];
-        let waiting = queue.deliveries.waiting(context.host.end(id));
-        let excess = queue.excess(waiting);
-        let room = self.next_consumer(context, id, 0).map_or(0, |(_, room)| room);
-        let count = match queue.head_expires_ms() {
-            _ if waiting == 0 => return Ok(()),
-            Some(expires_ms) if expires_ms <= now_ms => TURN_MAX,
-            Some(_) if room == 0 && excess == 0 => return Ok(()),
-            _ => room.max(excess as usize),
-        };
+    /// Returns whether it has read any message.
+    fn hand_out(&mut self, context: &mut Context, id: u64, now_ms: i64) -> Result<bool, Stuck> {
         if context.is_full() {
             self.wake(id);
-            return Ok(());
+            return Ok(false);
         }
-        for (number, stored) in (0..).zip(self.look(context, id, count)?) {
+        let uncounted = self.queues[&id]
+            .lanes
+            .iter()
+            .find(|it| it.has_uncounted(&*context.host))
+            .map(|it| it.id);
+        if let Some(lane) = uncounted {
+            self.queues
+                .get_mut(&id)
+                .expect("it is being served")
+                .changing_lane(lane)
+                .count_sizes(context)?;
+            self.changing(context, id);
+        }
+        let queue = &self.queues[&id];
+        let Some(front) = queue.front(&*context.host) else { return Ok(false) };
+        let (lane, room) =
+            (front.id, self.next_consumer(context, id, 0).map_or(0, |(_, room)| room));
+        let count = match front.head_expires_ms() {
+            Some(expires_ms) if expires_ms <= now_ms => TURN_MAX,
+            _ if queue.overflows(&*context.host) => TURN_MAX,
+            Some(_) if room == 0 => return Ok(uncounted.is_some()),
+            _ => room,
+        };
+        let messages = self.look(context, (id, lane), count)?;
+        for (number, stored) in messages.iter().enumerate() {
             // Reading a large message may fill the step by itself, and would do so at each turn.
             if number > 0 && context.is_full() {
-                self.wake(id);
                 break;
             }
             let (content, consumer) =
-                (Content::of_record(&stored), self.next_consumer(context, id, stored.bytes()));
-            let expires_ms = self.expires_ms(id, &stored, &content);
+                (Content::of_record(stored), self.next_consumer(context, id, stored.bytes()));
+            let expires_ms = self.expires_ms(id, stored, &content);
             // A time to live of zero means: deliver it at once, or never.
             let is_at_once = expires_ms == stored.stored_ms && consumer.is_some();
             match consumer {
                 _ if expires_ms <= now_ms && !is_at_once => {
-                    self.bury_first(context, id, &stored, Death::Expired)
+                    self.bury_first(context, (id, lane), stored, Death::Expired)
                 }
-                Some((turn, _)) if !self.deliver_to(context, (id, turn), &stored, &content) => {
-                    break;
+                Some((turn, _)) => {
+                    if !self.deliver_to(context, (id, lane), turn, (stored, content)) {
+                        break;
+                    }
                 }
-                Some(_) => {}
-                None if number < excess => self.bury_first(context, id, &stored, Death::Overflow),
+                None if self.queues[&id].overflows(&*context.host) => {
+                    self.bury_first(context, (id, lane), stored, Death::Overflow)
+                }
                 None => {
-                    self.queues.get_mut(&id).expect("it is being served").head =
-                        Some((stored.offset, expires_ms));
+                    self.queues
+                        .get_mut(&id)
+                        .expect("it is being served")
+                        .lane(lane)
+                        .set_head_expires_ms(expires_ms);
                     break;
                 }
             }
         }
-        Ok(())
+        Ok(!messages.is_empty())
     }
 
-    /// The next messages of a queue.
-    fn look(&mut self, context: &mut Context, id: u64, count: usize) -> Result<Vec<Stored>, Stuck> {
+    /// The next messages of a lane.
+    fn look(
+        &mut self,
+        context: &mut Context,
+        (id, lane): (u64, u64),
+        count: usize,
+    ) -> Result<Vec<Stored>, Stuck> {
         let queue = self.queues.get_mut(&id).expect("it is being served");
-        let head = queue.deliveries.head();
-        let messages = queue.deliveries.look(context, (id, &queue.row.name), count);
-        if queue.deliveries.head() != head {
+        let lane =
+            queue.lanes.iter_mut().find(|it| it.id == lane).expect("only known lanes are named");
+        let (messages, has_moved) = lane.look(context, &queue.row.name, count);
+        if has_moved {
             self.changing(context, id);
         }
-        messages.ok_or(Stuck)
+        messages
     }
 
     fn expires_ms(&self, id: u64, stored: &Stored, content: &Content) -> i64 {
@@ -174,9 +206,9 @@ impl Amqp {
     fn deliver_to(
         &mut self,
         context: &mut Context,
-        (id, turn): (u64, usize),
-        stored: &Stored,
-        content: &Content,
+        (id, lane): (u64, u64),
+        turn: usize,
+        (stored, mut content): (&Stored, Content),
     ) -> bool {
         let (queue, number) = (&self.queues[&id], self.queues[&id].consumers[turn]);
         let consumer = &self.consumers[&number];
@@ -193,20 +225,17 @@ impl Amqp {
             self.close_channel(context, place, &error, CONSUME);
             return false;
         }
-        let (delivery_tag, redelivered) = self.hand_over(
-            context,
-            place,
-            Unacked { queue: id, offset: stored.offset, consumer: number },
-            no_ack,
-        );
+        let (delivery_tag, redelivered) =
+            self.hand_over(context, (place, number), (id, lane), (stored, &mut content), no_ack);
         if let Some(queue) = self.queues.get_mut(&id).filter(|it| !it.row.rules.has_single_consumer)
         {
-            queue.consumers.rotate_left(turn + 1);
+            queue.consumers.remove(turn);
+            self.line_up(id, number);
         }
         let (exchange, routing_key) = (short(&content.exchange), short(&content.routing_key));
         let deliver =
             basic::Deliver { consumer_tag, delivery_tag, redelivered, exchange, routing_key };
-        self.send_message(context, place, Method::Deliver(deliver), content);
+        self.send_message(context, place, Method::Deliver(deliver), &content);
         true
     }
 
@@ -214,22 +243,39 @@ impl Amqp {
     fn hand_over(
         &mut self,
         context: &mut Context,
-        place: Place,
-        delivery: Unacked,
+        (place, consumer): (Place, u64),
+        (id, lane): (u64, u64),
+        (stored, content): (&Stored, &mut Content),
         no_ack: bool,
     ) -> (u64, bool) {
-        let deliveries =
-            &mut self.changing(context, delivery.queue).expect("it is being served").deliveries;
-        let is_again = deliveries.take(delivery.offset);
+        let queue = self.changing(context, id).expect("it is being served");
+        let is_counted = queue.row.counts_deliveries;
+        let earlier = queue.changing_lane(lane).take(stored, is_counted);
+        if is_counted && earlier > 0 {
+            content.set_delivery_count(earlier);
+        }
+        let due_ms = queue
+            .row
+            .rules
+            .consumer_timeout_ms
+            .map_or(i64::MAX, |it| context.connections.elapsed_ms() + it);
         if no_ack {
-            deliveries.settle(delivery.offset);
-        } else if let Some(consumer) = self.consumers.get_mut(&delivery.consumer) {
+            queue.lane(lane).settle(stored.offset);
+        } else if let Some(consumer) = self.consumers.get_mut(&consumer) {
             consumer.unacked += 1;
         }
+        let connection = self.connection(place.connection);
+        connection.due_ms = connection.due_ms.min(due_ms);
+        let delivery = Unacked {
+            queue: id,
+            message: MessageId { lane, offset: stored.offset },
+            due_ms,
+            consumer,
+        };
         let channel = self.channel(place);
         channel.last_delivery_tag += 1;
         channel.unacked.extend((!no_ack).then_some((channel.last_delivery_tag, delivery)));
-        (channel.last_delivery_tag, is_again)
+        (channel.last_delivery_tag, earlier > 0)
     }
 
     fn send_message(&self, context: &mut Context, place: Place, method: Method, content: &Content) {
@@ -247,7 +293,8 @@ impl Amqp {
         let (id, now_ms) = (self.queue(context, place, get.queue.as_str())?, context.host.now_ms());
         self.queues.get_mut(&id).expect("it was found").touch(now_ms);
         while !context.is_full() && context.connections.has_room(place.connection) {
-            let Ok(found) = self.look(context, id, 1) else { break };
+            let lane = self.queues[&id].front(&*context.host).map_or(id, |lane| lane.id);
+            let Ok(found) = self.look(context, (id, lane), 1) else { break };
             let Some(stored) = found.first() else {
                 frames::send(
                     context,
@@ -256,9 +303,9 @@ impl Amqp {
                 );
                 return Ok(Done::Now);
             };
-            let content = Content::of_record(stored);
+            let mut content = Content::of_record(stored);
             if self.expires_ms(id, stored, &content) <= now_ms {
-                self.bury_first(context, id, stored, Death::Expired);
+                self.bury_first(context, (id, lane), stored, Death::Expired);
                 continue;
             }
             if !context.connections.has_room_for(place.connection, stored.bytes()) {
@@ -266,9 +313,9 @@ impl Amqp {
             }
             let right = Right::Read(stored, Some(self.queues[&id].resource()));
             require(context, &self.connections[&place.connection].user, right)?;
-            let delivery = Unacked { queue: id, offset: stored.offset, consumer: 0 };
-            let (delivery_tag, redelivered) = self.hand_over(context, place, delivery, get.no_ack);
-            let message_count = counted(self.queues[&id].deliveries.waiting(context.host.end(id)));
+            let (delivery_tag, redelivered) =
+                self.hand_over(context, (place, 0), (id, lane), (stored, &mut content), get.no_ack);
+            let message_count = counted(self.queues[&id].waiting(&*context.host));
             let (exchange, routing_key) = (short(&content.exchange), short(&content.routing_key));
             let answer =
                 basic::GetOk { delivery_tag, redelivered, exchange, routing_key, message_count };

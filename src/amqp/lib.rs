@@ -1,7 +1,7 @@
 //! AMQP 0-9-1 with RabbitMQ's extensions, as a [`Protocol`] of the gateway.
 //!
-//! Each queue is a light queue, so a message is stored once however many queues get it. Exchanges, queues and bindings
-//! are rows.
+//! Each priority of a queue is a light queue, so a message is stored once however many queues get it. Exchanges,
+//! queues and bindings are rows.
 //!
 //! Invariant: a message leaves its queue only by an acknowledgement, a rejection, a purge, or a limit that the queue
 //! was declared with. Its dead letter is stored by the same step.
@@ -25,8 +25,10 @@ mod deletion;
 mod deliver;
 mod error;
 mod frames;
+mod lane;
 mod load;
 mod publish;
+mod queue;
 mod replies;
 mod report;
 mod rights;
@@ -38,13 +40,14 @@ mod topology;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raftmq_gateway::{ConnectionId, Context, Protocol, Reading};
+use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
-use raftmq_protocol::gateway::{self, Routes};
 
 use self::connection::Connection;
 use self::consume::Consumer;
+use self::queue::Queue;
 use self::rows::BindingRow;
-use self::topology::{Queue, VirtualHost};
+use self::topology::VirtualHost;
 
 pub use self::load::load;
 
@@ -107,8 +110,8 @@ impl Protocol for Amqp {
         }
     }
 
-    fn arrive(&mut self, queue: u64, _: i64) {
-        self.wake(queue);
+    fn arrive(&mut self, lane: u64, _: i64) {
+        self.queue_of(lane).into_iter().for_each(|id| self.wake(id));
     }
 
     fn tick(&mut self, context: &mut Context) {
@@ -139,8 +142,11 @@ impl Protocol for Amqp {
 
     fn save(&mut self, context: &mut Context) {
         for id in std::mem::take(&mut self.changed) {
-            if let Some(queue) = self.queues.get(&id) {
-                context.put(gateway::queue_key(id), queue.deliveries.encode());
+            let Some(Queue { row, lanes, .. }) = self.queues.get_mut(&id) else { continue };
+            for lane in lanes {
+                if std::mem::take(&mut lane.is_changed) {
+                    lane.save(context, row);
+                }
             }
         }
     }

@@ -2,12 +2,16 @@
 //!
 //! Invariant: loading writes no row, so it cannot make a step too large.
 
+use std::collections::BTreeMap;
+
 use prost::Message as _;
 use raftmq_gateway::{BadRow, Deliveries, Host, Protocol, Rows};
 use raftmq_protocol::gateway::{self, Gateway, Routes};
 
-use crate::rows::{self, BindingRow, ExchangeRow, QueueRow};
-use crate::topology::{Exchange, Queue};
+use crate::lane::Lane;
+use crate::queue::Queue;
+use crate::rows::{self, BindingRow, CountersRow, ExchangeRow, QueueRow};
+use crate::topology::Exchange;
 use crate::{Amqp, Settings};
 
 /// How long the consumers of a former leader have to come back, before a queue goes that is deleted with its last one.
@@ -39,12 +43,20 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         let virtual_host = amqp.host_mut(&row.virtual_host);
         virtual_host.exchanges.insert(row.name.clone(), Exchange::new(id, row));
     }
-    let mut progress = rows.numbered(gateway::QUEUE_ROWS, Deliveries::decode)?.into_iter();
+    let mut progress = BTreeMap::from_iter(rows.numbered(gateway::QUEUE_ROWS, Deliveries::decode)?);
+    let mut counters =
+        BTreeMap::from_iter(rows.numbered(rows::COUNTERS, |row| CountersRow::decode(row))?);
     for (id, row) in rows.numbered(rows::QUEUES, |row| QueueRow::decode(row))? {
-        let own = progress.next().filter(|(number, _)| *number == id);
-        let (_, deliveries) = own.ok_or_else(|| BadRow(gateway::queue_key(id)))?;
+        progress.get(&id).ok_or_else(|| BadRow(gateway::queue_key(id)))?;
+        let own =
+            progress.extract_if(id..=id.saturating_add(row.rules.priority_max.into()), |_, _| true);
+        let lanes = own
+            .map(|(lane, deliveries)| {
+                Lane::load(lane, &row, deliveries, counters.remove(&lane).unwrap_or_default())
+            })
+            .collect();
         let (now_ms, was_consumed) = (host.now_ms(), row.was_consumed);
-        let mut queue = Queue::new(row, deliveries, now_ms);
+        let mut queue = Queue::new(row, lanes, now_ms);
         queue.load_owed();
         if queue.row.is_exclusive {
             // Its connection has ended.

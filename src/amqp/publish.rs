@@ -271,7 +271,7 @@ impl Amqp {
         let mut queues =
             self.route(&*context.host, source, &keys, content.properties.headers().as_ref());
         let (is_returned, found) = (checked.is_mandatory && queues.is_empty(), queues.len());
-        queues.retain(|id| self.has_room_in(context, *id));
+        queues.retain(|id| self.has_room_in(context, *id, content.body.len()));
         let mqtt_topic = (source == (SHARED_HOST, SHARED_EXCHANGE))
             .then(|| gateway::translated(&content.routing_key));
         let mqtt_topic = mqtt_topic.filter(|topic| gateway::is_topic_name(topic));
@@ -284,7 +284,7 @@ impl Amqp {
         let records = if queues.is_empty() && !is_read_elsewhere {
             Some(Vec::new())
         } else {
-            content.records(&route, &queues)
+            content.records(&route, &self.lanes_for(&queues, content))
         };
         let fits = |records: &Vec<_>| weight(records) <= context.limits.work_bytes_max;
         let too_large = || {
@@ -299,27 +299,44 @@ impl Amqp {
     }
 
     /// Whether a queue takes another message. Those that consumers are about to get do not count for its length.
-    pub(crate) fn has_room_in(&self, context: &Context, id: u64) -> bool {
-        let queue = &self.queues[&id];
-        let length_max = queue.row.rules.length_max.filter(|_| queue.row.rules.refuses_overflow);
-        length_max.is_none_or(|max| {
-            let waiting = queue.deliveries.waiting(context.host.end(id).max(queue.expected_end));
-            let ready = self
-                .credits(id)
-                .filter(|(connection, _)| !context.connections.is_congested(*connection));
-            waiting < max
-                || waiting.saturating_sub(ready.map(|(_, credit)| credit as u64).sum()) < max
-        })
+    pub(crate) fn has_room_in(&self, context: &Context, id: u64, body_bytes: usize) -> bool {
+        let (lanes, rules) = (&self.queues[&id].lanes, &self.queues[&id].row.rules);
+        if !rules.refuses_overflow {
+            return true;
+        }
+        let expected = lanes.iter().map(|lane| lane.expected(&*context.host));
+        let (count, bytes) = expected
+            .fold((1, body_bytes as u64), |sum, (count, bytes)| (sum.0 + count, sum.1 + bytes));
+        let ready = self
+            .credits(id)
+            .filter(|(connection, _)| !context.connections.is_congested(*connection));
+        let left = count.saturating_sub(ready.map(|(_, credit)| credit as u64).sum());
+        // Those that consumers take are assumed to be of average size.
+        !rules.is_exceeded(left, bytes - bytes / count * (count - left))
     }
 
-    /// Adds records to the step.
-    pub(crate) fn enqueue(&mut self, context: &mut Context, records: Vec<Publication>) {
+    /// The lane that a message enters in each of its queues.
+    pub(crate) fn lanes_for(&self, queues: &[u64], content: &Content) -> Vec<u64> {
+        queues.iter().map(|id| self.queues[id].lane_for(*content.properties.priority())).collect()
+    }
+
+    /// Adds the records of a message to the step.
+    pub(crate) fn enqueue(
+        &mut self,
+        context: &mut Context,
+        records: Vec<Publication>,
+        content: &Content,
+    ) {
         for record in records {
-            for id in &record.queues {
-                if let Some(queue) =
-                    self.queues.get_mut(id).filter(|it| it.row.rules.length_max.is_some())
-                {
-                    queue.expected_end = context.host.end(*id).max(queue.expected_end) + 1;
+            for &lane in &record.queues {
+                let (&id, queue) =
+                    self.queues.range_mut(..=lane).next_back().expect("a route has led to it");
+                if queue.row.rules.has_length_limit() {
+                    queue.lane(lane).expect(&*context.host, content.body.len() as u64);
+                }
+                // A new lane needs its row, or retention would not keep the message.
+                if queue.lane(lane).is_changed {
+                    self.changing(context, id);
                 }
             }
             context.publish(record);
@@ -348,7 +365,7 @@ impl Amqp {
                 &content.body,
             );
         }
-        self.enqueue(context, routed.records);
+        self.enqueue(context, routed.records, content);
     }
 
     fn add_to_transaction(

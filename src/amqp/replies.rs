@@ -9,7 +9,7 @@ use raftmq_gateway::Context;
 use crate::content::Content;
 use crate::error::{Error, PRECONDITION_FAILED};
 use crate::frames::{self, short};
-use crate::topology::Queue;
+use crate::queue::Queue;
 use crate::{Amqp, Place};
 
 /// The name of the pseudo-queue.

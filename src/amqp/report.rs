@@ -6,7 +6,7 @@ use raftmq_protocol::gateway::report::{self, Client, LISTED_MAX, Report};
 
 use crate::Amqp;
 use crate::connection::Connection;
-use crate::topology::Queue;
+use crate::queue::Queue;
 
 pub fn of(amqp: &Amqp, host: &dyn Host) -> Report {
     let client = |connection: &Connection| Client {
@@ -17,12 +17,12 @@ pub fn of(amqp: &Amqp, host: &dyn Host) -> Report {
         waiting: 0,
         in_flight: connection.channels.values().map(|channel| channel.unacked.len()).sum(),
     };
-    let queue = |(id, queue): (&u64, &Queue)| report::Queue {
+    let queue = |queue: &Queue| report::Queue {
         virtual_host: queue.row.virtual_host.clone(),
         name: queue.row.name.clone(),
         consumers: queue.consumers.len(),
-        waiting: queue.deliveries.waiting(host.end(*id)),
-        in_flight: queue.deliveries.in_flight(),
+        waiting: queue.waiting(host),
+        in_flight: queue.in_flight(),
     };
     let is_open = |connection: &&Connection| !connection.virtual_host.is_empty();
     Report {
@@ -30,7 +30,7 @@ pub fn of(amqp: &Amqp, host: &dyn Host) -> Report {
         client_count: amqp.connections.values().filter(is_open).count(),
         queue_count: amqp.queues.len(),
         clients: amqp.connections.values().filter(is_open).take(LISTED_MAX).map(client).collect(),
-        queues: amqp.queues.iter().take(LISTED_MAX).map(queue).collect(),
+        queues: amqp.queues.values().take(LISTED_MAX).map(queue).collect(),
         ..Report::default()
     }
 }

@@ -1,7 +1,9 @@
-//! The rows of AMQP. A queue also has the row of its light queue, with its [`raftmq_gateway::Deliveries`]. A binding
+//! The rows of AMQP. A lane also has the row of its light queue, with its [`raftmq_gateway::Deliveries`]. A binding
 //! that other protocols can follow also has the row of a route; see [`raftmq_protocol::gateway`].
 //!
 //! Invariant: these are stored formats. A field keeps its number and its meaning.
+
+use std::collections::BTreeMap;
 
 /// `x/NUMBER`: an [`ExchangeRow`]. The exchanges that every virtual host has are not stored.
 pub const EXCHANGES: &str = "x/";
@@ -9,6 +11,8 @@ pub const EXCHANGES: &str = "x/";
 pub const QUEUES: &str = "d/";
 /// `b/NUMBER`: a [`BindingRow`].
 pub const BINDINGS: &str = "b/";
+/// `c/LANE`: a [`CountersRow`], if the queue counts deliveries or bytes.
+pub const COUNTERS: &str = "c/";
 
 /// An exchange as it was declared.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -66,6 +70,9 @@ pub struct QueueRow {
     pub tombstone: Option<Tombstone>,
     #[prost(message, optional, tag = "9")]
     pub declarer: Option<Declarer>,
+    /// Whether redeliveries have `x-delivery-count`.
+    #[prost(bool, tag = "10")]
+    pub counts_deliveries: bool,
 }
 
 /// What the dead letters of a deleted queue need.
@@ -76,13 +83,42 @@ pub struct Tombstone {
     pub name: String,
     #[prost(int64, tag = "2")]
     pub deleted_ms: i64,
-    /// The offsets of the dead letters that it owed then, by their reasons.
-    #[prost(int64, repeated, tag = "3")]
-    pub rejected: Vec<i64>,
-    #[prost(int64, repeated, tag = "4")]
-    pub expired: Vec<i64>,
-    #[prost(int64, repeated, tag = "5")]
-    pub overflowed: Vec<i64>,
+    /// The dead letters that it owed then.
+    #[prost(message, repeated, tag = "6")]
+    pub owed: Vec<Owed>,
+}
+
+/// A message that has to become a dead letter.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Owed {
+    #[prost(uint64, tag = "1")]
+    pub lane: u64,
+    #[prost(int64, tag = "2")]
+    pub offset: i64,
+    #[prost(enumeration = "Death", tag = "3")]
+    pub death: i32,
+}
+
+/// Why a message leaves its queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
+pub enum Death {
+    Rejected = 0,
+    Expired = 1,
+    Overflow = 2,
+    DeliveryLimit = 3,
+}
+
+/// What a lane counts beside its deliveries.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct CountersRow {
+    /// By the offset of each open message that was redelivered.
+    #[prost(btree_map = "int64, uint32", tag = "1")]
+    pub redeliveries: BTreeMap<i64, u32>,
+    #[prost(int64, tag = "2")]
+    pub counted_until: i64,
+    /// The bytes of the bodies below that offset.
+    #[prost(uint64, tag = "3")]
+    pub unsettled_bytes: u64,
 }
 
 /// The arguments with which a queue was declared.
@@ -104,6 +140,18 @@ pub struct Rules {
     pub refuses_overflow: bool,
     #[prost(bool, tag = "7")]
     pub has_single_consumer: bool,
+    /// The queue owns so many numbers behind its own, for its lanes.
+    #[prost(uint32, tag = "8")]
+    pub priority_max: u32,
+    /// The length limit in bytes of waiting bodies.
+    #[prost(uint64, optional, tag = "9")]
+    pub bytes_max: Option<u64>,
+    /// How often a message may be requeued.
+    #[prost(uint32, optional, tag = "10")]
+    pub delivery_limit: Option<u32>,
+    /// How long a delivery may stay unacknowledged.
+    #[prost(int64, optional, tag = "11")]
+    pub consumer_timeout_ms: Option<i64>,
 }
 
 /// A binding.

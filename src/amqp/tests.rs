@@ -1,5 +1,6 @@
 //! Clients against a machine whose leader changes, whose messages expire, and whose broker refuses.
 
+mod arguments;
 mod dead_letters;
 mod frameworks;
 mod rights;
@@ -373,7 +374,7 @@ fn what_has_no_effect_or_is_malformed_is_refused_with_its_code() {
     let mut broker = Broker::new();
     broker.declare("q", &[]);
     let cases = [
-        (amqp::declare_queue("p", DURABLE, &[("x-max-priority", "5")]), 406),
+        (amqp::declare_queue("p", DURABLE, &[("x-max-priority", "256")]), 406),
         (amqp::declare_queue("p", DURABLE, &[("x-mesage-ttl", "5")]), 406),
         (amqp::declare_queue("p", DURABLE, &[("x-message-ttl", "soon")]), 406),
         (amqp::declare_queue("q", DURABLE, &[("x-message-ttl", "5")]), 406),

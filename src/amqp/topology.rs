@@ -2,15 +2,16 @@
 //!
 //! Invariant: every binding has its source and its destination. Each of the two lists it.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use amq_protocol::types::FieldTable;
 use prost::Message as _;
-use raftmq_gateway::{ConnectionId, Context, Deliveries, Host};
-use raftmq_protocol::gateway::{self, AmqpResource, Gateway, Routes, SHARED_EXCHANGE};
+use raftmq_gateway::{Context, Host};
+use raftmq_protocol::gateway::{self, Gateway, Routes, SHARED_EXCHANGE};
 
-use crate::dead_letters::{Death, Obstacle};
-use crate::rows::{self, BindingRow, Declarer, ExchangeRow, QueueRow};
+use crate::lane::Lane;
+use crate::queue::Queue;
+use crate::rows::{self, BindingRow, Declarer, ExchangeRow};
 use crate::{Amqp, arguments, frames};
 
 /// The virtual host whose `amq.topic` the other protocols share.
@@ -87,76 +88,6 @@ impl Exchange {
     }
 }
 
-pub struct Queue {
-    pub row: QueueRow,
-    pub deliveries: Deliveries,
-    /// The connection of an exclusive queue.
-    pub owner: Option<ConnectionId>,
-    pub bindings: BTreeSet<u64>,
-    /// The first one has the next turn.
-    pub consumers: VecDeque<u64>,
-    /// Open messages whose dead letters are not stored yet, by offset. A new leader requeues them instead.
-    pub owed: BTreeMap<Obstacle, BTreeMap<i64, Death>>,
-    /// Where the queue ends with the messages that are not applied yet, if it has a length limit.
-    pub expected_end: i64,
-    /// The offset of the first waiting message and when that expires, if it was read.
-    pub head: Option<(i64, i64)>,
-    /// When it is deleted unless it has a consumer or is used again.
-    pub ends_ms: Option<i64>,
-    timer_ms: Option<i64>,
-    pub is_on_agenda: bool,
-}
-
-impl Queue {
-    pub fn new(row: QueueRow, deliveries: Deliveries, now_ms: i64) -> Queue {
-        Queue {
-            ends_ms: row.rules.expires_ms.map(|expires_ms| now_ms + expires_ms),
-            row,
-            deliveries,
-            owner: None,
-            bindings: BTreeSet::new(),
-            consumers: VecDeque::new(),
-            owed: BTreeMap::new(),
-            expected_end: 0,
-            head: None,
-            timer_ms: None,
-            is_on_agenda: false,
-        }
-    }
-
-    pub fn save(&self, context: &mut Context, id: u64) {
-        context.put(format!("{}{id}", rows::QUEUES), self.row.encode_to_vec());
-    }
-
-    /// Its name for rights.
-    pub fn resource(&self) -> AmqpResource<'_> {
-        AmqpResource::Queue(&self.row.virtual_host, &self.row.name)
-    }
-
-    /// Notes that an open message has to become a dead letter.
-    pub fn owe(&mut self, obstacle: Obstacle, offset: i64, death: Death) {
-        self.owed.entry(obstacle).or_default().insert(offset, death);
-    }
-
-    /// When the first waiting message expires, if it was read.
-    pub fn head_expires_ms(&self) -> Option<i64> {
-        self.head
-            .filter(|(offset, _)| *offset == self.deliveries.head())
-            .map(|(_, expires_ms)| expires_ms)
-    }
-
-    /// How many of so many waiting messages have to leave for the length limit.
-    pub fn excess(&self, waiting: u64) -> u64 {
-        let length_max = self.row.rules.length_max.filter(|_| !self.row.rules.refuses_overflow);
-        length_max.map_or(0, |max| waiting.saturating_sub(max))
-    }
-
-    /// Notes that it is used, so that it does not expire yet.
-    pub fn touch(&mut self, now_ms: i64) {
-        self.ends_ms = self.row.rules.expires_ms.map(|expires_ms| now_ms + expires_ms);
-    }
-}
-
 impl BindingRow {
     /// Whether messages of other protocols follow it.
     pub fn is_shared(&self) -> bool {
@@ -205,6 +136,12 @@ impl Amqp {
         queues.into_iter().collect()
     }
 
+    /// The queue to which a lane belongs.
+    pub(crate) fn queue_of(&self, lane: u64) -> Option<u64> {
+        let (id, queue) = self.queues.range(..=lane).next_back()?;
+        (lane - id <= queue.row.rules.priority_max.into()).then_some(*id)
+    }
+
     /// Has a queue served.
     pub(crate) fn wake(&mut self, id: u64) {
         if let Some(queue) = self.queues.get_mut(&id).filter(|queue| !queue.is_on_agenda) {
@@ -218,7 +155,7 @@ impl Amqp {
         self.wake(id);
         let queue = self.queues.get_mut(&id)?;
         if self.changed.insert(id) {
-            context.weigh(queue.deliveries.weight());
+            context.weigh(queue.lanes.iter().map(Lane::weight).sum());
         }
         Some(queue)
     }

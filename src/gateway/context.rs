@@ -118,9 +118,15 @@ impl Context {
 
     /// A number that this gateway has never given out, in any term. It is not zero.
     pub fn new_id(&mut self) -> u64 {
-        self.last_id += 1;
+        self.new_ids(1)
+    }
+
+    /// The first of so many such numbers in a row.
+    pub fn new_ids(&mut self, count: u64) -> u64 {
+        let first = self.last_id + 1;
+        self.last_id += count;
         self.put(LAST_ID_KEY.to_owned(), self.last_id.to_be_bytes().to_vec());
-        self.last_id
+        first
     }
 
     /// Sets a row.

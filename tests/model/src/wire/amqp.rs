@@ -142,7 +142,17 @@ pub fn prefetch(count: u16) -> Vec<u8> {
 
 /// basic.consume, with acknowledgements.
 pub fn consume(queue: &str) -> Vec<u8> {
-    method(60, 20, &[&[0, 0], &short(queue), &[0, 0], &table(&[])])
+    consume_with(queue, "", &[])
+}
+
+/// As [`consume`], with a consumer tag and arguments.
+pub fn consume_with(queue: &str, tag: &str, arguments: Arguments<'_>) -> Vec<u8> {
+    method(60, 20, &[&[0, 0], &short(queue), &short(tag), &[0], &table(arguments)])
+}
+
+/// The encoded properties of a message with only a priority.
+pub fn priority(priority: u8) -> [u8; 3] {
+    [0x08, 0, priority]
 }
 
 /// basic.publish, mandatory, with its content.

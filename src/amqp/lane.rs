@@ -1,0 +1,260 @@
+//! The messages of one priority in a queue. A *lane* is a light queue, whose number is the queue's plus the priority.
+//!
+//! Invariant: the counters change only together with the deliveries, and are stored by the same step.
+
+use std::collections::BTreeMap;
+
+use prost::Message as _;
+use raftmq_gateway::{Context, Deliveries, Host, Stored};
+use raftmq_protocol::gateway;
+
+use crate::content;
+use crate::deliver::{Stuck, TURN_MAX};
+use crate::rows::{self, CountersRow, QueueRow};
+
+/// An upper bound for the bytes that a delivery count takes in a row.
+const COUNT_BYTES: usize = 16;
+
+/// A message in a queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MessageId {
+    pub lane: u64,
+    pub offset: i64,
+}
+
+/// See the module.
+pub struct Lane {
+    pub id: u64,
+    deliveries: Deliveries,
+    /// Where it ends with the messages that are not applied yet, if the queue has a length limit.
+    expected_end: i64,
+    /// The offset of the first waiting message and when that expires, if it was read.
+    head: Option<(i64, i64)>,
+    /// How often each open message was redelivered, if the queue counts that.
+    redeliveries: BTreeMap<i64, u32>,
+    /// Set if the queue has a limit in bytes.
+    sizes: Option<Box<Sizes>>,
+    pub is_changed: bool,
+}
+
+/// The bytes of the bodies.
+#[derive(Default)]
+struct Sizes {
+    /// Messages from this offset on were not read yet.
+    counted_until: i64,
+    waiting_bytes: u64,
+    /// Of the messages that this gateway has published and not counted.
+    expected_bytes: u64,
+    /// By offset.
+    in_flight: BTreeMap<i64, u64>,
+}
+
+impl Sizes {
+    fn count(&mut self, stored: &Stored) {
+        let bytes = content::body_bytes(stored);
+        self.counted_until = stored.offset + 1;
+        self.waiting_bytes += bytes;
+        self.expected_bytes = self.expected_bytes.saturating_sub(bytes);
+    }
+}
+
+impl Lane {
+    pub fn new(id: u64, queue: &QueueRow) -> Lane {
+        Lane {
+            is_changed: true,
+            ..Lane::load(id, queue, Deliveries::new(0), CountersRow::default())
+        }
+    }
+
+    pub fn load(id: u64, queue: &QueueRow, deliveries: Deliveries, counters: CountersRow) -> Lane {
+        let CountersRow { redeliveries, counted_until, unsettled_bytes: waiting_bytes } = counters;
+        let sizes = queue
+            .rules
+            .bytes_max
+            .map(|_| Box::new(Sizes { counted_until, waiting_bytes, ..Sizes::default() }));
+        Lane { id, deliveries, expected_end: 0, head: None, redeliveries, sizes, is_changed: false }
+    }
+
+    pub fn save(&self, context: &mut Context, queue: &QueueRow) {
+        context.put(gateway::queue_key(self.id), self.deliveries.encode());
+        if queue.has_counters() {
+            let mut row =
+                CountersRow { redeliveries: self.redeliveries.clone(), ..CountersRow::default() };
+            if let Some(sizes) = &self.sizes {
+                row.counted_until = sizes.counted_until;
+                row.unsettled_bytes = sizes.waiting_bytes + sizes.in_flight.values().sum::<u64>();
+            }
+            context.put(format!("{}{}", rows::COUNTERS, self.id), row.encode_to_vec());
+        }
+    }
+
+    pub fn remove(&self, context: &mut Context, queue: &QueueRow) {
+        context.end_queue(self.id);
+        if queue.has_counters() {
+            context.remove(format!("{}{}", rows::COUNTERS, self.id));
+        }
+    }
+
+    /// About how many bytes its rows have.
+    pub fn weight(&self) -> usize {
+        self.deliveries.weight() + COUNT_BYTES * self.redeliveries.len()
+    }
+
+    pub fn waiting(&self, host: &dyn Host) -> u64 {
+        self.deliveries.waiting(host.end(self.id))
+    }
+
+    pub fn waiting_bytes(&self) -> u64 {
+        self.sizes.as_ref().map_or(0, |it| it.waiting_bytes)
+    }
+
+    pub fn in_flight(&self) -> usize {
+        self.deliveries.in_flight()
+    }
+
+    /// Notes a message of the step under construction.
+    pub fn expect(&mut self, host: &dyn Host, body_bytes: u64) {
+        self.expected_end = host.end(self.id).max(self.expected_end) + 1;
+        self.sizes.iter_mut().for_each(|sizes| sizes.expected_bytes += body_bytes);
+    }
+
+    /// The waiting messages and their bytes, with the expected ones.
+    pub fn expected(&self, host: &dyn Host) -> (u64, u64) {
+        let bytes = self.sizes.as_ref().map_or(0, |it| it.waiting_bytes + it.expected_bytes);
+        (self.deliveries.waiting(host.end(self.id).max(self.expected_end)), bytes)
+    }
+
+    /// Whether all expected messages have arrived.
+    pub fn is_applied(&self, host: &dyn Host) -> bool {
+        self.expected_end <= host.end(self.id)
+    }
+
+    pub fn has_uncounted(&self, host: &dyn Host) -> bool {
+        self.sizes.as_ref().is_some_and(|it| it.counted_until < host.end(self.id))
+    }
+
+    /// Reads the sizes of the next new messages. Other protocols add messages too, so publishes alone do not tell.
+    pub fn count_sizes(&mut self, context: &mut Context) -> Result<(), Stuck> {
+        let Some(sizes) = &mut self.sizes else { return Ok(()) };
+        let (first, messages) =
+            context.read(self.id, sizes.counted_until, TURN_MAX).ok_or(Stuck)?;
+        if std::mem::replace(&mut sizes.counted_until, first) == first && messages.is_empty() {
+            return Err(Stuck);
+        }
+        messages.iter().for_each(|stored| sizes.count(stored));
+        if sizes.counted_until >= self.expected_end {
+            sizes.expected_bytes = 0;
+        }
+        Ok(())
+    }
+
+    /// When the first waiting message expires, if it was read.
+    pub fn head_expires_ms(&self) -> Option<i64> {
+        self.head
+            .filter(|(offset, _)| *offset == self.deliveries.head())
+            .map(|(_, expires_ms)| expires_ms)
+    }
+
+    pub fn set_head_expires_ms(&mut self, expires_ms: i64) {
+        self.head = Some((self.deliveries.head(), expires_ms));
+    }
+
+    /// The next messages, and whether removed ones were passed over; see [`Deliveries::look`].
+    pub fn look(
+        &mut self,
+        context: &mut Context,
+        name: &str,
+        count: usize,
+    ) -> (Result<Vec<Stored>, Stuck>, bool) {
+        let head = self.deliveries.head();
+        let messages = self.deliveries.look(context, (self.id, name), count);
+        let has_moved = self.deliveries.head() != head;
+        if has_moved {
+            self.is_changed = true;
+            self.forget_settled();
+        }
+        (messages.ok_or(Stuck), has_moved)
+    }
+
+    /// Takes the message at the head. Returns how often it was delivered before; at most once unless `is_counted`.
+    pub fn take(&mut self, stored: &Stored, is_counted: bool) -> u32 {
+        let is_again = self.deliveries.take(stored.offset);
+        if let Some(sizes) = &mut self.sizes {
+            if stored.offset >= sizes.counted_until {
+                sizes.count(stored);
+            }
+            let bytes = content::body_bytes(stored);
+            sizes.waiting_bytes = sizes.waiting_bytes.saturating_sub(bytes);
+            sizes.in_flight.insert(stored.offset, bytes);
+        }
+        self.reset_size_if_empty();
+        match is_again && is_counted {
+            true => *self
+                .redeliveries
+                .entry(stored.offset)
+                .and_modify(|it| *it = it.saturating_add(1))
+                .or_insert(1),
+            false => is_again.into(),
+        }
+    }
+
+    pub fn redeliveries(&self, offset: i64) -> u32 {
+        self.redeliveries.get(&offset).copied().unwrap_or(0)
+    }
+
+    pub fn requeue(&mut self, offset: i64) {
+        self.deliveries.give_back(offset);
+        if let Some(sizes) = &mut self.sizes {
+            sizes.waiting_bytes += sizes.in_flight.remove(&offset).unwrap_or(0);
+        }
+    }
+
+    pub fn settle(&mut self, offset: i64) {
+        self.deliveries.settle(offset);
+        self.redeliveries.remove(&offset);
+        self.sizes.iter_mut().for_each(|sizes| _ = sizes.in_flight.remove(&offset));
+    }
+
+    /// For a deletion: settles the messages in flight, but for those that never return because they are dead letters.
+    pub fn abandon_in_flight(&mut self, is_owed: impl Fn(i64) -> bool) {
+        self.deliveries.settle_in_flight(|offset| !is_owed(offset));
+        self.sizes.iter_mut().for_each(|sizes| sizes.in_flight.clear());
+        self.is_changed = true;
+    }
+
+    /// Keeps a message of an earlier term in flight. False if it is settled.
+    pub fn keep(&mut self, offset: i64) -> bool {
+        self.deliveries.keep(offset);
+        self.deliveries.has_unsettled(offset..=offset)
+    }
+
+    /// Settles all waiting messages, and returns their number.
+    pub fn purge(&mut self, host: &dyn Host) -> u64 {
+        let end = host.end(self.id);
+        let count = self.deliveries.waiting(end);
+        self.deliveries.purge(end);
+        if let Some(sizes) = &mut self.sizes {
+            sizes.counted_until = end;
+            if end >= self.expected_end {
+                sizes.expected_bytes = 0;
+            }
+        }
+        self.is_changed = true;
+        self.forget_settled();
+        count
+    }
+
+    fn forget_settled(&mut self) {
+        self.redeliveries.retain(|offset, _| self.deliveries.has_unsettled(*offset..=*offset));
+        self.reset_size_if_empty();
+    }
+
+    /// The size of a message that is purged, or lost with the archive, is not known.
+    fn reset_size_if_empty(&mut self) {
+        if let Some(sizes) =
+            self.sizes.as_mut().filter(|it| self.deliveries.waiting(it.counted_until) == 0)
+        {
+            sizes.waiting_bytes = 0;
+        }
+    }
+}
