@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use amq_protocol::protocol::{AMQPClass, basic, channel, confirm, exchange, queue, tx};
+use amq_protocol::types::ShortString;
 use raftmq_gateway::Context;
 
 use crate::consume::{Settling, Unacked};
@@ -63,7 +64,7 @@ impl Amqp {
         frame: &Frame,
     ) -> Result<Done, Error> {
         if let Frame::Method(method) = frame
-            && !self.prepare_queue(context, place, method)
+            && !self.prepare_queues(context, place, method)
         {
             return Ok(Done::Later);
         }
@@ -120,26 +121,58 @@ impl Amqp {
         Ok(Done::Now)
     }
 
-    /// Brings the queue up to date at which a method looks. False if the method has to wait for a step.
-    fn prepare_queue(&mut self, context: &mut Context, place: Place, method: &AMQPClass) -> bool {
-        let name = match method {
-            AMQPClass::Queue(queue::AMQPMethod::Declare(it)) => &it.queue,
-            AMQPClass::Queue(queue::AMQPMethod::Purge(it)) => &it.queue,
-            AMQPClass::Queue(queue::AMQPMethod::Delete(it)) => &it.queue,
-            AMQPClass::Basic(basic::AMQPMethod::Get(it)) => &it.queue,
-            AMQPClass::Basic(basic::AMQPMethod::Consume(it)) => &it.queue,
-            _ => return true,
-        };
+    /// The queues whose earlier messages a method must not overtake.
+    fn queues_seen_by(&self, place: Place, method: &AMQPClass) -> Option<Vec<u64>> {
+        use basic::AMQPMethod as Method;
         let connection = &self.connections[&place.connection];
-        let Some(channel) = connection.channels.get(&place.channel) else { return true };
-        if !context.is_applied(connection.published_in) {
-            return false;
-        }
-        let name = if name.is_empty() { &channel.last_queue } else { name.as_str() };
-        let Some(&id) = self.hosts[&connection.virtual_host].queues.get(name) else { return true };
-        let now_ms = context.host.now_ms();
-        // A queue that cannot be read can still be deleted.
-        self.apply_limits(context, id, now_ms).is_ok() || !context.is_full()
+        let channel = connection.channels.get(&place.channel)?;
+        let named = |name: &ShortString| {
+            let name = if name.is_empty() { &channel.last_queue } else { name.as_str() };
+            self.hosts[&connection.virtual_host].queues.get(name).copied()
+        };
+        let delivered = |tag| channel.unacked.get(tag).map(|it| it.queue);
+        let id = match method {
+            AMQPClass::Queue(queue::AMQPMethod::Declare(it)) => named(&it.queue),
+            AMQPClass::Queue(queue::AMQPMethod::Purge(it)) => named(&it.queue),
+            AMQPClass::Queue(queue::AMQPMethod::Delete(it)) => named(&it.queue),
+            AMQPClass::Basic(Method::Get(it)) => named(&it.queue),
+            AMQPClass::Basic(Method::Consume(it)) => named(&it.queue),
+            AMQPClass::Basic(Method::Cancel(it)) => {
+                channel.consumers.get(it.consumer_tag.as_str()).map(|it| self.consumers[it].queue)
+            }
+            AMQPClass::Basic(Method::Nack(it)) if it.requeue => delivered(&it.delivery_tag),
+            AMQPClass::Basic(Method::Reject(it)) if it.requeue => delivered(&it.delivery_tag),
+            // Elsewhere it changes no result, and consumers that publish would wait a step for each message.
+            AMQPClass::Basic(
+                Method::Ack(basic::Ack { delivery_tag, .. })
+                | Method::Nack(basic::Nack { delivery_tag, .. })
+                | Method::Reject(basic::Reject { delivery_tag, .. }),
+            ) => delivered(delivery_tag)
+                .filter(|id| self.queues.get(id).is_some_and(|it| it.row.rules.has_length_limit())),
+            AMQPClass::Basic(Method::Recover(_)) => {
+                return Some(
+                    channel.consumers.values().map(|it| self.consumers[it].queue).collect(),
+                );
+            }
+            _ => None,
+        };
+        Some(vec![id?])
+    }
+
+    /// Brings the queues up to date at which a method looks. False if the method has to wait for a step.
+    fn prepare_queues(&mut self, context: &mut Context, place: Place, method: &AMQPClass) -> bool {
+        self.queues_seen_by(place, method).into_iter().flatten().all(|id| {
+            let Some(queue) = self.queues.get(&id).filter(|it| it.row.tombstone.is_none()) else {
+                return true;
+            };
+            let (step, now_ms) = (
+                queue.filled_in.min(self.connections[&place.connection].published_in),
+                context.host.now_ms(),
+            );
+            // A queue that cannot be read can still be deleted.
+            context.is_applied(step)
+                && (self.apply_limits(context, id, now_ms).is_ok() || !context.is_full())
+        })
     }
 
     fn handle_channel(

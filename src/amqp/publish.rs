@@ -331,6 +331,7 @@ impl Amqp {
             for &lane in &record.queues {
                 let (&id, queue) =
                     self.queues.range_mut(..=lane).next_back().expect("a route has led to it");
+                queue.filled_in = context.step_number();
                 if queue.row.rules.has_length_limit() {
                     queue.lane(lane).expect(&*context.host, content.body.len() as u64);
                 }

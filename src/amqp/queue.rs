@@ -24,6 +24,8 @@ pub struct Queue {
     pub owed: BTreeMap<Obstacle, BTreeMap<MessageId, Death>>,
     /// When it is deleted unless it has a consumer or is used again.
     pub ends_ms: Option<i64>,
+    /// The last step that has added a message to it.
+    pub filled_in: u64,
     pub timer_ms: Option<i64>,
     pub is_on_agenda: bool,
 }
@@ -57,6 +59,7 @@ impl Queue {
             bindings: BTreeSet::new(),
             consumers: VecDeque::new(),
             owed: BTreeMap::new(),
+            filled_in: 0,
             timer_ms: None,
             is_on_agenda: false,
         }

@@ -120,7 +120,7 @@ fn a_new_leader_delivers_what_was_not_acknowledged_in_its_place_and_marks_it() {
         bodies(&broker.say(client, &[amqp::prefetch(3), amqp::consume("q")])),
         ["0", "1", "2"]
     );
-    assert_eq!(bodies(&broker.say(client, &[amqp::ack(2), amqp::reject(1, true)])), ["0+", "3"]);
+    assert_eq!(bodies(&broker.say(client, &[amqp::ack(2), amqp::reject(1, true)])), ["3", "0+"]);
     broker.0.fail_over();
     assert_eq!(broker.consume("q"), ["0+", "2+", "3+", "4", "5"]);
 }

@@ -88,3 +88,20 @@ fn a_direct_reply_reaches_only_its_requester_and_leaves_nothing_behind() {
     assert_eq!(broker.look(&address), Event::Closed(404));
     assert_eq!(broker.0.world.lock().rows.len(), rows);
 }
+
+#[test]
+fn a_cancel_does_not_overtake_the_clients_own_message() {
+    let mut broker = Broker::new();
+    broker.declare("q", &[]);
+    let (cancel, publish) =
+        (amqp::method(60, 30, &[b"\x01c\0"]), |body| amqp::publish("", "q", body));
+    assert_eq!(
+        bodies(&broker.ask(&[
+            amqp::consume_with("q", "c", &[]),
+            publish("before"),
+            cancel,
+            publish("after")
+        ])),
+        ["before"]
+    );
+}
