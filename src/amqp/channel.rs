@@ -15,6 +15,7 @@ use crate::error::{
     PRECONDITION_FAILED, UNEXPECTED_FRAME,
 };
 use crate::frames::{self, Frame, short};
+use crate::prefetch::Resize;
 use crate::publish::{Incoming, Transaction};
 use crate::{Amqp, Place};
 
@@ -39,6 +40,7 @@ pub struct Channel {
     pub consumer_prefetch: usize,
     /// The same for the channel as a whole.
     pub prefetch: usize,
+    pub resize: Resize,
     /// By tag.
     pub consumers: BTreeMap<String, u64>,
     pub unacked: BTreeMap<u64, Unacked>,
@@ -251,13 +253,7 @@ impl Amqp {
             // Some clients answer the server's cancel.
             Method::CancelOk(_) => {}
             Method::Qos(qos) => {
-                let channel = self.channel(place);
-                *(if qos.global {
-                    &mut channel.prefetch
-                } else {
-                    &mut channel.consumer_prefetch
-                }) = qos.prefetch_count.into();
-                self.wake_channel(place);
+                self.set_prefetch(context, place, qos);
                 return Ok(Some(Method::QosOk(basic::QosOk {})));
             }
             Method::Recover(basic::Recover { requeue })

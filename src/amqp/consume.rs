@@ -10,6 +10,7 @@ use crate::dead_letters::Obstacle;
 use crate::error::{ACCESS_REFUSED, Error, NOT_ALLOWED, PRECONDITION_FAILED};
 use crate::frames::{self, short};
 use crate::lane::MessageId;
+use crate::prefetch::Resize;
 use crate::replies::REPLY_TO;
 use crate::rows::Death;
 use crate::{Amqp, Place, arguments};
@@ -87,6 +88,7 @@ impl Amqp {
             );
         }
         channel.consumers.insert(tag.clone(), number);
+        channel.resize = Resize::None;
         let (consumer_tag, prefetch) = (short(&tag), channel.consumer_prefetch);
         let (no_ack, is_exclusive) = (consume.no_ack, consume.exclusive);
         self.consumers.insert(
@@ -226,11 +228,16 @@ impl Amqp {
         }
     }
 
-    /// Closes the channels of a connection whose deliveries have timed out, and sets its next deadline.
+    /// Resizes consumers and closes channels with timed-out deliveries, for one connection, and sets its next deadline.
     pub(crate) fn meet_deadlines(&mut self, context: &mut Context, connection: ConnectionId) {
         let (now_ms, mut next_ms) = (context.connections.elapsed_ms(), i64::MAX);
         for channel in Vec::from_iter(self.connection(connection).channels.keys().copied()) {
             let place = Place { connection, channel };
+            match self.channel(place).resize {
+                Resize::Due(due_ms) if due_ms <= now_ms => self.resize_consumers(place),
+                Resize::Due(due_ms) => next_ms = next_ms.min(due_ms),
+                Resize::None | Resize::Direct => {}
+            }
             match self.channel(place).unacked.values().map(|it| it.due_ms).min() {
                 Some(due_ms) if due_ms <= now_ms => {
                     let reason = format!(

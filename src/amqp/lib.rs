@@ -27,6 +27,7 @@ mod error;
 mod frames;
 mod lane;
 mod load;
+mod prefetch;
 mod publish;
 mod queue;
 mod replies;

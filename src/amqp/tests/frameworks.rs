@@ -105,3 +105,22 @@ fn a_cancel_does_not_overtake_the_clients_own_message() {
         ["before"]
     );
 }
+
+#[test]
+fn a_prefetch_count_reaches_running_consumers_unless_it_is_for_the_next_one() {
+    let mut broker = Broker::new();
+    ["q", "other"].into_iter().for_each(|queue| broker.declare(queue, &[]));
+    broker.publish("q", &["0", "1", "2", "3"]);
+    let client = broker.connect_as("");
+    let each_its_own =
+        [amqp::prefetch(1), amqp::consume("q"), amqp::prefetch(9), amqp::consume("other")];
+    for (frames, time_ms, body) in [
+        (each_its_own.concat(), 2_000, "0"),
+        (amqp::prefetch(2), 1_200, "1"),
+        (amqp::prefetch(3), 0, "2"),
+    ] {
+        broker.0.send(client, Some(&frames));
+        broker.0.pass(time_ms);
+        assert_eq!(bodies(&broker.heard(client)), [body]);
+    }
+}
