@@ -90,6 +90,13 @@ impl Amqp {
             }
             (Frame::Method(method), _) => &**method,
         };
+        // With confirms it gets a nack instead, so that its connection can still acknowledge and make room.
+        if matches!(method, AMQPClass::Basic(basic::AMQPMethod::Publish(_)))
+            && self.update_blocked(context, place.connection)
+            && self.channel(place).confirmed.is_none()
+        {
+            return Ok(Done::Later);
+        }
         let answer = match method {
             AMQPClass::Basic(basic::AMQPMethod::Get(get)) => return self.get(context, place, get),
             AMQPClass::Basic(method) => {

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::connection::{
-    AMQPMethod as Method, Close, CloseOk, Open, OpenOk, Start, StartOk, Tune, TuneOk,
+    AMQPMethod as Method, Blocked, Close, CloseOk, Open, OpenOk, Start, StartOk, Tune, TuneOk,
+    Unblocked,
 };
 use amq_protocol::types::{AMQPValue, FieldTable};
 use bytes::Bytes;
@@ -26,13 +27,14 @@ const CHANNELS_MAX: u16 = 2_047;
 const HEARTBEAT_S: u16 = 60;
 /// How long the handshake may take, and the answer to a close.
 const PATIENCE_MS: i64 = 10_000;
-const CAPABILITIES: [&str; 6] = [
+const CAPABILITIES: [&str; 7] = [
     "publisher_confirms",
     "basic.nack",
     "consumer_cancel_notify",
     "exchange_exchange_bindings",
     "authentication_failure_close",
     "per_consumer_qos",
+    "connection.blocked",
 ];
 
 /// What the server waits for.
@@ -60,6 +62,9 @@ pub struct Connection {
     heartbeat_s: u16,
     /// Whether the client understands that the server cancels a consumer.
     pub takes_cancels: bool,
+    /// Whether it understands `connection.blocked`, and whether it has got that.
+    takes_blocked: bool,
+    is_blocked: bool,
     pub channels: BTreeMap<u16, Channel>,
     /// Its exclusive queues.
     pub queues: BTreeSet<u64>,
@@ -86,6 +91,8 @@ impl Connection {
             channels_max: CHANNELS_MAX,
             heartbeat_s: 0,
             takes_cancels: false,
+            takes_blocked: false,
+            is_blocked: false,
             channels: BTreeMap::new(),
             queues: BTreeSet::new(),
             published_in: 0,
@@ -106,8 +113,11 @@ impl Connection {
             ["connection_name", "product"].iter().find_map(|it| arguments::text(told.get(*it)?));
         self.name = short(name.unwrap_or_default()).into();
         let capabilities = told.get("capabilities").and_then(AMQPValue::as_field_table);
-        let cancels = capabilities.and_then(|it| it.inner().get("consumer_cancel_notify"));
-        self.takes_cancels = cancels == Some(&AMQPValue::Boolean(true));
+        let has = |name: &str| {
+            capabilities.and_then(|it| it.inner().get(name)) == Some(&AMQPValue::Boolean(true))
+        };
+        (self.takes_cancels, self.takes_blocked) =
+            (has("consumer_cancel_notify"), has("connection.blocked"));
         let Some((name, password)) = credentials(start, context.connections.identity(id)) else {
             return Err(ACCESS_REFUSED.because("sign in with the mechanism PLAIN or AMQPLAIN"));
         };
@@ -287,7 +297,7 @@ impl Amqp {
                 send(context, id, Method::CloseOk(CloseOk {}));
             }
             (Stage::CloseOk, Method::CloseOk(_)) => self.end_connection(context, id),
-            (Stage::CloseOk, _) => {}
+            (Stage::CloseOk, _) | (_, Method::Blocked(_) | Method::Unblocked(_)) => {}
             (_, Method::UpdateSecret(_)) => {
                 return Err(NOT_IMPLEMENTED.because("connect again with the new secret"));
             }
@@ -315,6 +325,20 @@ impl Amqp {
         (connection.virtual_host, connection.stage) = (name.to_owned(), Stage::Anything);
         send(context, id, Method::OpenOk(OpenOk {}));
         Ok(())
+    }
+
+    /// Tells a publisher when the disk has become full, or has room again. Returns whether it is blocked.
+    pub(crate) fn update_blocked(&mut self, context: &mut Context, id: ConnectionId) -> bool {
+        let connection = self.connection(id);
+        let is_blocked = connection.takes_blocked && context.host.is_disk_full();
+        match (std::mem::replace(&mut connection.is_blocked, is_blocked), is_blocked) {
+            (false, true) => {
+                send(context, id, Method::Blocked(Blocked { reason: short("low on disk") }))
+            }
+            (true, false) => send(context, id, Method::Unblocked(Unblocked {})),
+            _ => {}
+        }
+        is_blocked
     }
 
     fn begin_close(&mut self, context: &mut Context, id: ConnectionId) {
@@ -350,7 +374,7 @@ impl Amqp {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let (channels, queues) =
             (Vec::from_iter(connection.channels.keys().copied()), connection.queues.clone());
-        connection.waiting = None;
+        (connection.waiting, connection.is_blocked) = (None, false);
         for channel in channels {
             self.release_channel(context, Place { connection: id, channel });
         }
@@ -363,6 +387,9 @@ impl Amqp {
         let version = context.host.accounts_version();
         let have_changed = std::mem::replace(&mut self.accounts_version, version) != version;
         for id in Vec::from_iter(self.connections.keys().copied()) {
+            if self.connections[&id].is_blocked {
+                self.update_blocked(context, id);
+            }
             if self.connections[&id].due_ms <= context.connections.elapsed_ms() {
                 self.meet_deadlines(context, id);
             }

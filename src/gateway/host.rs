@@ -120,6 +120,9 @@ pub trait Host: Send + Sync {
     /// Why not.
     fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal>;
 
+    /// Whether the group refuses messages for lack of disk space.
+    fn is_disk_full(&self) -> bool;
+
     /// Whether the group takes copies of messages now.
     fn takes_copies(&self) -> bool;
 

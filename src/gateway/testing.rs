@@ -94,6 +94,10 @@ impl Host for Mutex<World> {
         if self.takes_copies() { Ok(()) } else { Err(Refusal::Busy("full".to_owned())) }
     }
 
+    fn is_disk_full(&self) -> bool {
+        self.lock().is_full
+    }
+
     fn takes_copies(&self) -> bool {
         !self.lock().is_full
     }

@@ -124,3 +124,28 @@ fn a_prefetch_count_reaches_running_consumers_unless_it_is_for_the_next_one() {
         assert_eq!(bodies(&broker.heard(client)), [body]);
     }
 }
+
+#[test]
+fn a_full_disk_blocks_a_publisher_and_loses_none_of_its_messages() {
+    let mut broker = Broker::new();
+    broker.declare("q", &[]);
+    let properties = b"\0\0\0\x27\x0ccapabilitiesF\0\0\0\x15\x12connection.blockedt\x01";
+    let (plain, confirming) = (broker.0.connect(), broker.0.connect());
+    broker.say(plain, &[amqp::opening_with(properties, "PLAIN", b"\0\0")]);
+    broker.say(
+        confirming,
+        &[amqp::opening_with(properties, "PLAIN", b"\0\0"), amqp::select_confirms()],
+    );
+    broker.0.world.lock().is_full = true;
+    assert_eq!(broker.say(plain, &[amqp::publish("", "q", "held")]), [Event::Other(10, 60)]);
+    assert_eq!(
+        broker.say(confirming, &[amqp::publish("", "q", "refused")]),
+        [Event::Other(10, 60), Event::Confirm(1, false)]
+    );
+    broker.0.world.lock().is_full = false;
+    broker.0.pass(200);
+    [plain, confirming]
+        .into_iter()
+        .for_each(|client| assert_eq!(broker.heard(client), [Event::Other(10, 61)]));
+    assert_eq!(broker.consume("q"), ["held"]);
+}

@@ -144,6 +144,10 @@ impl Host for BrokerHost {
         Ok(())
     }
 
+    fn is_disk_full(&self) -> bool {
+        self.core.check_disk_space().is_err()
+    }
+
     fn takes_copies(&self) -> bool {
         self.core.admit(Origin::Redelivery, None).is_ok()
     }

@@ -24,7 +24,9 @@ use crate::broker::core::Core;
 
 /// How long the leader holds a read.
 const HOLD: Duration = Duration::from_secs(30);
-/// How long a follower waits for any answer.
+/// How long a write may wait for a blocked connection. The reads notice a silent leader meanwhile.
+const WRITE_PATIENCE: Duration = Duration::from_secs(24 * 3_600);
+/// How long a follower waits for the answer to a read.
 const PATIENCE: Duration = Duration::from_secs(40);
 const OPEN_PATIENCE: Duration = Duration::from_secs(1);
 const ROOM_PAUSE: Duration = Duration::from_millis(20);
@@ -173,7 +175,7 @@ impl Relay {
         while !bytes.is_empty() {
             let request =
                 self.request("write").with_body(bytes.split_to(bytes.len().min(PIECE_BYTES)));
-            if self.ask(request, PATIENCE).await.is_err() {
+            if self.ask(request, WRITE_PATIENCE).await.is_err() {
                 return false;
             }
         }
