@@ -134,6 +134,13 @@ impl Connection {
         Ok(Method::Tune(Tune { channel_max: CHANNELS_MAX, frame_max, heartbeat: HEARTBEAT_S }))
     }
 
+    pub fn shutdown_notice(&self) -> Option<Bytes> {
+        let error =
+            CONNECTION_FORCED.because("broker forced connection closure with reason 'shutdown'");
+        (self.stage == Stage::Anything)
+            .then(|| frames::encode(0, AMQPClass::Connection(close(&error, (0, 0)))).into())
+    }
+
     fn tune(&mut self, tune: &TuneOk) -> Result<(), Error> {
         let frame_bytes_max =
             Some(tune.frame_max as usize).filter(|it| *it > 0).unwrap_or(FRAME_BYTES_MAX);
@@ -174,6 +181,15 @@ fn credentials(start: &StartOk, identity: Option<&str>) -> Option<(String, Optio
 
 fn send(context: &mut Context, connection: ConnectionId, method: Method) {
     frames::send(context, Place { connection, channel: 0 }, AMQPClass::Connection(method));
+}
+
+fn close(error: &Error, (class_id, method_id): (u16, u16)) -> Method {
+    Method::Close(Close {
+        reply_code: error.code.0,
+        reply_text: short(&error.text),
+        class_id,
+        method_id,
+    })
 }
 
 fn start(has_identity: bool) -> Method {
@@ -359,9 +375,7 @@ impl Amqp {
     ) {
         tracing::debug!(peer = ?context.connections.peer(id), ?error, "an AMQP connection is closed");
         self.begin_close(context, id);
-        let (reply_code, reply_text, (class_id, method_id)) =
-            (error.code.0, short(&error.text), cause);
-        send(context, id, Method::Close(Close { reply_code, reply_text, class_id, method_id }));
+        send(context, id, close(error, cause));
     }
 
     pub(crate) fn end_connection(&mut self, context: &mut Context, id: ConnectionId) {

@@ -84,10 +84,15 @@ pub fn short(text: &str) -> ShortString {
 
 /// Sends a method.
 pub fn send(context: &mut Context, place: Place, method: AMQPClass) {
-    let frame = AMQPFrame::Method(place.channel, method);
-    let written = gen_frame(&frame)(WriteContext::from(Vec::with_capacity(64)));
-    let bytes = written.expect("the server's own methods are valid").write;
+    let bytes = encode(place.channel, method);
     context.connections.write(place.connection, |output| output.extend_from_slice(&bytes));
+}
+
+/// The frame of a method.
+pub fn encode(channel: u16, method: AMQPClass) -> Vec<u8> {
+    let frame = AMQPFrame::Method(channel, method);
+    let written = gen_frame(&frame)(WriteContext::from(Vec::with_capacity(64)));
+    written.expect("the server's own methods are valid").write
 }
 
 /// Sends the header and the body that follow a method.

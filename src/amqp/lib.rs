@@ -40,6 +40,7 @@ mod topology;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bytes::Bytes;
 use raftmq_gateway::{ConnectionId, Context, Protocol, Reading};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
@@ -102,6 +103,10 @@ impl Protocol for Amqp {
 
     fn lose(&mut self, context: &mut Context, id: ConnectionId) {
         self.end_connection(context, id);
+    }
+
+    fn shutdown_notice(&self, _: &Context, id: ConnectionId) -> Bytes {
+        self.connections.get(&id).and_then(Connection::shutdown_notice).unwrap_or_default()
     }
 
     fn relieve(&mut self, id: ConnectionId) {

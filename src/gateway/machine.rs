@@ -69,6 +69,9 @@ pub trait Protocol: Send {
     /// Ends a connection whose client has gone.
     fn lose(&mut self, context: &mut Context, id: ConnectionId);
 
+    /// The packet that tells a client that this server stops serving it. Empty where the protocol has none.
+    fn shutdown_notice(&self, context: &Context, id: ConnectionId) -> Bytes;
+
     /// A connection that had no room for messages may have some.
     fn relieve(&mut self, id: ConnectionId);
 
@@ -128,6 +131,18 @@ impl Machine {
     pub fn receive(&mut self, id: ConnectionId, bytes: Option<Bytes>) {
         self.context.connections.receive(id, bytes);
         self.unread.push_back(id);
+    }
+
+    /// See [`Protocol::shutdown_notice`]. It may follow the outputs of any applied step.
+    pub fn shutdown_notice(&self, id: ConnectionId) -> Bytes {
+        self.protocol.shutdown_notice(&self.context, id)
+    }
+
+    /// Ends a connection with that notice.
+    pub fn dismiss(&mut self, id: ConnectionId) {
+        let notice = self.shutdown_notice(id);
+        self.context.connections.write(id, |output| output.extend_from_slice(&notice));
+        self.protocol.lose(&mut self.context, id);
     }
 
     /// So many bytes of a connection's outputs have left.

@@ -36,6 +36,8 @@ pub struct Connection {
     /// Set when its CONNECT is accepted.
     pub session: Option<u64>,
     pub opened_ms: i64,
+    /// The step with its CONNACK.
+    pub accepted_in: u64,
     /// The last step in which it has published; zero if it has caught up since.
     pub published_in: u64,
     /// A packet that is handled after a step or a tick.
@@ -59,6 +61,7 @@ impl Connection {
             version: None,
             session: None,
             opened_ms,
+            accepted_in: u64::MAX,
             published_in: 0,
             waiting: None,
             keep_alive_s: 0,
@@ -140,7 +143,7 @@ impl Mqtt {
         let is_cut = connection.version == Some(Version::Five)
             && max_s > 0
             && !(1..=max_s).contains(&asked_s);
-        connection.session = Some(session_id);
+        (connection.session, connection.accepted_in) = (Some(session_id), context.step_number());
         connection.keep_alive_s = if is_cut { max_s } else { asked_s };
         connection.window =
             connect.receive_max.map_or(WINDOW_MAX, |it| WINDOW_MAX.min(it.get().into()));

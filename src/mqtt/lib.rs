@@ -35,10 +35,11 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bytes::{Bytes, BytesMut};
 use raftmq_gateway::{ConnectionId, Context, Protocol, Reading, Right};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
-use rmqtt_codec::v5::{DisconnectReasonCode as Reason, Packet};
+use rmqtt_codec::v5::{Disconnect, DisconnectReasonCode as Reason, Packet};
 
 use self::codec::Fault;
 use self::connect::Connection;
@@ -266,6 +267,19 @@ impl Protocol for Mqtt {
 
     fn lose(&mut self, context: &mut Context, id: ConnectionId) {
         self.close(context, id);
+    }
+
+    fn shutdown_notice(&self, context: &Context, id: ConnectionId) -> Bytes {
+        let (accepted, mut notice) = (
+            self.connections.get(&id).filter(|it| context.is_applied(it.accepted_in)),
+            BytesMut::new(),
+        );
+        if let Some(version) = accepted.and_then(|it| it.version) {
+            let packet =
+                Disconnect { reason_code: Reason::ServerShuttingDown, ..Disconnect::default() };
+            codec::encode(Packet::Disconnect(packet), version, usize::MAX, &mut notice);
+        }
+        notice.freeze()
     }
 
     fn relieve(&mut self, id: ConnectionId) {

@@ -185,8 +185,8 @@ pub mod request {
         /// raftmq's own: the members in the field `voters` become the group's voters, and all others standbys.
         SWITCH_SITE = 9027,
         /// raftmq's own: a follower relays the connection of an MQTT or AMQP client to its leader. `link` numbers the
-        /// connection, and `action` is `open` (with `gateway`, `client` and `identity`), `write`, `read`
-        /// or `close`. The bodies are the connection's bytes.
+        /// connection, and `action` is `open` (with `gateway`, `client` and `identity`), `write`, `read`,
+        /// `dismiss` or `close`. The bodies are the connection's bytes.
         RELAY_CONNECTION = 9040,
         /// raftmq's own: a member behind a balancer tells another one that the clients of `consumerGroup` have changed.
         NOTE_CONSUMERS_CHANGED = 9041,

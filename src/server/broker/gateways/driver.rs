@@ -281,6 +281,7 @@ impl<'a> Driver<'a> {
                         machine.open(id, peer);
                     }
                     Event::Received(id, bytes) => machine.receive(id, bytes),
+                    Event::Dismissed(id) => machine.dismiss(id),
                     Event::Sent(id, bytes) => machine.sent(id, bytes),
                     Event::Arrived(queues) => {
                         queues.into_iter().for_each(|(queue, end)| machine.arrive(queue, end))
@@ -313,7 +314,8 @@ impl Drop for Driver<'_> {
     fn drop(&mut self) {
         self.shared.inbox.close();
         // The machine's host holds the core.
-        *self.shared.machine.lock() = None;
-        self.pipes.values().for_each(|pipe| pipe.put(Bytes::new(), true));
+        if let Some(machine) = self.shared.machine.lock().take() {
+            self.pipes.iter().for_each(|(id, pipe)| pipe.put(machine.shutdown_notice(*id), true));
+        }
     }
 }

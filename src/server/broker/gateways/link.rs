@@ -21,6 +21,8 @@ pub enum Event {
     /// A client's bytes, or their end.
     Received(ConnectionId, Option<Bytes>),
     Sent(ConnectionId, usize),
+    /// The follower that relays the connection stops.
+    Dismissed(ConnectionId),
     /// Queues with their new ends. Those of one entry come together, so that sessions can keep their order.
     Arrived(Vec<(u64, i64)>),
 }
@@ -156,6 +158,11 @@ impl Link {
             }
             self.pipe.has_output.notified().await;
         }
+    }
+
+    /// Ends the output with the protocol's notice of a shutdown.
+    pub fn dismiss(&self) {
+        self.inbox.push(Event::Dismissed(self.id));
     }
 
     /// Ends the waits of [`Link::send`] and [`Link::next`].

@@ -74,6 +74,14 @@ impl Gateways {
         self.role.send_replace(());
     }
 
+    /// Ends the connections of a member that stops. A client that does not read misses its notice.
+    pub async fn stop(&self) {
+        self.role_changed();
+        if self.role.receiver_count() > 0 {
+            let _ = tokio::time::timeout(port::NOTICE_WAIT, self.role.closed()).await;
+        }
+    }
+
     /// Logs why a client's connection is closed before any gateway has heard of it.
     fn note_unserved(&self, gateway: Gateway, reason: String) -> String {
         if self.unserved.lock().is_due(gateway.name().to_owned()) {

@@ -42,6 +42,9 @@ const WRITE_MAX: Duration = Duration::from_secs(60);
 /// and the client might never see why it was closed.
 const LINGER: Duration = Duration::from_secs(2);
 
+/// How long a connection that has to end may wait for its notice of the shutdown.
+pub(super) const NOTICE_WAIT: Duration = Duration::from_millis(250);
+
 /// The configured port of a gateway; zero for none.
 pub(super) fn number(config: &BrokerConfig, gateway: Gateway) -> u16 {
     match gateway {
@@ -296,11 +299,16 @@ impl Way {
 
     /// Waits until the member at the other end of a relay no longer leads. It may be unable to say so itself.
     async fn deposed(&self, core: &Core) {
-        let Way::Relayed(relay) = self else { return std::future::pending().await };
+        // While it is held, a member that stops waits for this connection.
         let mut role = core.gateways.role.subscribe();
+        let Way::Relayed(relay) = self else { return std::future::pending().await };
         while !core.is_stopping()
             && core.leader_elsewhere().is_some_and(|leader| leader == relay.leader)
             && role.changed().await.is_ok()
         {}
+        if core.is_stopping() {
+            relay.dismiss();
+        }
+        sleep(NOTICE_WAIT).await;
     }
 }

@@ -118,10 +118,11 @@ async fn carry_out(
             }
             return Ok(success_with(bytes));
         }
+        "dismiss" => link()?.dismiss(),
         "close" => relayed.remove(key),
         _ => {
             return Err(Failure::invalid(
-                "the action is not open, write, read or close, or the body is too long",
+                "the action is not open, write, read, dismiss or close, or the body is too long",
             ));
         }
     }
@@ -180,6 +181,11 @@ impl Relay {
             }
         }
         true
+    }
+
+    /// As [`Link::dismiss`].
+    pub fn dismiss(&self) {
+        self.core.client.invoke_oneway(&self.leader, self.request("dismiss"));
     }
 
     /// As [`Link::next`], but there may be no bytes.

@@ -56,8 +56,8 @@ impl Broker {
             grpc.shutdown().await;
         }
         core.stopping.send_replace(true);
-        core.gateways.role_changed();
         core.consuming.release_waiting();
+        core.gateways.stop().await;
         if registering.is_some() {
             // That task ends first, so that no registration follows the unregistration.
             end(registering).await;
