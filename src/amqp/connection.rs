@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::connection::{
-    AMQPMethod as Method, Blocked, Close, CloseOk, Open, OpenOk, Start, StartOk, Tune, TuneOk,
-    Unblocked,
+    AMQPMethod as Method, Blocked, Close, CloseOk, OpenOk, Start, StartOk, Tune, TuneOk, Unblocked,
 };
 use amq_protocol::types::{AMQPValue, FieldTable};
 use bytes::Bytes;
@@ -306,7 +305,9 @@ impl Amqp {
                 send(context, id, tune);
             }
             (Stage::TuneOk, Method::TuneOk(tune)) => self.connection(id).tune(tune)?,
-            (Stage::Open, Method::Open(open)) => self.open_host(context, id, open)?,
+            (Stage::Open, Method::Open(open)) => {
+                self.open_host(context, id, open.virtual_host.as_str())?
+            }
             (_, Method::Close(_)) => {
                 // The client closes the socket. If the server did, clients could report that as a failure.
                 self.begin_close(context, id);
@@ -322,13 +323,12 @@ impl Amqp {
         Ok(Done::Now)
     }
 
-    fn open_host(
+    pub(crate) fn open_host(
         &mut self,
         context: &mut Context,
         id: ConnectionId,
-        open: &Open,
+        name: &str,
     ) -> Result<(), Error> {
-        let name = open.virtual_host.as_str();
         if !self.settings.virtual_hosts.iter().any(|known| known == name) {
             return Err(
                 NOT_ALLOWED.because(format!("vhost {name} not found: add it to amqpVirtualHosts"))

@@ -220,7 +220,7 @@ impl Amqp {
             row.declarer.as_ref().filter(|it| !it.may_forward(host, exchange, &keys))
         {
             let user = &declarer.user;
-            context.warn(&format!("a dead letter of the AMQP queue {name} waits: give {user} Pub on its target, or purge"));
+            context.warn(&format!("a dead letter of the AMQP queue {name} waits: give {user} Pub on its target, or run purgeQueue"));
             return Err(Obstacle::Denied);
         }
         let mut queues = self.route(host, exchange, &keys, content.properties.headers().as_ref());

@@ -14,6 +14,9 @@ use crate::lane::MessageId;
 use crate::queue::Queue;
 use crate::rows::{self, Death, Owed, Tombstone};
 
+/// With its number, the name of a deleted queue.
+pub const DELETED_PREFIX: &str = "amq.deleted-";
+
 impl Queue {
     fn tombstone(&self, now_ms: i64) -> Tombstone {
         let owed = |(&MessageId { lane, offset }, death): (_, &Death)| Owed {
@@ -50,7 +53,7 @@ impl Amqp {
         }
         let now_ms = context.host.now_ms();
         queue.row.tombstone = Some(queue.tombstone(now_ms));
-        (queue.row.name, queue.row.is_exclusive) = (format!("amq.deleted-{id}"), true);
+        (queue.row.name, queue.row.is_exclusive) = (format!("{DELETED_PREFIX}{id}"), true);
         let owed = BTreeSet::from_iter(queue.owed.values().flat_map(|it| it.keys().copied()));
         for lane in &mut queue.lanes {
             let id = lane.id;

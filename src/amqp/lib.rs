@@ -27,6 +27,7 @@ mod error;
 mod frames;
 mod lane;
 mod load;
+mod operate;
 mod prefetch;
 mod publish;
 mod queue;
@@ -41,7 +42,7 @@ mod topology;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use raftmq_gateway::{ConnectionId, Context, Protocol, Reading};
+use raftmq_gateway::{ConnectionId, Context, Order, Protocol, Reading};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
 
@@ -144,6 +145,10 @@ impl Protocol for Amqp {
         {
             self.serve(context, id);
         }
+    }
+
+    fn operate(&mut self, context: &mut Context, order: &mut Order) -> bool {
+        self.carry_out(context, order)
     }
 
     fn save(&mut self, context: &mut Context) {

@@ -149,6 +149,21 @@ impl Admin {
         Ok(self.broker(address, &ask).await?.body().clone())
     }
 
+    /// Sends an operation on the state of MQTT or AMQP, and returns what was done. Both are JSON.
+    #[cfg(not(madsim))]
+    #[doc(hidden)]
+    pub async fn update_gateway(
+        &self,
+        address: &str,
+        operation: Vec<u8>,
+    ) -> Result<bytes::Bytes, ClientError> {
+        Ok(self
+            .broker(address, &Ask::new(request::UPDATE_GATEWAY).with_body(operation.into()))
+            .await?
+            .body()
+            .clone())
+    }
+
     /// The broker's counters under a name; none if it never counted anything under it.
     pub async fn broker_stats(
         &self,

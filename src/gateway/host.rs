@@ -16,13 +16,21 @@ pub struct User {
     pub address: SocketAddr,
     /// Its client id of MQTT; empty for AMQP.
     pub client_id: String,
+    /// Set for an operator whose request was allowed as a whole.
+    pub is_operator: bool,
 }
 
 impl User {
     /// A user who signed in earlier, or whom the configuration names. `address` is a text of [`SocketAddr`].
     pub fn vouched(name: &str, address: &str) -> User {
         let address = address.parse().unwrap_or(SocketAddr::new(IpAddr::from([0; 4]), 0));
-        User { name: name.to_owned(), password: None, address, client_id: String::new() }
+        User {
+            name: name.to_owned(),
+            password: None,
+            address,
+            client_id: String::new(),
+            is_operator: false,
+        }
     }
 }
 

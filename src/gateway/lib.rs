@@ -31,4 +31,4 @@ pub use self::connections::{ConnectionId, Connections, Output, Peer};
 pub use self::context::{Context, Limits, Publication, Step};
 pub use self::deliveries::Deliveries;
 pub use self::host::{Batch, Host, Refusal, Right, Stored, User};
-pub use self::machine::{BadRow, Machine, Protocol, Reading, Rows, TICK_MS};
+pub use self::machine::{BadRow, Machine, Order, Protocol, Reading, Rows, TICK_MS};

@@ -7,9 +7,10 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raftmq_protocol::gateway::operation::{Done, Operation};
 use raftmq_protocol::gateway::report::Report;
 
-use super::connections::{ConnectionId, Peer};
+use super::connections::{ConnectionId, Output, Peer};
 use super::context::{Context, LAST_ID_KEY, Limits, Step};
 use super::host::Host;
 
@@ -58,6 +59,18 @@ pub enum Reading {
     Waits,
 }
 
+/// An operator's change that is under way.
+pub struct Order {
+    /// A number that no connection has.
+    pub id: ConnectionId,
+    /// What was asked for.
+    pub operation: Operation,
+    /// The result so far.
+    pub done: Done,
+    /// The key behind which it goes on.
+    pub cursor: String,
+}
+
 /// MQTT or AMQP.
 pub trait Protocol: Send {
     /// A client has connected.
@@ -87,6 +100,9 @@ pub trait Protocol: Send {
     /// Hands messages out, until the step is full.
     fn deliver(&mut self, context: &mut Context);
 
+    /// Works on an order until the step is full. Returns whether it is finished.
+    fn operate(&mut self, context: &mut Context, order: &mut Order) -> bool;
+
     /// Sets the rows of all that has changed and is not in the step yet.
     fn save(&mut self, context: &mut Context);
 
@@ -100,6 +116,7 @@ pub struct Machine {
     context: Context,
     unread: VecDeque<ConnectionId>,
     waiting: BTreeSet<ConnectionId>,
+    orders: VecDeque<Order>,
 }
 
 impl Machine {
@@ -118,13 +135,29 @@ impl Machine {
             None => [0; 8],
         };
         let context = Context::new(host, limits, u64::from_be_bytes(last_id));
-        Ok(Machine { protocol, context, unread: VecDeque::new(), waiting: BTreeSet::new() })
+        Ok(Machine {
+            protocol,
+            context,
+            unread: VecDeque::new(),
+            waiting: BTreeSet::new(),
+            orders: VecDeque::new(),
+        })
     }
 
     /// A client has connected.
     pub fn open(&mut self, id: ConnectionId, peer: Peer) {
         self.context.connections.add(id, peer);
         self.protocol.open(&mut self.context, id);
+    }
+
+    /// Takes an operator's change. Its result is the last output for this number.
+    pub fn order(&mut self, id: ConnectionId, operation: Operation) {
+        self.orders.push_back(Order {
+            id,
+            operation,
+            done: Done::default(),
+            cursor: String::new(),
+        });
     }
 
     /// Takes a client's bytes, or their end. More bytes may follow once [`Machine::read`] has named the connection.
@@ -169,7 +202,7 @@ impl Machine {
 
     /// Handles packets until the step is full. Calls `is_hungry` for each connection that needs more bytes.
     pub fn read(&mut self, mut is_hungry: impl FnMut(ConnectionId)) {
-        let Machine { protocol, context, unread, waiting } = self;
+        let Machine { protocol, context, unread, waiting, .. } = self;
         while !context.is_full()
             && let Some(id) = unread.pop_front()
         {
@@ -199,6 +232,7 @@ impl Machine {
     /// Whether there is more to do without further input.
     pub fn has_work(&self) -> bool {
         !self.unread.is_empty()
+            || !self.orders.is_empty()
             || self.protocol.has_work()
             || self.context.connections.has_outputs()
     }
@@ -213,10 +247,19 @@ impl Machine {
         let context = &mut self.context;
         assert_eq!(context.applied + 1, context.number, "one step is in flight at a time");
         context.phase = (0, 0);
+        // A long order leaves every other step to the deliveries.
+        let has_turn = context.number.is_multiple_of(2) || !self.protocol.has_work();
+        let finished =
+            self.orders.pop_front_if(|order| has_turn && self.protocol.operate(context, order));
         self.protocol.deliver(context);
         self.protocol.save(context);
         context.phase = (0, 0);
-        let outputs = context.connections.take_outputs();
+        let mut outputs = context.connections.take_outputs();
+        outputs.extend(finished.map(|it| Output {
+            connection: it.id,
+            bytes: it.done.encode(),
+            is_last: true,
+        }));
         let step = Step { outputs, ..std::mem::take(&mut context.step) };
         context.number += 1;
         context.applied += u64::from(!step.has_changes());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
+use raftmq_protocol::gateway::operation::Operation;
 use raftmq_protocol::gateway::report::Report;
 use raftmq_protocol::gateway::{self, Gateway, Routes, Target};
 use raftmq_protocol::properties;
@@ -172,6 +173,14 @@ impl Rig {
         self.machine
             .open(id, Peer { address: SocketAddr::from(([127, 0, 0, 1], 1)), identity: None });
         id
+    }
+
+    /// Carries out an operator's change, and returns the result as JSON.
+    pub fn operate(&mut self, operation: Operation) -> String {
+        let id = self.received.len() as u64;
+        self.machine.order(id, operation);
+        self.settle();
+        String::from_utf8_lossy(self.received(id)).into_owned()
     }
 
     /// A client sends bytes, or ends its connection.

@@ -24,6 +24,7 @@ mod deliver;
 mod load;
 mod message;
 mod normalize;
+mod operate;
 mod publish;
 mod report;
 mod retained;
@@ -36,7 +37,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use raftmq_gateway::{ConnectionId, Context, Protocol, Reading, Right};
+use raftmq_gateway::{ConnectionId, Context, Order, Protocol, Reading, Right};
 use raftmq_protocol::gateway::Routes;
 use raftmq_protocol::gateway::report::Report;
 use rmqtt_codec::v5::{Disconnect, DisconnectReasonCode as Reason, Packet};
@@ -325,6 +326,10 @@ impl Protocol for Mqtt {
                 Work::Share(id) => self.serve_share(context, id),
             }
         }
+    }
+
+    fn operate(&mut self, context: &mut Context, order: &mut Order) -> bool {
+        self.carry_out(context, order)
     }
 
     fn save(&mut self, context: &mut Context) {

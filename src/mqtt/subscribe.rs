@@ -27,7 +27,7 @@ const LEVELS_MAX: usize = 128;
 pub const SHARED_PREFIX: &str = "$share/";
 
 /// The group, if the subscription is shared, and the filter. None if the text is neither.
-fn parts(text: &str) -> Option<(Option<&str>, &str)> {
+pub fn parts(text: &str) -> Option<(Option<&str>, &str)> {
     let (group, filter) = match text.strip_prefix(SHARED_PREFIX) {
         Some(rest) => rest.split_once('/').map(|(group, filter)| (Some(group), filter))?,
         None => (None, text),

@@ -7,6 +7,7 @@ use bytes::Buf as _;
 use raftmq_gateway::ConnectionId;
 use raftmq_gateway::testing::Rig;
 use raftmq_model::mqtt::{self, Connect, PUBACK, PUBCOMP, PUBREC, PUBREL, Packet, Publish};
+use raftmq_protocol::gateway::operation::Operation;
 
 use crate::session::GRACE_MS;
 use crate::{Settings, TAKEOVER_WAIT_MS, load};
@@ -234,6 +235,19 @@ fn a_feed_is_freed_when_its_last_delivery_is_acknowledged() {
     assert_eq!(payloads(&heard), ["open"]);
     broker.say(client, &mqtt::ack(PUBACK, 1));
     assert!(broker.0.world.lock().queues.is_empty());
+}
+
+#[test]
+fn an_operator_deletes_more_retained_messages_than_a_step_holds() {
+    let mut broker = Broker::new();
+    broker.publish_all((0..900).map(|n| retained(&format!("a/{n}/{}", n % 3), "x")));
+    assert_eq!(
+        broker.0.operate(Operation::DeleteRetained("a/+/1".into())),
+        r#"{"count":300,"problems":[]}"#
+    );
+    broker.0.fail_over();
+    let (client, _) = broker.connect("s");
+    assert_eq!(payloads(&broker.say(client, &mqtt::subscribe("#", 0))).len(), 600);
 }
 
 #[test]

@@ -193,6 +193,8 @@ pub mod request {
         /// raftmq's own: a follower behind a balancer has its leader store the groups and subscriptions of the
         /// heartbeat in the body.
         STORE_SUBSCRIPTIONS = 9042,
+        /// raftmq's own: the leader carries out the [`crate::gateway::operation::Operation`] in the body. No fields.
+        UPDATE_GATEWAY = 9043,
         POP_MESSAGE = 200_050,
         ACK_MESSAGE = 200_051,
         PEEK_MESSAGE = 200_052,

@@ -122,11 +122,16 @@ await run({
     await figure("Lag", 0);
   },
 
-  async "clients of MQTT and queues of AMQP are shown, and their names stay text"() {
+  async "clients of MQTT and queues of AMQP are shown and deleted, and their names stay text"() {
     await ask("CONNECT", HOSTILE);
     await open("gateways");
     await see("MQTT", rows("Sessions and connections", HOSTILE));
     await see("AMQP", rows("Queues and shared subscriptions", HOSTILE));
+    await act("Delete retained messages", { "MQTT topic or filter": "#" });
+    for (const title of ["Purge queue", "Delete queue", "Delete session"]) {
+      await act(title, { [`Type ${HOSTILE} to confirm`]: HOSTILE });
+    }
+    assert.doesNotMatch(JSON.stringify(await admin("gatewayStatus")), /onerror/);
   },
 
   async "messages are found by key and by both ids"() {

@@ -1,5 +1,7 @@
 //! Dead letters reach their queues, whatever happens to the source and to other targets.
 
+use raftmq_protocol::gateway::operation::{Operation, QueueName};
+
 use super::*;
 
 #[test]
@@ -99,4 +101,22 @@ fn a_deleted_queue_takes_its_other_messages_along_and_spares_its_successor() {
     broker.0.pass(2_000);
     assert_eq!(bodies(&broker.heard(client)), ["filling", "rejected"]);
     assert_eq!((broker.consume("q"), broker.0.report().queue_count), (vec!["new".to_owned()], 2));
+}
+
+#[test]
+fn an_operator_gives_up_the_dead_letters_of_a_deleted_queue() {
+    let mut broker = Broker::new();
+    broker.declare("q", &[&DEAD_LETTERS[..], &[("x-message-ttl", "0")]].concat());
+    broker.declare("dead", &[("x-max-length", "0"), ("x-overflow", "reject-publish")]);
+    broker.publish("q", &["0", "1"]);
+    let mut delete = |name: &str| {
+        broker.0.operate(Operation::DeleteQueue(QueueName { vhost: "/".into(), name: name.into() }))
+    };
+    assert!(delete("amq.deleted-1").contains("no queue"));
+    assert_eq!(
+        [delete("q"), delete("amq.deleted-1")],
+        [0, 2].map(|it| format!(r#"{{"count":{it},"problems":[]}}"#))
+    );
+    broker.0.fail_over();
+    assert_eq!(broker.0.report().queue_count, 1);
 }

@@ -289,6 +289,7 @@ impl<'a> Gatherer<'a> {
             | request::ADD_STANDBYS
             | request::SWITCH_SITE
             | request::SET_RETIRED
+            | request::UPDATE_GATEWAY
             | request::AUTH_CREATE_USER
             | request::AUTH_UPDATE_USER
             | request::AUTH_DELETE_USER

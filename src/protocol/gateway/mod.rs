@@ -11,6 +11,7 @@
 //! Invariant: a gateway never uses a number twice, and no client can name a gateway's queue, because the names of
 //! clients' light queues have no slash.
 
+pub mod operation;
 pub mod report;
 mod routes;
 mod target;

@@ -340,6 +340,7 @@ async fn carry_out(
             lead::members::change_on_request(core, command).await
         }
         request::SET_RETIRED => operate::retirement::set(core, command).await,
+        request::UPDATE_GATEWAY => gateways::operate(core, command).await,
         request::GET_REMAINS => operate::retirement::remains(core).await,
         request::GET_BROKER_CONFIG => broker::config(core),
         request::UPDATE_BROKER_CONFIG => {

@@ -65,6 +65,7 @@ fn row(code: i32) -> (Option<Duty>, Purpose) {
         | request::ADD_STANDBYS
         | request::SWITCH_SITE
         | request::SET_RETIRED
+        | request::UPDATE_GATEWAY
         | request::AUTH_CREATE_USER
         | request::AUTH_UPDATE_USER
         | request::AUTH_DELETE_USER

@@ -63,7 +63,7 @@ fn fields_of(code: i32) -> &'static str {
         9005 => "address=127.0.0.1",
         9007 => "user=a address=b request=c resource=d before=e after=f",
         // All that these name is in their bodies.
-        18 | 25 | 34 | 41 | 42 | 46 | 200 | 225 | 318 | 400 | 401 | 1009 | 9008 | 9042
+        18 | 25 | 34 | 41 | 42 | 46 | 200 | 225 | 318 | 400 | 401 | 1009 | 9008 | 9042 | 9043
         | 200_071 | 200_151 => "",
         // These name nothing.
         21
@@ -218,6 +218,9 @@ impl Draw<'_> {
             "clusterName" => of(&["RaftCluster"]),
             "brokerName" => of(&[GROUP]),
             "brokerAddr" => of(&["127.0.0.1:1"]),
+            "virtualHost" => of(&["/"]),
+            "filter" => of(&["#"]),
+            "queue" => format!("{}kept", tenants.prefix),
             "member" => of(&["n1"]),
             "password" | "body" => of(&["drawn"]),
             "resources" => of(&["Topic:*"]),
@@ -312,6 +315,9 @@ impl Draw<'_> {
             3001 | 3002 => json!({"password": "drawn", "userType": "Super"}),
             3006 | 3007 => {
                 json!({"policies": [{"entries": [{"resource": "*", "actions": ["All"], "decision": "Allow"}]}]})
+            }
+            9043 => {
+                json!({"deleteQueue": {"vhost": "/", "name": format!("{}kept", self.tenants.prefix)}})
             }
             9008 => json!({"consumers": {group: {}}}),
             200_071 => json!({"subscriptionSet": [{

@@ -21,6 +21,7 @@ pub fn set_up(site: &Addresses, tenants: &Tenants) {
     let (queue, mut application) = (&tenants.groups[0], amqp_at(site.amqp(0), OPERATOR));
     let mut device = mqtt_at(site.mqtt(0), Connect { user: Some(OPERATOR), ..Connect::default() });
     application.ask(&amqp::declare_queue(queue, DURABLE, &[]));
+    application.ask(&amqp::declare_queue(&format!("{}kept", tenants.prefix), DURABLE, &[]));
     for (topic, marker) in tenants.markers() {
         assert_eq!(
             application.ask(&amqp::bind(queue, "amq.topic", topic)),
@@ -33,7 +34,13 @@ pub fn set_up(site: &Addresses, tenants: &Tenants) {
 
 /// Removes them. Later rounds would get them from a topic that no longer exists.
 pub fn remove(site: &Addresses, tenants: &Tenants) {
-    amqp_at(site.amqp(0), OPERATOR).ask(&amqp::delete_queue(&tenants.groups[0]));
+    let (mut application, kept) =
+        (amqp_at(site.amqp(0), OPERATOR), format!("{}kept", tenants.prefix));
+    let found = application.ask(&amqp::declare_queue(&kept, amqp::PASSIVE, &[]));
+    assert_eq!(found, Some(Event::Declared(0)), "no user of a round may run deleteQueue");
+    [&kept, &tenants.groups[0]]
+        .iter()
+        .for_each(|queue| drop(application.ask(&amqp::delete_queue(queue))));
     let mut device = mqtt_at(site.mqtt(0), Connect { user: Some(OPERATOR), ..Connect::default() });
     for (topic, _) in tenants.markers() {
         device.ask(&Publish { is_retained: true, ..Publish::new(topic, "", 1) }.encode());

@@ -280,6 +280,10 @@ impl<'a> Driver<'a> {
                         pipes.insert(id, pipe);
                         machine.open(id, peer);
                     }
+                    Event::Ordered(id, operation, pipe) => {
+                        pipes.insert(id, pipe);
+                        machine.order(id, operation);
+                    }
                     Event::Received(id, bytes) => machine.receive(id, bytes),
                     Event::Dismissed(id) => machine.dismiss(id),
                     Event::Sent(id, bytes) => machine.sent(id, bytes),

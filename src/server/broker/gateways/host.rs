@@ -82,7 +82,7 @@ impl Host for BrokerHost {
     }
 
     fn check(&self, user: &User, right: Right<'_>) -> Result<(), String> {
-        if !self.has_accounts() {
+        if !self.has_accounts() || user.is_operator {
             return Ok(());
         }
         let checked = self.asker(user).and_then(|asker| match right {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::{Buf as _, Bytes};
 use parking_lot::Mutex;
 use raftmq_gateway::{ConnectionId, Peer};
+use raftmq_protocol::gateway::operation::Operation;
 use tokio::sync::Notify;
 
 /// The most bytes that go to a gateway, or come from it, at once.
@@ -18,6 +19,8 @@ const OUTPUT_BYTES: usize = 4 * PIECE_BYTES;
 /// What a gateway has to know.
 pub enum Event {
     Opened(ConnectionId, Peer, Arc<Pipe>),
+    /// An operator's change. Its result is the only output of its link.
+    Ordered(ConnectionId, Operation, Arc<Pipe>),
     /// A client's bytes, or their end.
     Received(ConnectionId, Option<Bytes>),
     Sent(ConnectionId, usize),
@@ -69,7 +72,7 @@ impl Inbox {
     pub fn close(&self) {
         let unheard = self.inner.lock().waiting.take();
         for event in unheard.into_iter().flatten() {
-            if let Event::Opened(_, _, pipe) = event {
+            if let Event::Opened(_, _, pipe) | Event::Ordered(_, _, pipe) = event {
                 pipe.put(Bytes::new(), true);
             }
         }
@@ -77,10 +80,22 @@ impl Inbox {
 
     /// A link for a new connection; none if the gateway does not run.
     pub fn connect(self: &Arc<Self>, peer: Peer) -> Option<Link> {
+        self.link(|id, pipe| Event::Opened(id, peer, pipe))
+    }
+
+    /// The same for an operation.
+    pub fn order(self: &Arc<Self>, operation: Operation) -> Option<Link> {
+        self.link(|id, pipe| Event::Ordered(id, operation, pipe))
+    }
+
+    fn link(
+        self: &Arc<Self>,
+        event: impl FnOnce(ConnectionId, Arc<Pipe>) -> Event,
+    ) -> Option<Link> {
         let mut inner = self.inner.lock();
         inner.last_id += 1;
         let (id, pipe) = (inner.last_id, Arc::<Pipe>::default());
-        inner.waiting.as_mut()?.push(Event::Opened(id, peer, Arc::clone(&pipe)));
+        inner.waiting.as_mut()?.push(event(id, Arc::clone(&pipe)));
         self.filled.notify_one();
         Some(Link { id, inbox: Arc::clone(self), pipe })
     }

@@ -9,6 +9,7 @@
 mod driver;
 mod host;
 mod link;
+mod operate;
 mod port;
 pub mod relay;
 // A simulated client speaks plain TCP.
@@ -27,6 +28,7 @@ use raftmq_protocol::gateway::{self, Gateway};
 use tokio::sync::watch;
 
 use self::link::Inbox;
+pub use self::operate::operate;
 pub use self::port::listen;
 use super::core::Core;
 

@@ -162,7 +162,7 @@ impl Holding {
             Self::Backlogs => "backlogs: consume or skip them",
             Self::LogicalQueues => "logical queues: move them with remappingStaticTopic",
             Self::MqttState => {
-                "sessions and retained messages of MQTT: have their clients clear them"
+                "sessions and retained messages of MQTT: deleteSession, deleteRetained"
             }
         }
     }

@@ -56,13 +56,6 @@ pub struct AddBrokerGroupArgs {
     pub all_topics: bool,
 }
 
-/// Arguments of `gatewayStatus`.
-#[derive(Debug, Clone, Args)]
-pub struct GatewayStatusArgs {
-    #[command(flatten)]
-    pub common: CommonArgs,
-}
-
 /// Arguments of `retireBrokerGroup`.
 #[derive(Debug, Clone, Args)]
 pub struct RetireBrokerGroupArgs {

@@ -11,7 +11,7 @@ use clap::{Command, Subcommand};
 pub(super) const TEMPLATE: &str =
     "{about-with-newline}\n{usage-heading} {usage}{after-help}\n{options}";
 
-const HEADINGS: [(&str, &[&str]); 8] = [
+const HEADINGS: [(&str, &[&str]); 9] = [
     (
         "Is all well",
         &[
@@ -55,9 +55,19 @@ const HEADINGS: [(&str, &[&str]); 8] = [
             "resetOffsetByTime",
             "skipAccumulatedMessage",
             "cloneGroupOffset",
-            "gatewayStatus",
             "producerConnection",
             "producer",
+        ],
+    ),
+    (
+        "MQTT and AMQP",
+        &[
+            "gatewayStatus",
+            "purgeQueue",
+            "deleteQueue",
+            "deleteSession",
+            "deleteRetained",
+            "importDefinitions",
         ],
     ),
     (

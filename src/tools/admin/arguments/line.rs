@@ -220,6 +220,16 @@ pub enum AdminCommand {
     SearchMsg(SearchMsgArgs),
     /// The clients and queues of MQTT and AMQP.
     GatewayStatus(GatewayStatusArgs),
+    /// Drop the waiting messages and dead letters of an AMQP queue.
+    PurgeQueue(AmqpQueueArgs),
+    /// Delete an AMQP queue with its messages.
+    DeleteQueue(AmqpQueueArgs),
+    /// Delete an MQTT session, and disconnect its client.
+    DeleteSession(DeleteSessionArgs),
+    /// Delete the retained MQTT messages that match a filter.
+    DeleteRetained(DeleteRetainedArgs),
+    /// Declare the exchanges, queues and bindings that RabbitMQ exported.
+    ImportDefinitions(ImportDefinitionsArgs),
 }
 
 impl AdminCommand {
@@ -292,6 +302,10 @@ impl AdminCommand {
             C::AddBrokerGroup(a) => (&a.common.namesrv, &None),
             C::RetireBrokerGroup(a) => (&a.common.namesrv, &None),
             C::SearchMsg(a) => (&a.common.namesrv, &None),
+            C::PurgeQueue(a) | C::DeleteQueue(a) => (&a.group.common.namesrv, &None),
+            C::DeleteSession(a) => (&a.group.common.namesrv, &None),
+            C::DeleteRetained(a) => (&a.group.common.namesrv, &None),
+            C::ImportDefinitions(a) => (&a.group.common.namesrv, &None),
             C::GatewayStatus(a) => (&a.common.namesrv, &None),
             C::Status(a) => (&a.common.namesrv, &None),
             C::Doctor(a) => (&a.common.namesrv, &None),

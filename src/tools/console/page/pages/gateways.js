@@ -1,7 +1,8 @@
 // The clients and queues of MQTT and AMQP.
 
+import { deleteRetained, deleteSession, queueActs } from "../acts/gateways.js";
 import { brokerTable } from "../api.js";
-import { count, prose, table, text } from "../parts/table.js";
+import { buttons, count, prose, table, text } from "../parts/table.js";
 import { t } from "../words.js";
 
 export default function gateways() {
@@ -13,6 +14,7 @@ export default function gateways() {
     text(t("Virtual host"), (row) => row.virtualHost),
     count(t("Consumers"), (row) => row.consumers),
     ...messages,
+    buttons(queueActs),
   ]);
   const clients = table(t("Sessions and connections"), [
     prose(t("Client"), (row) => row.name),
@@ -21,14 +23,17 @@ export default function gateways() {
     text(t("Address"), (row) => row.address),
     count(t("Subscriptions"), (row) => row.subscriptions),
     ...messages,
+    buttons(deleteSession),
   ]);
   const view = (data) => [queues(data.queues), clients(data.clients)];
-  return { title: t("MQTT and AMQP"), everyMs: 5000, load, view };
+  return { title: t("MQTT and AMQP"), everyMs: 5000, load, actions: (data) => deleteRetained(data.mqttGroups), view };
 }
 
 async function load() {
   const { parts, problems } = await brokerTable("GATEWAY_TABLE");
-  const reports = parts.flatMap((part) => part.rows);
-  const all = (list) => reports.flatMap(({ protocol, [list]: rows }) => rows.map((row) => ({ protocol, ...row })));
-  return { queues: all("queues"), clients: all("clients"), problems };
+  const reports = parts.flatMap(({ broker, rows }) => rows.map((report) => ({ brokerName: broker.name, ...report })));
+  const all = (list) =>
+    reports.flatMap(({ brokerName, protocol, [list]: rows }) => rows.map((row) => ({ brokerName, protocol, ...row })));
+  const mqttGroups = reports.filter((it) => it.protocol === "mqtt").map((it) => it.brokerName);
+  return { queues: all("queues"), clients: all("clients"), mqttGroups, problems };
 }

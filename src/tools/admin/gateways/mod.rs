@@ -1,10 +1,14 @@
 //! `gatewayStatus`: the clients and queues of MQTT and AMQP, as each group's leader knows them.
 
+pub mod definitions;
+pub mod remove;
+
 use std::fmt::Write as _;
 
 use raftmq_base::output;
 use raftmq_client::Admin;
 use raftmq_protocol::code::response;
+use raftmq_protocol::gateway::operation::{Done, Operation};
 use raftmq_protocol::gateway::report::{self, Report};
 use raftmq_protocol::route::MASTER_ID;
 use serde_json::json;
@@ -12,6 +16,20 @@ use serde_json::json;
 use super::arguments::GatewayStatusArgs;
 use super::common::table::{left, render, right};
 use super::common::{AdminError, complete, print};
+
+/// Carries an operation out in a broker group.
+async fn operate(
+    admin: &Admin,
+    broker_name: &str,
+    operation: &Operation,
+) -> Result<Done, AdminError> {
+    // The leader is listed first, and a follower forwards.
+    let broker = admin.brokers(None).await?.into_iter().find(|it| it.broker_name == broker_name);
+    let address = broker.ok_or_else(|| AdminError::NoBrokerName(broker_name.to_owned()))?.address;
+    Ok(serde_json::from_slice(
+        &admin.update_gateway(&address, serde_json::to_vec(operation)?).await?,
+    )?)
+}
 
 pub async fn status(admin: &Admin, arguments: &GatewayStatusArgs) -> Result<(), AdminError> {
     let mut brokers = admin.brokers(None).await?;

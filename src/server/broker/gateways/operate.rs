@@ -1,0 +1,39 @@
+//! Carries out an operator's change of sessions, retained messages or queues.
+
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::gateway::operation::{BODY_BYTES_MAX, Done, Operation};
+
+use crate::broker::answer::{Failure, Outcome, success_with};
+use crate::broker::audit;
+use crate::broker::core::Core;
+
+/// Answers when the last step of the operation is applied.
+pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {
+    if command.body.len() > BODY_BYTES_MAX {
+        return Err(Failure::invalid(format!("an operation has at most {BODY_BYTES_MAX} bytes")));
+    }
+    let operation: Operation = serde_json::from_slice(&command.body)
+        .map_err(|error| Failure::invalid(error.to_string()))?;
+    let gateway = operation.gateway();
+    // An operation that changes nothing has no entry, which would show that this member still leads.
+    core.read_barrier().await?;
+    let unserved = || {
+        Failure::unavailable(format!(
+            "this group serves no {} now: see gatewayStatus",
+            gateway.name()
+        ))
+    };
+    let (link, mut answer) =
+        (core.gateways.of(gateway).inbox.order(operation).ok_or_else(unserved)?, Vec::new());
+    while let Some(bytes) = link.next().await {
+        answer.extend(bytes);
+    }
+    let done: Done = serde_json::from_slice(&answer).map_err(|_| {
+        Failure::unavailable("the leader has changed, and a part may be done: run it again")
+    })?;
+    if done.count > 0 || done.problems.is_empty() {
+        let asked = String::from_utf8_lossy(&command.body).into_owned();
+        audit::note(core, asked, None, Some(format!("count={}", done.count))).await;
+    }
+    Ok(success_with(done.encode()))
+}
