@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use raft_log::{LogIndex, Position};
+use raftmq_base::read_lock::RwLock;
 
 use crate::state::{Change, State};
 use crate::store::checkpoint::{CheckpointStore, StateDigest, Tally, seal};
@@ -17,6 +18,10 @@ use crate::store::worker::Worker;
 
 /// Debug builds compare the digest of the changes with that of the whole state, if it has at most so many pieces.
 const COMPARED_PIECES_MAX: u64 = 256;
+/// So many changes are taken from the state early. Short-lived pieces would otherwise pile up there until a save.
+const UNTAKEN_CHANGES_MAX: usize = 4_096;
+/// So many new pieces are saved early, because each takes memory twice until then.
+const UNSAVED_PIECES_MAX: usize = 16_384;
 
 pub(super) struct Checkpointer {
     store: Arc<Mutex<Box<dyn CheckpointStore>>>,
@@ -31,6 +36,8 @@ pub(super) struct Checkpointer {
     tally: Tally,
     /// Changes since the last save that were already taken from the state for a digest.
     changed: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// The same for pieces that the last save does not have. Their removal leaves nothing to save.
+    created: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The last comparison found the digests equal. They need not be after a start from wrong pieces.
     was_whole: bool,
 }
@@ -53,15 +60,35 @@ impl Checkpointer {
             saved_at,
             tally,
             changed: BTreeMap::new(),
+            created: BTreeMap::new(),
             was_whole: false,
+        }
+    }
+
+    fn take_changes(&mut self, state: &mut State) {
+        for change in state.take_changes() {
+            let key = &change.0;
+            let is_saved = !self.created.contains_key(key)
+                && (self.tally.has(key) || self.changed.contains_key(key));
+            self.tally.take([&change]);
+            match change {
+                (key, value) if is_saved => drop(self.changed.insert(key, value)),
+                (key, Some(value)) => drop(self.created.insert(key, value)),
+                (key, None) => drop(self.created.remove(&key)),
+            }
+        }
+    }
+
+    /// Bounds the changes that the state holds.
+    pub(super) fn take_changes_if_many(&mut self, state: &RwLock<State>) {
+        if state.read().changes_beside_topics() >= UNTAKEN_CHANGES_MAX {
+            self.take_changes(&mut state.write());
         }
     }
 
     /// The digest of the state, with all changes so far.
     pub(super) fn digest(&mut self, state: &mut State) -> StateDigest {
-        let changes = state.take_changes();
-        self.tally.take(&changes);
-        self.changed.extend(changes);
+        self.take_changes(state);
         let digest = self.tally.digest();
         if cfg!(debug_assertions) && digest.pieces <= COMPARED_PIECES_MAX {
             let mut whole = Tally::default();
@@ -73,9 +100,10 @@ impl Checkpointer {
         digest
     }
 
-    /// Whether enough log was applied since the last save.
+    /// Whether enough log was applied, or enough state was added, since the last save.
     pub(super) fn is_due(&self, applied_end: Position) -> bool {
-        let enough = applied_end.0.saturating_sub(self.saved_at.0) >= self.interval_bytes;
+        let enough = applied_end.0.saturating_sub(self.saved_at.0) >= self.interval_bytes
+            || self.created.len() >= UNSAVED_PIECES_MAX;
         #[cfg(madsim)]
         let enough = enough || raftmq_base::hooks::buggify::early_checkpoint();
         enough && !self.busy.load(Ordering::Acquire)
@@ -89,8 +117,10 @@ impl Checkpointer {
         self.saved_at = applied_end;
         let everything = self.failed.swap(false, Ordering::AcqRel);
         let seal = seal(self.digest(state), applied);
-        let changed = std::mem::take(&mut self.changed);
-        let mut changes = if everything { all_of(state) } else { changed.into_iter().collect() };
+        let created =
+            std::mem::take(&mut self.created).into_iter().map(|(key, value)| (key, Some(value)));
+        let changed = std::mem::take(&mut self.changed).into_iter().chain(created);
+        let mut changes = if everything { all_of(state) } else { changed.collect() };
         changes.push(seal);
         let generation = self.generation.load(Ordering::Acquire);
         let (store, busy, failed) =
@@ -122,7 +152,7 @@ impl Checkpointer {
     pub(super) fn replace(&mut self, state: &mut State, applied: LogIndex, log_start: Position) {
         self.saved_at = log_start;
         let (everything, tally) = sealed_whole(state, applied);
-        (self.tally, self.changed) = (tally, BTreeMap::new());
+        (self.tally, self.changed, self.created) = (tally, BTreeMap::new(), BTreeMap::new());
         let mut store = self.store.lock();
         self.generation.fetch_add(1, Ordering::AcqRel);
         let saved = store.wipe().and_then(|()| store.save(&everything, applied));

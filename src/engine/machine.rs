@@ -300,6 +300,7 @@ impl Machine for GroupMachine {
             self.sink.messages_arrived(&self.arrivals);
             self.arrivals.clear();
         }
+        self.checkpointer.take_changes_if_many(&self.shared.state);
         let applied_end = self.applied_end();
         if self.checkpointer.is_due(applied_end) && !self.is_distrusted() {
             let applied = self.applied();

@@ -296,6 +296,11 @@ impl State {
         keys.chain(self.done_inputs.keys()).chain(self.kept_queues.keys()).chain(self.row_keys())
     }
 
+    /// How many pieces that are no topics have changed at least.
+    pub(crate) fn changes_beside_topics(&self) -> usize {
+        self.changed.len().saturating_sub(self.topics.by_name.len())
+    }
+
     /// Hands out the pieces changed since the last call.
     pub fn take_changes(&mut self) -> Vec<Change> {
         let mut keys = std::mem::take(&mut self.changed);

@@ -38,7 +38,7 @@ pub trait CheckpointStore: Send {
     /// Replaces the changed pieces and the index in one step.
     ///
     /// # Errors
-    /// When the store fails. The previous checkpoint is then unchanged.
+    /// When the store fails. The previous checkpoint is then unchanged, or none is left.
     fn save(&mut self, changes: &[Change], applied: LogIndex) -> Result<(), StoreError>;
 
     /// Removes the checkpoint.

@@ -21,6 +21,8 @@ const APPLIED_KEY: &[u8] = b"\xffapplied";
 const LOCKED_FILE: &str = "db";
 /// Pages that sled may keep, in bytes.
 const CACHE_BYTES: u64 = 8 << 20;
+/// The most changes in one batch. Until a batch ends, sled keeps about 4 KiB for each.
+const BATCH_CHANGES_MAX: usize = 1_024;
 
 /// The checkpoint in a sled database; see the module.
 pub struct SledCheckpoint {
@@ -68,6 +70,22 @@ impl SledCheckpoint {
         }
     }
 
+    /// Writes one batch. Without an index it leaves no checkpoint, so a crash within a save costs a replay.
+    fn apply(&mut self, changes: &[Change], applied: Option<LogIndex>) -> Result<(), StoreError> {
+        let mut batch = sled::Batch::default();
+        let index = (APPLIED_KEY.to_vec(), applied.map(|it| it.0.to_be_bytes().to_vec()));
+        for (key, value) in changes.iter().chain([&index]) {
+            match value {
+                Some(value) => batch.insert(&key[..], &value[..]),
+                None => batch.remove(&key[..]),
+            }
+        }
+        self.with_database(|database| {
+            database.apply_batch(batch)?;
+            release_old_pages(database, changes.len())
+        })
+    }
+
     fn error(&self, error: &dyn std::fmt::Display) -> StoreError {
         StoreError::File { name: self.dir.display().to_string(), message: error.to_string() }
     }
@@ -82,20 +100,11 @@ impl CheckpointStore for SledCheckpoint {
     }
 
     fn save(&mut self, changes: &[Change], applied: LogIndex) -> Result<(), StoreError> {
-        let mut batch = sled::Batch::default();
-        for (key, value) in changes {
-            match value {
-                Some(value) => batch.insert(&key[..], &value[..]),
-                None => batch.remove(&key[..]),
-            }
-        }
-        batch.insert(APPLIED_KEY, &applied.0.to_be_bytes());
-        self.with_database(|database| {
-            database.apply_batch(batch)?;
-            release_old_pages(database, changes.len())?;
-            database.flush()
-        })?;
-        Ok(())
+        let mut parts = changes.chunks(BATCH_CHANGES_MAX);
+        let last = parts.next_back().unwrap_or_default();
+        parts.try_for_each(|part| self.apply(part, None))?;
+        self.apply(last, Some(applied))?;
+        self.with_database(|database| database.flush().map(drop))
     }
 
     fn wipe(&mut self) -> Result<(), StoreError> {
@@ -186,6 +195,19 @@ mod tests {
         assert_eq!(store.load(), None);
         store.save(&[], LogIndex(1)).unwrap();
         assert_eq!(store.load().unwrap().applied, LogIndex(1));
+    }
+
+    #[test]
+    fn a_save_of_several_batches_is_loaded_whole_or_not_at_all() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut store = SledCheckpoint::open(dir.path()).unwrap();
+        let changes =
+            Vec::from_iter((0..=2 * BATCH_CHANGES_MAX).map(|n| change(&n.to_string(), Some("1"))));
+        store.save(&changes, LogIndex(7)).unwrap();
+        assert_eq!(store.load().unwrap().entries.len(), changes.len());
+        store.apply(&[change("0", Some("2"))], None).unwrap();
+        drop(store);
+        assert_eq!(SledCheckpoint::open(dir.path()).unwrap().load(), None);
     }
 
     #[test]

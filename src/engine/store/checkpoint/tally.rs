@@ -55,6 +55,11 @@ impl Tally {
         before
     }
 
+    /// Whether a piece exists.
+    pub(crate) fn has(&self, key: &[u8]) -> bool {
+        self.hashes.contains_key(&hash_bytes(0, key))
+    }
+
     /// The digest of all pieces.
     pub fn digest(&self) -> StateDigest {
         StateDigest { pieces: self.hashes.len() as u64, sum: self.sum }
