@@ -9,6 +9,7 @@ use super::link::Link;
 use super::{Clients, TOPICS};
 use crate::clients::{SECRET, USER};
 use crate::cluster::AMQP_PORT;
+use crate::dice::Dice;
 use crate::features::Feature;
 use crate::ledger::{Copies, Reader};
 
@@ -19,6 +20,8 @@ const REJECTING: &str = TOPICS[1];
 /// This queue is consumed only when the faults have ended, so its messages have to be carried.
 const IDLE: &str = TOPICS[2];
 const DEAD: &str = "dead";
+/// This queue is deleted and declared again while messages for it are on their way.
+const PASSING: &str = "passing";
 const QUEUES: [&str; 4] = [BOUND, REJECTING, IDLE, DEAD];
 const KEPT: &str = "a durable queue of AMQP is kept";
 const CHANNEL_OPEN_OK: Event = Event::Other(20, 11);
@@ -41,10 +44,28 @@ impl Clients {
         .await;
     }
 
+    /// Whether the queues have priorities, delivery counts and a limit in bytes.
+    fn has_extensions(&self) -> bool {
+        Dice::of(self.cluster.parameters.seed, "queue arguments").roll().is_multiple_of(2)
+    }
+
     pub(super) async fn declare_queues(&self) {
-        let dying = [("x-dead-letter-exchange", ""), ("x-dead-letter-routing-key", DEAD)];
         let declare = |queue| {
-            amqp::declare_queue(queue, DURABLE, if queue == REJECTING { &dying } else { &[] })
+            let mut arguments = Vec::new();
+            if queue == REJECTING {
+                arguments
+                    .extend([("x-dead-letter-exchange", ""), ("x-dead-letter-routing-key", DEAD)]);
+            }
+            if self.has_extensions() {
+                arguments.extend([("x-max-priority", "2"), ("x-queue-type", "quorum")]);
+                // Whatever these limits take out has to arrive as a dead letter.
+                arguments.extend(
+                    [("x-delivery-limit", "1"), ("x-max-length-bytes", "4000")]
+                        .iter()
+                        .filter(|_| queue == REJECTING),
+                );
+            }
+            amqp::declare_queue(queue, DURABLE, &arguments)
         };
         let frames = [
             QUEUES.map(declare).concat(),
@@ -55,7 +76,11 @@ impl Clients {
     }
 
     pub(super) async fn delete_queues(&self) {
-        let frames = [QUEUES.map(amqp::delete_queue).concat(), amqp::select_confirms()];
+        self.operate(format!(r#"{{"deleteQueue":{{"vhost":"/","name":"{IDLE}"}}}}"#)).await;
+        let frames = [
+            [BOUND, REJECTING, DEAD, PASSING].map(amqp::delete_queue).concat(),
+            amqp::select_confirms(),
+        ];
         self.as_application(async |link| call(link, &frames, SELECT_OK).await).await;
     }
 
@@ -68,7 +93,13 @@ impl Clients {
                     let queue = if self.below(10) == 0 { IDLE } else { TOPICS[self.below(2)] };
                     let number = self.enter(queue, Copies::One, &[Reader::Queue(queue)]);
                     open.insert(tag, number);
-                    link.send(&amqp::publish("", queue, self.body(number))).await?;
+                    link.send(&amqp::publish_with(
+                        "",
+                        queue,
+                        &amqp::priority((number % 4) as u8),
+                        &self.body(number),
+                    ))
+                    .await?;
                 }
                 while !open.is_empty() {
                     match link.next().await? {
@@ -90,7 +121,19 @@ impl Clients {
     }
 
     pub(super) async fn consume_queues(&self) {
-        join_all(QUEUES.map(|queue| self.consume(queue))).await;
+        tokio::join!(biased; join_all(QUEUES.map(|queue| self.consume(queue))), self.replace_queue());
+    }
+
+    async fn replace_queue(&self) {
+        let frames = [
+            amqp::delete_queue(PASSING),
+            amqp::declare_queue(PASSING, DURABLE, &[]),
+            amqp::bind(PASSING, "amq.topic", "#"),
+            amqp::select_confirms(),
+        ];
+        while self.goes_on(4_000).await {
+            self.as_application(async |link| call(link, &frames, SELECT_OK).await).await;
+        }
     }
 
     /// Takes some time for each message, so that a failover finds many unacknowledged.

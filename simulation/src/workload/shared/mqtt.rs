@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use raftmq_model::mqtt::{self, Connect, PUBCOMP, PUBREC, PUBREL, Packet, Publish};
 
 use super::link::Link;
-use super::{Clients, amqp};
+use super::{Clients, TOPICS, amqp};
 use crate::clients::{SECRET, USER};
 use crate::cluster::MQTT_PORT;
 use crate::features::Feature;
@@ -49,17 +49,20 @@ impl Clients {
 
     pub(super) async fn subscribe(&self) {
         self.as_device(connect(SUBSCRIBER), async |link| {
-            link.send(&mqtt::subscribe("+/+", 2)).await?;
-            (link.next().await? == Packet::Subscribed(2)).then_some(())
+            // One filter for each topic, so that the order of the readings depends on their merge.
+            for topic in TOPICS {
+                link.send(&mqtt::subscribe(&format!("{topic}/+"), 2)).await?;
+                (link.next().await? == Packet::Subscribed(2)).then_some(())?;
+            }
+            Some(())
         })
         .await;
     }
 
     pub(super) async fn end_sessions(&self) {
-        for client_id in [PUBLISHER, SUBSCRIBER] {
-            let clean = Connect { is_clean: true, expiry_s: 0, ..connect(client_id) };
-            self.as_device(clean, async |link| link.send(&mqtt::DISCONNECT).await).await;
-        }
+        self.operate(format!(r#"{{"deleteSession":"{SUBSCRIBER}"}}"#)).await;
+        let clean = Connect { is_clean: true, expiry_s: 0, ..connect(PUBLISHER) };
+        self.as_device(clean, async |link| link.send(&mqtt::DISCONNECT).await).await;
     }
 
     /// It has few packet ids, so that they are used again soon.

@@ -132,6 +132,12 @@ impl Clients {
         }
     }
 
+    /// Has an operation on the state of MQTT or AMQP carried out.
+    pub(super) async fn operate(&self, json: String) {
+        self.insist(0, RemotingCommand::request(request::UPDATE_GATEWAY).with_body(json), &[])
+            .await;
+    }
+
     /// Deletes all sessions, queues, users, consumer groups and topics.
     pub async fn delete_all(&self) {
         self.if_on(Feature::Mqtt, self.end_sessions()).await;
