@@ -29,7 +29,8 @@ impl Authority {
     /// Writes a new certificate and its key, over those of the same name. Returns their files.
     pub fn sign(&self, name: &str) -> (PathBuf, PathBuf) {
         let key = KeyPair::generate().unwrap();
-        let parameters = CertificateParams::new([name.to_owned()]).unwrap();
+        let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
+        parameters.distinguished_name.push(DnType::CommonName, name);
         let certificate = parameters.signed_by(&key, &self.issuer).unwrap();
         let file = |ending| self.directory.join(format!("{name}.{ending}"));
         let files = (file("crt"), file("key"));

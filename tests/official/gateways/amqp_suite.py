@@ -11,8 +11,9 @@ from typing import Any
 import pika
 from celery import Celery
 from celery.contrib.testing.worker import start_worker
-from gateway_cases import AUTHORITY, HOST, LIMIT_S, PASSWORD, PORTS, USER, equal, kill_leader, run
+from gateway_cases import AUTHORITY, HOST, LIMIT_S, PASSWORD, PORTS, USER, certified, equal, kill_leader, run
 from pika.adapters.blocking_connection import BlockingChannel
+from pika.credentials import ExternalCredentials
 from pika.exceptions import AMQPConnectionError, AMQPError, UnroutableError
 
 
@@ -100,6 +101,32 @@ def celery_runs_tasks_with_results_and_countdowns() -> None:
         equal(len(app.control.ping(timeout=LIMIT_S, limit=1) or []), 1)
 
 
+def countdowns_hold_up_no_celery_worker_with_either_type_of_queue() -> None:
+    for kind in ["classic", "quorum"]:
+        app = Celery(broker=f"amqp://{USER}:{PASSWORD}@{HOST}:{PORTS[1]}//", backend="rpc://")
+        app.conf.update(task_default_queue=kind, task_default_queue_type=kind, task_default_exchange_type="topic")
+
+        @app.task(name="echo", shared=False)
+        def echo(number: int) -> int:
+            return number
+
+        with start_worker(app, perform_ping_check=False, shutdown_timeout=LIMIT_S):
+            for number in range(10):
+                echo.apply_async((number,), countdown=10 * LIMIT_S)
+            results = [echo.apply_async((number,), countdown=number % 4) for number in range(11)]
+            equal([result.get(LIMIT_S) for result in results], list(range(11)))
+
+
+def a_certificate_signs_its_user_in() -> None:
+    def sign_in(name: str) -> BlockingChannel:
+        tls = pika.SSLOptions(certified(name), HOST)
+        parameters = pika.ConnectionParameters(HOST, PORTS[1], credentials=ExternalCredentials(), ssl_options=tls)
+        return pika.BlockingConnection(parameters).channel()
+
+    assert f"User:{USER}" in refusal(lambda: sign_in(USER).exchange_declare("Secret"))
+    assert "403" in refusal(lambda: sign_in("stranger"))
+
+
 def queues_bindings_and_transactions_outlast_the_leader() -> None:
     channel = connect()
     channel.queue_declare("lasting", durable=True)
@@ -131,5 +158,7 @@ run(
     a_wrong_password_an_unknown_host_and_a_missing_right_are_refused,
     virtual_hosts_are_apart,
     celery_runs_tasks_with_results_and_countdowns,
+    countdowns_hold_up_no_celery_worker_with_either_type_of_queue,
+    a_certificate_signs_its_user_in,
     queues_bindings_and_transactions_outlast_the_leader,
 )

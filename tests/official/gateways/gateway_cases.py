@@ -6,9 +6,11 @@ reads one line when that is done.
 """
 
 import os
+import ssl
 import sys
 import traceback
 from collections.abc import Callable
+from pathlib import Path
 
 HOST = "localhost"
 PORTS = [int(port) for port in sys.argv[1].split(",")]
@@ -21,6 +23,13 @@ LIMIT_S = 60
 def equal(found: object, expected: object) -> None:
     if found != expected:
         raise AssertionError(f"found {found!r:.300}, expected {expected!r:.300}")
+
+
+def certified(name: str) -> ssl.SSLContext:
+    """TLS with the client's certificate of this common name, which lies beside that of the authority."""
+    context, folder = ssl.create_default_context(cafile=AUTHORITY), Path(AUTHORITY).parent
+    context.load_cert_chain(folder / f"{name}.crt", folder / f"{name}.key")
+    return context
 
 
 def kill_leader() -> None:

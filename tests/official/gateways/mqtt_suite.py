@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Literal
 
-from gateway_cases import AUTHORITY, HOST, LIMIT_S, PASSWORD, PORTS, USER, equal, kill_leader, run
+from gateway_cases import AUTHORITY, HOST, LIMIT_S, PASSWORD, PORTS, USER, certified, equal, kill_leader, run
 from paho.mqtt.client import Client, MQTTMessage
 from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode, MQTTProtocolVersion
 from paho.mqtt.packettypes import PacketTypes
@@ -179,7 +179,18 @@ def messages_with_qos_2_arrive_once_through_failovers() -> None:
     equal(numbers, sorted(numbers))
 
 
+def a_certificate_signs_its_user_in_but_not_the_clusters_own() -> None:
+    for port, (name, reason) in itertools.product(PORTS[:2], [(USER, 0), ("members", 0x86), ("stranger", 0x86)]):
+        device = Device("certified", V5)
+        device.client.username_pw_set(None)
+        device.client.tls_set_context(certified(name))
+        device.client.connect(HOST, port)
+        device.until(partial(has_more, device.reasons, 0))
+        equal(device.reasons, [reason])
+
+
 run(
+    a_certificate_signs_its_user_in_but_not_the_clusters_own,
     every_version_transport_and_quality,
     the_largest_message_and_its_properties_pass_through_a_follower,
     a_wrong_password_and_a_missing_right_are_refused,

@@ -37,7 +37,11 @@ fn run_python(suite: &str, cases: usize, addresses: fn(&Cluster) -> &[SocketAddr
     let files = tempfile::tempdir().unwrap();
     let authority = Authority::new(files.path(), "authority");
     let tls = lines("tls.server", &authority.sign("localhost"), &authority);
-    let cluster = start(&format!("amqpVirtualHosts=/; other\n{tls}{}", accounts::SETTINGS));
+    // For the user of the suites, for the cluster's own user, and for none.
+    ["client", "members", "stranger"].into_iter().for_each(|name| drop(authority.sign(name)));
+    let identity = "tls.server.need.client.auth=optional\ngatewayCertificateIdentity=true\n";
+    let cluster =
+        start(&format!("amqpVirtualHosts=/; other\n{tls}{identity}{}", accounts::SETTINGS));
     accounts::create_client(&[("Topic:*,Group:*", "Pub,Sub")], |words| cluster.ask_admin(words));
     order(&cluster, "updateTopic -t Secret");
     order(&cluster, "createAcl -s User:client -r Topic:Secret -a Pub,Sub -d Deny");
@@ -52,12 +56,12 @@ fn run_python(suite: &str, cases: usize, addresses: fn(&Cluster) -> &[SocketAddr
 
 #[test]
 fn paho_mqtt() {
-    run_python("mqtt_suite", 6, Cluster::mqtt_addresses);
+    run_python("mqtt_suite", 7, Cluster::mqtt_addresses);
 }
 
 #[test]
 fn pika_and_celery() {
-    run_python("amqp_suite", 7, Cluster::amqp_addresses);
+    run_python("amqp_suite", 9, Cluster::amqp_addresses);
 }
 
 #[test]
@@ -69,7 +73,22 @@ fn spring_amqp_and_the_java_clients_of_all_four_protocols() {
     let mut command = java(&home, "Gateways", cluster.directory(), &cluster.name_servers());
     let all = [cluster.grpc_addresses(), cluster.mqtt_addresses(), cluster.amqp_addresses()];
     command.args(all.map(|addresses| listed(&cluster, addresses, ToString::to_string)));
-    run("gateways in Java", 21, cluster, command);
+    run("gateways in Java", 22, cluster, command);
+}
+
+#[test]
+fn php_amqplib_and_nestjs() {
+    let Some(home) = prepared("gateways-node", &["php", "node", "npm"]) else { return };
+    for (program, script) in [("php", "amqplib.php"), ("node", "nest.js")] {
+        let (cluster, mut command) = (start(""), Command::new(program));
+        await_gateways(&cluster, ANYBODY);
+        let port = cluster.amqp_addresses()[follower(&cluster)].port().to_string();
+        command
+            .arg(suites().join("gateways").join(script))
+            .arg(port)
+            .env("NODE_PATH", home.join("node_modules"));
+        run(script, 1, cluster, command);
+    }
 }
 
 /// The first block of a page in a language.

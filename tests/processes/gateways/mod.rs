@@ -1,6 +1,7 @@
 //! MQTT and AMQP on real clusters, where they meet the other features.
 
 mod clients;
+mod operation;
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;

@@ -4,6 +4,7 @@ mod costs;
 mod draw;
 mod gateways;
 mod link;
+mod names;
 mod paths;
 mod round;
 mod site;

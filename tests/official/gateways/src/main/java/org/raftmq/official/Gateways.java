@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.raftmq.official.Cases.check;
 import static org.raftmq.official.Cases.equal;
 
+import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
@@ -21,6 +22,7 @@ import org.springframework.amqp.rabbit.connection.CorrelationData;
 import org.springframework.amqp.rabbit.core.RabbitAdmin;
 import org.springframework.amqp.rabbit.core.RabbitTemplate;
 import org.springframework.amqp.rabbit.listener.SimpleMessageListenerContainer;
+import org.springframework.amqp.rabbit.retry.RepublishMessageRecoverer;
 
 /**
  * Spring AMQP, and the cases of {@link Crossing} and {@link Confirms}.
@@ -99,6 +101,21 @@ public final class Gateways {
         container.stop();
     }
 
+    private void recoverer() throws Exception {
+        declare(new Queue("failed"));
+        var recoverer = new RepublishMessageRecoverer(template, "", "failed").includeStackTrace(true);
+        Exception failure = new IllegalStateException("deep");
+        // More than a frame holds, so that the recoverer cuts the trace to the frame_max that was offered.
+        failure.setStackTrace(Collections.nCopies(5_000, failure.getStackTrace()[0]).toArray(StackTraceElement[]::new));
+        var container = listen(declare(new Queue("failing")), message -> recoverer.recover(message, failure));
+        sendConfirmed("", "failing", "job");
+        Message failed = template.receive("failed", LIMIT_MS);
+        equal("job", text(failed), "the message");
+        Object trace = failed.getMessageProperties().getHeader(RepublishMessageRecoverer.X_EXCEPTION_STACKTRACE);
+        check(trace.toString().length() > 100_000, "the trace fills the frame");
+        container.stop();
+    }
+
     private void requestAndReply() {
         SimpleMessageListenerContainer container = listen(declare(new Queue("upper")), request -> template.send(
             request.getMessageProperties().getReplyTo(),
@@ -134,6 +151,7 @@ public final class Gateways {
         Gateways spring = new Gateways(arguments[3]);
         cases.run("spring_confirms_and_returns", spring::confirmsAndReturns);
         cases.run("spring_retries_by_dead_letters", spring::retryByDeadLetters);
+        cases.run("spring_republishes_with_a_stack_trace", spring::recoverer);
         cases.run("spring_request_and_reply", spring::requestAndReply);
         cases.run("spring_listener_through_a_failover", spring::listenerThroughFailover);
         cases.run("confirmed_messages_through_failovers", new Confirms(arguments[3])::run);
