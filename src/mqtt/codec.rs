@@ -9,7 +9,7 @@ use rmqtt_codec::v3;
 use rmqtt_codec::v5::{self, DisconnectReasonCode as Reason, Packet, QoS};
 use tokio_util::codec::{Decoder as _, Encoder as _};
 
-use crate::normalize::normalize;
+use crate::normalize::{normalize, surplus_bytes};
 use crate::subscribe::SHARED_PREFIX;
 
 /// The largest packet but for PUBLISH, and the room of a PUBLISH beside its payload.
@@ -85,6 +85,8 @@ pub fn decode(
         _ => Version::Three(0),
     });
     normalize(&mut packet, header_bytes, version);
+    let has_surplus =
+        first == CONNECT && surplus_bytes(&mut packet[header_bytes..], version) > Some(0);
     let decoded = contained(|| match version {
         Version::Five => Ok(v5::Codec::new(0, 0).decode(&mut packet)?.map(|(it, _)| it)),
         Version::Three(level) => Ok(v3::Codec::new(0)
@@ -92,6 +94,7 @@ pub fn decode(
             .and_then(|(it, _)| raised(it, level & BRIDGE != 0))),
     });
     let error = match decoded.unwrap_or(Err(DecodeError::MalformedPacket)) {
+        Ok(Some(packet)) if has_surplus || has_null(&packet) => DecodeError::MalformedPacket,
         Ok(Some(packet)) => return Ok(Some(packet)),
         Ok(None) => DecodeError::UnsupportedPacketType,
         Err(error) => error,
@@ -104,6 +107,24 @@ pub fn decode(
         _ => (version == Version::Five).then_some(v5::ConnectAckReason::MalformedPacket),
     };
     Err(Fault { reason: Reason::MalformedPacket, text: error.to_string(), refusal })
+}
+
+/// Whether a name has U+0000, which the standard forbids. Programs in C would cut the name there.
+fn has_null(packet: &Packet) -> bool {
+    match packet {
+        Packet::Connect(connect) => {
+            let will = connect.last_will.as_ref().map(|it| &it.topic);
+            connect
+                .username
+                .iter()
+                .chain(will)
+                .chain([&connect.client_id])
+                .any(|it| it.contains('\0'))
+        }
+        Packet::Subscribe(packet) => packet.topic_filters.iter().any(|it| it.0.contains('\0')),
+        Packet::Unsubscribe(packet) => packet.topic_filters.iter().any(|it| it.contains('\0')),
+        _ => false,
+    }
 }
 
 /// Appends a packet, unless the version lacks it. False, and nothing is appended, if it has more than `bytes_max`.

@@ -379,6 +379,18 @@ impl Mqtt {
         self.sessions[&id].flights.iter().position(|flight| flight.id() == Some(packet_id))
     }
 
+    /// Whether a packet names a message in flight that awaits another kind. It must not settle that message.
+    pub(crate) fn is_wrong_acknowledgement(&self, id: u64, packet: &Packet) -> bool {
+        let flight =
+            |packet_id| Some(&self.sessions[&id].flights[self.find_flight(id, packet_id)?]);
+        match packet {
+            Packet::PublishAck(ack) => flight(ack.packet_id).is_some_and(|it| it.qos != 1),
+            Packet::PublishReceived(ack) => flight(ack.packet_id).is_some_and(|it| it.qos != 2),
+            Packet::PublishComplete(ack) => flight(ack.packet_id).is_some_and(|it| !it.is_released),
+            _ => false,
+        }
+    }
+
     /// Takes a PUBACK or a PUBCOMP.
     pub(crate) fn complete(&mut self, context: &mut Context, id: u64, packet_id: NonZeroU16) {
         let Some(at) = self.find_flight(id, packet_id) else { return };
@@ -405,10 +417,8 @@ impl Mqtt {
         if u8::from(receipt.reason_code) >= FAILURE {
             return self.complete(context, id, packet_id);
         }
-        let at =
-            self.find_flight(id, packet_id).filter(|at| self.sessions[&id].flights[*at].qos == 2);
         let mut release = PublishAck2 { packet_id, ..PublishAck2::default() };
-        if let Some(at) = at {
+        if let Some(at) = self.find_flight(id, packet_id) {
             let flight = &mut self.changing(context, id).flights[at];
             let (share, offset) = (flight.share, flight.offset);
             flight.is_released = true;

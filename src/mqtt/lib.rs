@@ -146,6 +146,10 @@ impl Mqtt {
             Packet::PublishRelease(release) => {
                 self.release(context, (id, session), release.packet_id)
             }
+            _ if self.is_wrong_acknowledgement(session, &packet) => {
+                let text = "the acknowledgement does not fit the QoS of its message";
+                return Err(Fault::new(Reason::ProtocolError, text));
+            }
             Packet::PublishAck(ack) => self.complete(context, session, ack.packet_id),
             Packet::PublishComplete(ack) => self.complete(context, session, ack.packet_id),
             Packet::PublishReceived(ack) => self.take_receipt(context, (id, session), &ack),

@@ -1,6 +1,7 @@
-//! Rewrites the legal packets that `rmqtt-codec` refuses into their nearest equals.
+//! Rewrites the legal packets that `rmqtt-codec` refuses into their nearest equals, and finds a malformed CONNECT that
+//! the library accepts.
 //!
-//! Invariant: no length changes, and whatever is malformed is left for the library to refuse.
+//! Invariant: no length changes, and whatever else is malformed is left for the library to refuse.
 
 use crate::codec::{BRIDGE, CONNECT, PUBLISH, Version};
 
@@ -9,6 +10,8 @@ const DUP: u8 = 0x08;
 const QOS: u8 = 0x06;
 const CLEAN_START: u8 = 0x02;
 const WILL: u8 = 0x04;
+const PASSWORD: u8 = 0x40;
+const USER_NAME: u8 = 0x80;
 
 /// The rest of a packet.
 struct Fields<'a>(&'a mut [u8]);
@@ -52,6 +55,27 @@ impl<'a> Fields<'a> {
         }
         Some(())
     }
+}
+
+/// The bytes of a CONNECT's body behind the fields that its flags announce; none if a field is incomplete.
+pub fn surplus_bytes(body: &mut [u8], version: Version) -> Option<usize> {
+    let mut fields = Fields(body);
+    fields.text()?;
+    let flags = fields.take(4)?[1];
+    let skip_properties = |fields: &mut Fields<'_>| match version {
+        Version::Five => fields.properties().map(drop),
+        Version::Three(_) => Some(()),
+    };
+    skip_properties(&mut fields)?;
+    fields.text()?;
+    if flags & WILL != 0 {
+        skip_properties(&mut fields)?;
+        fields.text().and(fields.text())?;
+    }
+    for _ in 0..(flags & (USER_NAME | PASSWORD)).count_ones() {
+        fields.text()?;
+    }
+    Some(fields.0.len())
 }
 
 /// See the module. The result says only whether the packet was read as far as it matters.

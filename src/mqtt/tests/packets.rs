@@ -87,3 +87,32 @@ fn a_lasting_session_of_version_3_expires_if_that_is_configured() {
         assert_eq!(broker.0.received(client)[..], [0x20, 2, is_present, 0]);
     }
 }
+
+#[test]
+fn a_null_in_a_name_or_a_field_without_its_flag_ends_the_connection() {
+    let mut broker = Broker::new();
+    for (packets, is_legal) in [
+        (&b"\x10\x10\0\x04MQTT\x04\x82\0\0\0\x01a\0\x01u"[..], true),
+        (b"\x10\x10\0\x04MQTT\x04\x02\0\0\0\x01b\0\x01u", false),
+        (b"\x10\x10\0\x04MQTT\x04\x82\0\0\0\x01c\0\x01\0", false),
+        (b"\x10\x0d\0\x04MQTT\x04\x02\0\0\0\x01\0", false),
+        (b"\x10\x0d\0\x04MQTT\x04\x02\0\0\0\x01d\x82\x06\0\x01\0\x01\0\0", false),
+    ] {
+        let client = broker.0.connect();
+        broker.0.send(client, Some(packets));
+        assert_eq!(broker.0.is_open(client), is_legal, "{packets:?}");
+    }
+}
+
+#[test]
+fn an_acknowledgement_of_the_wrong_kind_settles_nothing() {
+    for (qos, kind) in [(1, PUBREC), (1, PUBCOMP), (2, PUBACK), (2, PUBCOMP)] {
+        let mut broker = Broker::new();
+        let client = broker.subscriber("c", "t", qos);
+        broker.publish("t", "kept", qos);
+        let id = messages(&broker.heard(client)).next().unwrap().id;
+        broker.say(client, &mqtt::ack(kind, id));
+        assert!(!broker.0.is_open(client));
+        assert_eq!(payloads(&broker.connect("c").1), ["kept"]);
+    }
+}
