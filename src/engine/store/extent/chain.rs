@@ -22,6 +22,8 @@ pub(super) struct Chain {
     /// Position of the extent's first byte.
     start: u64,
     links: Vec<Link>,
+    /// For each run with a full stride: the places of the last units of its full strides.
+    marks: Vec<Vec<u32>>,
 }
 
 /// A unit, with a link to the one before it in its run.
@@ -43,14 +45,14 @@ pub(super) struct ChainedRun {
     /// Places of the run's first and last unit.
     oldest: u32,
     newest: u32,
-    /// Places of the last unit of each full stride.
-    marks: Vec<u32>,
+    /// Its index in [`Chain::marks`], once it has a full stride. Most runs of light queues never have one.
+    marks: u32,
 }
 
 impl Chain {
     /// An empty chain for the extent that starts at `start`, with capacity for `room` units.
     pub(super) fn new(start: u64, room: usize) -> Chain {
-        Chain { start, links: Vec::with_capacity(room) }
+        Chain { start, links: Vec::with_capacity(room), marks: Vec::new() }
     }
 
     /// The number of units in all runs.
@@ -81,10 +83,15 @@ impl Chain {
         }
         run.newest = at;
         run.count += 1;
-        if run.len().is_multiple_of(STRIDE) {
-            run.marks.push(at);
+        if run.len() == STRIDE {
+            run.marks = self.marks.len() as u32;
+            self.marks.push(Vec::new());
         }
-        debug_assert_eq!(run.marks.len(), run.len() / STRIDE, "each full stride is marked");
+        if run.len().is_multiple_of(STRIDE) {
+            let marks = &mut self.marks[run.marks as usize];
+            marks.push(at);
+            debug_assert_eq!(marks.len(), run.len() / STRIDE, "each full stride is marked");
+        }
     }
 
     /// The unit of a run by its number.
@@ -133,9 +140,9 @@ impl Chain {
             return run.oldest;
         }
         let stride = number / STRIDE;
-        let (from, mut place) = match run.marks.get(stride) {
-            Some(mark) => (stride * STRIDE + STRIDE - 1, *mark),
-            None => (run.len() - 1, run.newest),
+        let (from, mut place) = match stride < run.len() / STRIDE {
+            true => (stride * STRIDE + STRIDE - 1, self.marks[run.marks as usize][stride]),
+            false => (run.len() - 1, run.newest),
         };
         for _ in number..from {
             place = self.links[place as usize].previous;
@@ -147,7 +154,7 @@ impl Chain {
 impl ChainedRun {
     /// An empty run.
     pub(super) fn begin(first_offset: i64) -> ChainedRun {
-        ChainedRun { first_offset, count: 0, oldest: 0, newest: 0, marks: Vec::new() }
+        ChainedRun { first_offset, count: 0, oldest: 0, newest: 0, marks: 0 }
     }
 
     /// The number of units.

@@ -219,26 +219,22 @@ fn partition(count: usize, below: impl Fn(usize) -> bool) -> usize {
 
 /// Encodes the file of an extent that gets no more records.
 pub fn encode(extent: &OpenExtent, extent_bytes: u64) -> Vec<u8> {
-    let mut by_name: Vec<usize> = (0..extent.topics.len()).collect();
-    by_name.sort_unstable_by(|a, b| extent.topics[*a].name.cmp(&extent.topics[*b].name));
-    let mut rank = vec![0_u32; by_name.len()];
-    let (mut topics, mut names) = (Vec::new(), Vec::new());
-    for (i, id) in by_name.into_iter().enumerate() {
-        rank[id] = i as u32;
-        let name = &extent.topics[id].name;
-        topics.put_u32(names.len() as u32);
-        topics.put_u32(name.len() as u32);
-        names.extend_from_slice(name.as_bytes());
-    }
-    let mut queues: Vec<_> = (0..).zip(&extent.queues).collect();
-    queues.sort_unstable_by_key(|(_, queue)| (rank[queue.topic as usize], queue.queue_id));
+    let mut queues = Vec::from_iter(0..extent.queues.count());
+    queues.sort_unstable_by_key(|number| extent.queues.get(*number));
+    let (mut topics, mut names, mut last_topic) = (Vec::new(), Vec::new(), None);
     let unit_count = extent.chain.len();
     let mut units = Vec::with_capacity(unit_count * FILE_UNIT_BYTES);
     let mut runs = Vec::with_capacity(queues.len() * RUN_BYTES);
-    for (id, queue) in queues {
-        for run in extent.runs_of(id) {
-            runs.put_u32(rank[queue.topic as usize]);
-            runs.put_i32(queue.queue_id);
+    for number in queues {
+        let (topic, queue_id) = extent.queues.get(number);
+        if last_topic.replace(topic) != Some(topic) {
+            topics.put_u32(names.len() as u32);
+            topics.put_u32(topic.len() as u32);
+            names.extend_from_slice(topic.as_bytes());
+        }
+        for run in extent.runs_of(number) {
+            runs.put_u32((topics.len() / TOPIC_BYTES - 1) as u32);
+            runs.put_i32(queue_id);
             runs.put_i64(run.first_offset);
             runs.put_u32((units.len() / FILE_UNIT_BYTES) as u32);
             runs.put_u32(run.units.len() as u32);
@@ -253,7 +249,8 @@ pub fn encode(extent: &OpenExtent, extent_bytes: u64) -> Vec<u8> {
     debug_assert_eq!(units.len(), unit_count * FILE_UNIT_BYTES, "each unit is in one run");
     let mut keys = extent.keys.clone();
     keys.sort_unstable();
-    let counts = [extent.topics.len(), names.len(), runs.len() / RUN_BYTES, unit_count, keys.len()];
+    let counts =
+        [topics.len() / TOPIC_BYTES, names.len(), runs.len() / RUN_BYTES, unit_count, keys.len()];
     let mut out = header(extent, extent_bytes, counts);
     let body_bytes = topics.len() + names.len() + runs.len() + units.len() + keys.len() * KEY_BYTES;
     // The checksums take a thousandth.

@@ -5,10 +5,10 @@
 //! many.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
+use hashbrown::HashTable;
 use raft_log::{LogIndex, Position, Term};
-use raftmq_base::hash::FastMap;
+use raftmq_base::hash::hash_bytes;
 
 use super::chain::{Chain, ChainedRun};
 use super::record::{RecordFacts, key_hash, topic_seed};
@@ -34,8 +34,9 @@ pub struct OpenExtent {
     pub(super) number: u64,
     /// Position of the extent's first byte.
     pub(super) start: u64,
-    pub(super) topics: Vec<OpenTopic>,
-    pub(super) queues: Vec<OpenQueue>,
+    pub(super) queues: QueueNames,
+    /// The run of each queue that gets new records, by the queue's number.
+    newest: Vec<ChainedRun>,
     /// The units of all queues.
     pub(super) chain: Chain,
     /// Runs before the newest one, oldest first. Only few queues have any.
@@ -47,24 +48,37 @@ pub struct OpenExtent {
     pub(super) store_times_ms: Option<(i64, i64)>,
     /// The messages that it lacks, because the archive has lost them. Such an index gets no file.
     pub(super) lost: Vec<Lost>,
-    topic_ids: FastMap<Arc<str>, u32>,
-    queue_ids: FastMap<u64, u32>,
+    /// The numbers of the queues, by [`queue_hash`].
+    numbers: HashTable<u32>,
     /// Queue of the last inserted record, because consecutive records are mostly of the same queue.
     last_queue: u32,
 }
 
-#[derive(Debug)]
-pub(super) struct OpenTopic {
-    pub(super) name: Arc<str>,
-    seed: u64,
+/// The topic and the id of each queue, by its number. They are packed, because an extent may have a million light
+/// queues.
+#[derive(Debug, Default)]
+pub(super) struct QueueNames {
+    topics: String,
+    /// Where each queue's topic ends in `topics`, and the queue's id.
+    ends: Vec<(u32, i32)>,
 }
 
-#[derive(Debug)]
-pub(super) struct OpenQueue {
-    pub(super) topic: u32,
-    pub(super) queue_id: i32,
-    /// The run that gets new records.
-    newest: ChainedRun,
+impl QueueNames {
+    pub(super) fn count(&self) -> u32 {
+        self.ends.len() as u32
+    }
+
+    pub(super) fn get(&self, number: u32) -> (&str, i32) {
+        let start = number.checked_sub(1).map_or(0, |before| self.ends[before as usize].0);
+        let (end, queue_id) = self.ends[number as usize];
+        (&self.topics[start as usize..end as usize], queue_id)
+    }
+
+    fn push(&mut self, (topic, queue_id): (&str, i32)) {
+        self.topics.push_str(topic);
+        let end = u32::try_from(self.topics.len()).expect("an extent is at most 4 GiB");
+        self.ends.push((end, queue_id));
+    }
 }
 
 impl OpenExtent {
@@ -78,8 +92,10 @@ impl OpenExtent {
     pub fn next(&self, extent_bytes: u64) -> OpenExtent {
         let mut next = OpenExtent::new(self.number + 1, extent_bytes);
         next.chain = Chain::new(next.start, self.chain.len());
-        next.queues.reserve(self.queues.len());
-        next.queue_ids.reserve(self.queues.len());
+        next.queues.topics.reserve(self.queues.topics.len());
+        next.queues.ends.reserve(self.newest.len());
+        next.newest.reserve(self.newest.len());
+        next.numbers = HashTable::with_capacity(self.newest.len());
         next.keys.reserve(self.keys.len());
         next
     }
@@ -92,17 +108,14 @@ impl OpenExtent {
             size: record.size,
             tag_hash: record.tag_hash(&indexed),
         };
-        let seed = if record.is_carried() {
-            topic_seed(record.topic)
-        } else {
-            let topic = self.append(record.topic, record.queue_id, record.queue_offset, unit);
-            self.topics[topic as usize].seed
-        };
+        if !record.is_carried() {
+            self.append(record.topic, record.queue_id, record.queue_offset, unit);
+        }
         let stored_ms = record.store_timestamp_ms;
         let (first_ms, last_ms) = self.store_times_ms.unwrap_or((stored_ms, stored_ms));
         self.store_times_ms = Some((first_ms.min(stored_ms), last_ms.max(stored_ms)));
         if indexed.unique_key.is_some() || indexed.keys.is_some() {
-            let distance = record.position.0 - self.start;
+            let (seed, distance) = (topic_seed(record.topic), record.position.0 - self.start);
             for key in indexed.each_key().chain(indexed.unique_key) {
                 self.keys.push(u64::from(key_hash(seed, key)) << 32 | distance);
             }
@@ -113,17 +126,17 @@ impl OpenExtent {
         }
     }
 
-    /// Adds a record's unit to a queue. Returns the topic's number.
-    pub(super) fn append(&mut self, topic: &str, queue_id: i32, offset: i64, unit: Unit) -> u32 {
-        let id = self.queue(topic, queue_id, offset);
-        let queue = &mut self.queues[id as usize];
-        if queue.newest.next_offset() != offset {
-            let next = ChainedRun::begin(offset);
-            let before = std::mem::replace(&mut queue.newest, next);
-            self.earlier.entry(id).or_default().push(before);
+    /// Adds a record's unit to a queue.
+    pub(super) fn append(&mut self, topic: &str, queue_id: i32, offset: i64, unit: Unit) {
+        let number =
+            self.find((topic, queue_id)).unwrap_or_else(|| self.add((topic, queue_id), offset));
+        self.last_queue = number;
+        let newest = &mut self.newest[number as usize];
+        if newest.next_offset() != offset {
+            let before = std::mem::replace(newest, ChainedRun::begin(offset));
+            self.earlier.entry(number).or_default().push(before);
         }
-        self.chain.append(&mut queue.newest, unit);
-        queue.topic
+        self.chain.append(newest, unit);
     }
 
     /// Records that an entry begins in this extent.
@@ -141,17 +154,13 @@ impl OpenExtent {
         topic: &str,
         queue_id: i32,
     ) -> impl DoubleEndedIterator<Item = Run<'_>> {
-        let id = self
-            .topic_ids
-            .get(topic)
-            .and_then(|topic| self.queue_ids.get(&queue_key(*topic, queue_id)));
-        id.into_iter().flat_map(|id| self.runs_of(*id))
+        self.find((topic, queue_id)).into_iter().flat_map(|number| self.runs_of(number))
     }
 
     /// Runs of a queue by its number, oldest first.
     pub(super) fn runs_of(&self, queue: u32) -> impl DoubleEndedIterator<Item = Run<'_>> {
         let earlier = self.earlier.get(&queue).into_iter().flatten();
-        let runs = earlier.chain(std::iter::once(&self.queues[queue as usize].newest));
+        let runs = earlier.chain(std::iter::once(&self.newest[queue as usize]));
         runs.map(|run| Run {
             first_offset: run.first_offset,
             units: Units::Memory { chain: &self.chain, run },
@@ -164,37 +173,25 @@ impl OpenExtent {
         matching.map(|key| Position(self.start + (key & u64::from(u32::MAX)))).collect()
     }
 
-    /// The number of a queue. A new queue begins at `first_offset`.
-    fn queue(&mut self, topic: &str, queue_id: i32, first_offset: i64) -> u32 {
-        if let Some(queue) = self.queues.get(self.last_queue as usize)
-            && queue.queue_id == queue_id
-            && *self.topics[queue.topic as usize].name == *topic
-        {
-            return self.last_queue;
+    /// The number of a queue that has records here.
+    fn find(&self, queue: (&str, i32)) -> Option<u32> {
+        if self.last_queue < self.queues.count() && self.queues.get(self.last_queue) == queue {
+            return Some(self.last_queue);
         }
-        let topic = match self.topic_ids.get(topic) {
-            Some(id) => *id,
-            None => self.new_topic(topic),
-        };
-        let next = self.queues.len() as u32;
-        let id = *self.queue_ids.entry(queue_key(topic, queue_id)).or_insert(next);
-        if id == next {
-            let newest = ChainedRun::begin(first_offset);
-            self.queues.push(OpenQueue { topic, queue_id, newest });
-        }
-        self.last_queue = id;
-        id
+        self.numbers.find(queue_hash(queue), |number| self.queues.get(*number) == queue).copied()
     }
 
-    fn new_topic(&mut self, topic: &str) -> u32 {
-        let id = self.topics.len() as u32;
-        let name: Arc<str> = Arc::from(topic);
-        self.topics.push(OpenTopic { name: Arc::clone(&name), seed: topic_seed(topic) });
-        self.topic_ids.insert(name, id);
-        id
+    /// Adds a queue, and returns its number.
+    fn add(&mut self, queue: (&str, i32), first_offset: i64) -> u32 {
+        let number = self.queues.count();
+        self.queues.push(queue);
+        self.newest.push(ChainedRun::begin(first_offset));
+        self.numbers
+            .insert_unique(queue_hash(queue), number, |it| queue_hash(self.queues.get(*it)));
+        number
     }
 }
 
-fn queue_key(topic: u32, queue_id: i32) -> u64 {
-    u64::from(topic) << 32 | u64::from(queue_id.cast_unsigned())
+fn queue_hash((topic, queue_id): (&str, i32)) -> u64 {
+    hash_bytes(topic_seed(topic), &queue_id.to_le_bytes())
 }
