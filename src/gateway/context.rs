@@ -18,6 +18,8 @@ use super::host::{Host, Stored};
 pub(crate) const LAST_ID_KEY: &str = "id";
 /// The most messages in a step. Routes may add their queues to the properties of each.
 const MESSAGES_MAX: usize = 512;
+/// The most messages of one connection in a step. Every other client waits for that step, also those of RocketMQ.
+const SHARE_MESSAGES: usize = 128;
 /// An upper bound for the bytes of a record beside its body and properties.
 const RECORD_BYTES: usize = 400;
 /// An upper bound for the bytes of a row beside its key and value.
@@ -163,6 +165,11 @@ impl Context {
     /// Whether further work has to wait for the next step.
     pub fn is_full(&self) -> bool {
         self.phase.0 >= self.limits.step_bytes_target || self.phase.1 >= MESSAGES_MAX
+    }
+
+    /// Whether a connection that has added so much has to wait for the next step.
+    pub(crate) fn is_share(&self, (bytes, messages): (usize, usize)) -> bool {
+        bytes >= self.limits.step_bytes_target / 2 || messages >= SHARE_MESSAGES
     }
 
     /// The number of the step under construction.

@@ -1,9 +1,9 @@
 //! Runs a protocol: decides whose bytes are read, when messages are delivered, and where a step ends.
 //!
-//! Invariant: at most one step is in flight. Connections are read in turn, and deliveries have a share of each step,
-//! so that no client starves another.
+//! Invariant: at most one step is in flight. Connections are read in turn, none fills a step alone, and deliveries have
+//! a share of each step, so that no client starves another.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -116,6 +116,10 @@ pub struct Machine {
     context: Context,
     unread: VecDeque<ConnectionId>,
     waiting: BTreeSet<ConnectionId>,
+    /// The bytes and the messages that each connection has added to the step under construction.
+    added: BTreeMap<ConnectionId, (usize, usize)>,
+    /// The connections that have used their share of that step.
+    throttled: Vec<ConnectionId>,
     orders: VecDeque<Order>,
 }
 
@@ -140,6 +144,8 @@ impl Machine {
             context,
             unread: VecDeque::new(),
             waiting: BTreeSet::new(),
+            added: BTreeMap::new(),
+            throttled: Vec::new(),
             orders: VecDeque::new(),
         })
     }
@@ -202,21 +208,24 @@ impl Machine {
 
     /// Handles packets until the step is full. Calls `is_hungry` for each connection that needs more bytes.
     pub fn read(&mut self, mut is_hungry: impl FnMut(ConnectionId)) {
-        let Machine { protocol, context, unread, waiting, .. } = self;
+        let Machine { protocol, context, unread, waiting, added, throttled, .. } = self;
         while !context.is_full()
             && let Some(id) = unread.pop_front()
         {
-            let mut reading = Reading::Handled;
+            let (mut reading, own) = (Reading::Handled, added.entry(id).or_default());
             while reading == Reading::Handled
                 && !context.is_full()
+                && !context.is_share(*own)
                 && context.connections.peer(id).is_some()
             {
+                let before = context.phase;
                 context.weigh(0);
                 reading = protocol.read(context, id);
+                *own = (own.0 + context.phase.0 - before.0, own.1 + context.phase.1 - before.1);
             }
             match reading {
                 _ if context.connections.peer(id).is_none() => {}
-                Reading::Handled => unread.push_back(id),
+                Reading::Handled => throttled.push(id),
                 Reading::Waits if context.connections.may_wait(id) => drop(waiting.insert(id)),
                 Reading::Incomplete(held) if context.connections.may_go_on(id, held) => {
                     is_hungry(id)
@@ -232,20 +241,23 @@ impl Machine {
     /// Whether there is more to do without further input.
     pub fn has_work(&self) -> bool {
         !self.unread.is_empty()
+            || !self.throttled.is_empty()
             || !self.orders.is_empty()
             || self.protocol.has_work()
             || self.context.connections.has_outputs()
     }
 
-    /// How many messages the step under construction has, and whether it is full.
+    /// How many messages the step under construction has, and whether a connection waits for the next one.
     pub fn gathered(&self) -> (usize, bool) {
-        (self.context.step.messages.len(), self.context.is_full())
+        (self.context.step.messages.len(), self.context.is_full() || !self.throttled.is_empty())
     }
 
     /// Delivers messages, and ends the step under construction. If it has changes, [`Machine::applied`] comes next.
     pub fn take_step(&mut self) -> Step {
         let context = &mut self.context;
         assert_eq!(context.applied + 1, context.number, "one step is in flight at a time");
+        self.added.clear();
+        self.unread.extend(self.throttled.drain(..));
         context.phase = (0, 0);
         // A long order leaves every other step to the deliveries.
         let has_turn = context.number.is_multiple_of(2) || !self.protocol.has_work();

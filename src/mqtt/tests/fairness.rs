@@ -14,6 +14,16 @@ fn keep_alives_run_out_beside_a_busy_publisher() {
 }
 
 #[test]
+fn a_busy_publisher_leaves_room_in_every_step() {
+    let mut broker = Broker::new();
+    let [busy, calm] = [(); 2].map(|()| broker.connect_as(Connect::default()).0);
+    broker.0.queue(busy, &Publish::new("t", "x", 0).encode().repeat(1_000));
+    broker.0.queue(calm, &Publish::new("t", "x", 1).encode());
+    broker.0.pass_slowly(raftmq_gateway::TICK_MS);
+    assert_eq!(broker.0.received(calm).first(), Some(&0x40), "a PUBACK after one step");
+}
+
+#[test]
 fn slow_devices_take_bounded_memory_and_hold_up_no_small_message() {
     let mut broker = Broker::new();
     let devices =
