@@ -3,7 +3,7 @@
 //! Invariant: a method that looks at a queue sees the messages that its connection has published before, and
 //! none that the queue's limits take out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use amq_protocol::protocol::{AMQPClass, basic, channel, confirm, exchange, queue, tx};
 use amq_protocol::types::ShortString;
@@ -131,7 +131,7 @@ impl Amqp {
     }
 
     /// The queues whose earlier messages a method must not overtake.
-    fn queues_seen_by(&self, place: Place, method: &AMQPClass) -> Option<Vec<u64>> {
+    fn queues_seen_by(&self, place: Place, method: &AMQPClass) -> Option<BTreeSet<u64>> {
         use basic::AMQPMethod as Method;
         let connection = &self.connections[&place.connection];
         let channel = connection.channels.get(&place.channel)?;
@@ -140,6 +140,7 @@ impl Amqp {
             self.hosts[&connection.virtual_host].queues.get(name).copied()
         };
         let delivered = |tag| channel.unacked.get(tag).map(|it| it.queue);
+        let held = || channel.unacked.values().map(|it| it.queue);
         let id = match method {
             AMQPClass::Queue(queue::AMQPMethod::Declare(it)) => named(&it.queue),
             AMQPClass::Queue(queue::AMQPMethod::Purge(it)) => named(&it.queue),
@@ -149,6 +150,9 @@ impl Amqp {
             AMQPClass::Basic(Method::Cancel(it)) => {
                 channel.consumers.get(it.consumer_tag.as_str()).map(|it| self.consumers[it].queue)
             }
+            AMQPClass::Basic(Method::Nack(it)) if it.requeue && it.multiple => {
+                return Some(held().collect());
+            }
             AMQPClass::Basic(Method::Nack(it)) if it.requeue => delivered(&it.delivery_tag),
             AMQPClass::Basic(Method::Reject(it)) if it.requeue => delivered(&it.delivery_tag),
             // Elsewhere it changes no result, and consumers that publish would wait a step for each message.
@@ -156,16 +160,24 @@ impl Amqp {
                 Method::Ack(basic::Ack { delivery_tag, .. })
                 | Method::Nack(basic::Nack { delivery_tag, .. })
                 | Method::Reject(basic::Reject { delivery_tag, .. }),
-            ) => delivered(delivery_tag)
-                .filter(|id| self.queues.get(id).is_some_and(|it| it.row.rules.has_length_limit())),
+            ) => delivered(delivery_tag).filter(|id| {
+                self.queues.get(id).is_some_and(|it| {
+                    it.row.rules.has_length_limit() || it.row.rules.priority_max > 0
+                })
+            }),
             AMQPClass::Basic(Method::Recover(_)) => {
                 return Some(
-                    channel.consumers.values().map(|it| self.consumers[it].queue).collect(),
+                    channel
+                        .consumers
+                        .values()
+                        .map(|it| self.consumers[it].queue)
+                        .chain(held())
+                        .collect(),
                 );
             }
             _ => None,
         };
-        Some(vec![id?])
+        Some([id?].into())
     }
 
     /// Brings the queues up to date at which a method looks. False if the method has to wait for a step.

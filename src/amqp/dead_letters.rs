@@ -144,14 +144,14 @@ impl Amqp {
         for obstacle in Vec::from_iter(self.queues[&id].owed.keys().copied()) {
             while !context.is_full()
                 && !self.is_still_full(context, obstacle)
-                && let Some((&message, &death)) = self.queues[&id].owed[&obstacle].first_key_value()
+                && let Some(&(message, death)) = self.queues[&id].owed[&obstacle].front()
             {
                 let outcome = self.store_owed_at(context, id, message, death);
                 if outcome == Err(obstacle) {
                     break;
                 }
                 let queue = self.changing(context, id).expect("it is being served");
-                queue.owed.entry(obstacle).or_default().remove(&message);
+                queue.owed.entry(obstacle).or_default().pop_front();
                 match outcome {
                     Ok(()) => queue.changing_lane(message.lane).settle(message.offset),
                     Err(other) => queue.owe(other, message, death),

@@ -19,10 +19,10 @@ pub const DELETED_PREFIX: &str = "amq.deleted-";
 
 impl Queue {
     fn tombstone(&self, now_ms: i64) -> Tombstone {
-        let owed = |(&MessageId { lane, offset }, death): (_, &Death)| Owed {
+        let owed = |&(MessageId { lane, offset }, death): &(_, Death)| Owed {
             lane,
             offset,
-            death: (*death).into(),
+            death: death.into(),
         };
         let owed = self.owed.values().flatten().map(owed).collect();
         Tombstone { name: self.row.name.clone(), deleted_ms: now_ms, owed }
@@ -54,7 +54,7 @@ impl Amqp {
         let now_ms = context.host.now_ms();
         queue.row.tombstone = Some(queue.tombstone(now_ms));
         (queue.row.name, queue.row.is_exclusive) = (format!("{DELETED_PREFIX}{id}"), true);
-        let owed = BTreeSet::from_iter(queue.owed.values().flat_map(|it| it.keys().copied()));
+        let owed = BTreeSet::from_iter(queue.owed.values().flatten().map(|(message, _)| *message));
         for lane in &mut queue.lanes {
             let id = lane.id;
             lane.abandon_in_flight(|offset| owed.contains(&MessageId { lane: id, offset }));

@@ -20,8 +20,8 @@ pub struct Queue {
     pub bindings: BTreeSet<u64>,
     /// The first one with room has the next turn.
     pub consumers: VecDeque<u64>,
-    /// Open messages whose dead letters are not stored yet. A new leader requeues them instead.
-    pub owed: BTreeMap<Obstacle, BTreeMap<MessageId, Death>>,
+    /// Open messages whose dead letters are not stored yet, in the order of their deaths. A new leader requeues them.
+    pub owed: BTreeMap<Obstacle, VecDeque<(MessageId, Death)>>,
     /// When it is deleted unless it has a consumer or is used again.
     pub ends_ms: Option<i64>,
     /// The last step that has added a message to it.
@@ -124,7 +124,7 @@ impl Queue {
 
     /// Notes that an open message has to become a dead letter.
     pub fn owe(&mut self, obstacle: Obstacle, message: MessageId, death: Death) {
-        self.owed.entry(obstacle).or_default().insert(message, death);
+        self.owed.entry(obstacle).or_default().push_back((message, death));
     }
 
     /// Notes that it is used, so that it does not expire yet.

@@ -89,3 +89,14 @@ fn what_an_older_leader_would_ignore_is_refused_beside_it() {
         );
     }
 }
+
+#[test]
+fn an_ack_does_not_overtake_the_publish_of_a_higher_priority() {
+    let mut broker = Broker::new();
+    broker.declare("q", &[("x-max-priority", "2")]);
+    broker.publish("q", &["first", "low"]);
+    let client = broker.connect_as("");
+    broker.say(client, &[amqp::prefetch(1), amqp::consume("q")]);
+    let high = amqp::publish_with("", "q", &amqp::priority(2), b"high");
+    assert_eq!(bodies(&broker.say(client, &[high, amqp::ack(1)])), ["high"]);
+}

@@ -25,6 +25,31 @@ fn a_dead_letter_is_routed_by_its_death_and_by_the_keys_in_cc() {
 }
 
 #[test]
+fn dead_letters_have_the_order_of_their_rejections() {
+    let mut broker = Broker::new();
+    broker.declare("dead", &[]);
+    broker.declare("q", &DEAD_LETTERS);
+    broker.publish("q", &["1", "2", "3"]);
+    broker.ask(&[amqp::get("q").repeat(3), [3, 1, 2].map(|tag| amqp::reject(tag, false)).concat()]);
+    assert_eq!(broker.consume("dead"), ["3", "1", "2"]);
+}
+
+#[test]
+fn a_requeue_of_all_does_not_overtake_a_publish() {
+    let (recover, nack_all) =
+        (amqp::method(60, 110, &[&[1]]), amqp::method(60, 120, &[&[0; 8], &[3]]));
+    for requeue in [recover, nack_all] {
+        let mut broker = Broker::new();
+        broker.declare("dead", &[]);
+        broker.declare("q", &[&DEAD_LETTERS[..], &[("x-max-length", "1")]].concat());
+        let (client, publish) = (broker.connect_as(""), |body| amqp::publish("", "q", body));
+        broker.say(client, &[publish("held"), amqp::get("q"), publish("old")]);
+        broker.say(client, &[publish("new"), requeue]);
+        assert_eq!(broker.consume("dead"), ["old", "held"]);
+    }
+}
+
+#[test]
 fn a_full_target_holds_up_only_its_own_dead_letters() {
     let mut broker = Broker::new();
     broker.declare("full", &[("x-max-length", "1"), ("x-overflow", "reject-publish")]);
