@@ -1,5 +1,8 @@
 //! What operators do with a group that serves MQTT and AMQP.
 
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 
 use super::*;
@@ -95,9 +98,55 @@ fn devices_leave_descriptors_to_operators() {
         .for_each(|wire| wire.create_topic("Open", 1).unwrap());
 }
 
+/// A relay to a name server that renames the fields which RocketMQ's does not send.
+fn without_extensions(name_server: String) -> SocketAddr {
+    fn answer(mut server: &TcpStream, mut client: &TcpStream) -> std::io::Result<()> {
+        let mut length = [0; 4];
+        server.read_exact(&mut length)?;
+        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
+        server.read_exact(&mut frame)?;
+        for field in ["gatewayGroup", "raftTakesHeartbeats"] {
+            if let Some(at) = frame.windows(field.len()).position(|it| it == field.as_bytes()) {
+                frame[at] = b'_';
+            }
+        }
+        client.write_all(&[&length, &frame[..]].concat())
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let Ok(server) = TcpStream::connect(&name_server) else { continue };
+            let (mut from, mut to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
+            std::thread::spawn(move || {
+                _ = std::io::copy(&mut from, &mut to);
+                to.shutdown(std::net::Shutdown::Both)
+            });
+            std::thread::spawn(move || while answer(&server, &client).is_ok() {});
+        }
+    });
+    address
+}
+
 #[test]
 fn a_group_without_a_port_refuses_messages_for_the_devices_of_another() {
-    let (mut fleet, ports) = (Fleet::found(&["a", "b"], 1), HeldPorts::new(2));
+    refuses_for_another_group(Fleet::found(&["a", "b"], 1));
+}
+
+#[test]
+fn a_group_finds_the_gateway_of_another_without_the_name_servers_help() {
+    let fleet = Fleet::found(&["a", "b"], 1);
+    let file = fleet.directory().join("n0-b.conf");
+    let lines = std::fs::read_to_string(&file).unwrap();
+    let name_server = lines.lines().rev().find_map(|it| it.strip_prefix("namesrvAddr=")).unwrap();
+    let relay = without_extensions(name_server.to_owned());
+    std::fs::write(file, format!("{lines}\nnamesrvAddr={relay}\nregisterNameServerPeriod=3000\n"))
+        .unwrap();
+    refuses_for_another_group(fleet);
+}
+
+fn refuses_for_another_group(mut fleet: Fleet) {
+    let ports = HeldPorts::new(2);
     fleet.order("updateTopic -c RaftCluster -t Home");
     let send = |fleet: &Fleet, group, origin| {
         let mut wire = Wire::connect(fleet.address(group, 0)).ok()?;

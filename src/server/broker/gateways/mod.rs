@@ -4,8 +4,9 @@
 //! [relays](relay) their bytes to the leader. When the leader changes, all connections end, and clients connect again
 //! to any member.
 //!
-//! Invariant: while no port is configured and no gateway has stored anything, no task runs here.
+//! Invariant: while no port is configured and no gateway has stored anything, only [`discovery`] runs here.
 
+mod discovery;
 mod driver;
 mod host;
 mod link;
@@ -25,8 +26,9 @@ use raftmq_engine::Arrival;
 use raftmq_gateway::Machine;
 use raftmq_protocol::gateway::report::Report;
 use raftmq_protocol::gateway::{self, Gateway};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
+pub use self::discovery::discover;
 use self::link::Inbox;
 pub use self::operate::operate;
 pub use self::port::listen;
@@ -43,6 +45,8 @@ pub struct Gateways {
     /// Another group of the cluster that serves a gateway. It is remembered, because its sessions and queues still
     /// wait for messages while it is down.
     pub other_group: Mutex<Option<String>>,
+    /// A name server that knows no gateways has answered a registration.
+    pub discovery_is_due: Notify,
 }
 
 #[derive(Default)]

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
 use raftmq_net::remoting::RemotingClient;
 use raftmq_protocol::code::request;
 use raftmq_protocol::liveness::{HEARTBEAT_PERIOD, IS_UNKNOWN};
@@ -21,6 +21,7 @@ use tokio::time::{Duration, sleep};
 use super::registrar::{Known, NameServer};
 use super::registration::{Told, Untold, broker_id, identified, tell};
 use crate::broker::core::Core;
+use crate::broker::gateways;
 
 /// The pause after the first failed registration. It doubles up to `RETRY_MAX`, which is less than the time that a new
 /// name server gives running brokers to register (`routeSettleMillis`).
@@ -56,7 +57,8 @@ pub async fn run(core: Arc<Core>, heartbeats: RemotingClient) {
 async fn keep_informed(core: &Arc<Core>, heartbeats: &RemotingClient, name_server: &NameServer) {
     let forgotten = Notify::new();
     let beating = send_heartbeats(core, heartbeats, &name_server.0, &forgotten);
-    join(keep_registered(core.clone(), name_server, &forgotten), beating).await;
+    let registering = keep_registered(core.clone(), name_server, &forgotten);
+    join3(registering, beating, gateways::discover(core)).await;
 }
 
 async fn send_heartbeats(core: &Core, client: &RemotingClient, address: &str, forgotten: &Notify) {

@@ -278,6 +278,8 @@ async fn register(
     }
     if let Some(group) = answer.ext_fields.get(GATEWAY_GROUP) {
         *core.gateways.other_group.lock() = Some(group.to_owned());
+    } else if answer.ext_fields.get(TAKES_HEARTBEATS).is_none() {
+        core.gateways.discovery_is_due.notify_one();
     }
     let mut heartbeats = core.registrar.heartbeats.lock();
     match answer.ext_fields.get(TAKES_HEARTBEATS) {

@@ -38,7 +38,7 @@ pub struct Producing {
     /// way.
     pub timers_turn: tokio::sync::Mutex<()>,
     /// The brokers to which clients that wait for a reply may be connected, if not to this one.
-    other_groups: OtherGroups,
+    pub other_groups: OtherGroups,
 }
 
 impl Producing {

@@ -142,7 +142,8 @@ async fn taken_elsewhere(core: &Core, command: &RemotingCommand, born_host: Sock
 }
 
 impl OtherGroups {
-    async fn addresses(&self, core: &Core) -> Arc<[String]> {
+    /// Their addresses.
+    pub async fn addresses(&self, core: &Core) -> Arc<[String]> {
         let mut known = self.0.lock().await;
         if let Some((looked_up, addresses)) = &*known
             && looked_up.elapsed() < LOOK_UP_AGAIN_AFTER

@@ -1,0 +1,34 @@
+//! Finds the group that serves MQTT or AMQP, if the name server does not name it: RocketMQ's, or that of a release.
+
+use futures_util::future::join_all;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
+use tokio::time::{Duration, sleep};
+
+use crate::broker::core::Core;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Between two searches. Every new topic causes a registration.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Asks the other groups after each registration at such a name server, until one of them has a port.
+pub async fn discover(core: &Core) {
+    while !super::has_port(core) && core.gateways.other_group.lock().is_none() {
+        core.gateways.discovery_is_due.notified().await;
+        let brokers = core.producing.other_groups.addresses(core).await;
+        let answers = join_all(brokers.iter().map(|broker| name_if_serving(core, broker))).await;
+        match answers.into_iter().flatten().next() {
+            Some(group) => *core.gateways.other_group.lock() = Some(group),
+            None => sleep(PAUSE).await,
+        }
+    }
+}
+
+async fn name_if_serving(core: &Core, broker: &str) -> Option<String> {
+    let ask = RemotingCommand::request(request::GET_BROKER_CONFIG);
+    let answer = core.client.invoke(broker, ask, ANSWER_TIMEOUT).await.ok()?;
+    let config = str::from_utf8(&answer.body).ok()?;
+    let value = |key| config.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+    let has_port = ["mqttPort", "amqpPort"].into_iter().filter_map(value).any(|port| port != "0");
+    value("brokerName").filter(|_| has_port).map(str::to_owned)
+}
