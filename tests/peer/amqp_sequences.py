@@ -1,7 +1,7 @@
 """Drawn sequences of AMQP methods. The peer gets one method after the other, and raftmq each burst at once.
 
 Each queue has its own channel, so that delivery tags do not depend on the order between queues. The draw avoids
-most differences that docs/amqp.md lists."""
+most differences that docs/amqp.md lists, and notes the bursts that meet the others."""
 
 import struct
 from collections import defaultdict
@@ -21,6 +21,8 @@ KINDS = ["direct", "fanout", "topic", "headers"]
 CLOSE, DECLARE_OK, DELIVER, GET_OK, ACK, NACK = (20, 40), (50, 11), (60, 60), (60, 71), (60, 80), (60, 120)
 PASSIVE, EXCLUSIVE, NO_WAIT = 1, 4, 16
 IF_UNUSED, IF_EMPTY = 1, 2
+SEVERAL_HOLDERS = "one requeue of messages that different consumers or gets hold"
+BYTE_LIMIT = "x-max-length-bytes in a burst, with ready consumers"
 
 
 class Side:
@@ -84,11 +86,21 @@ class Draw:
         self.limited: set[int] = set()
         self.with_priorities: set[int] = set()
         self.consumers: dict[int, set[str]] = defaultdict(set)
+        self.refusing_bytes: set[int] = set()
+        # The consumer's tag for each channel and delivery tag; empty for a get.
+        self.holders: dict[tuple[int, int], bytes] = {}
+        # The documented differences that the present burst may show, by the part of the result that shows them.
+        self.documented: dict[Any, str] = {}
+
+    def note_requeue(self, channel: int, tags: list[int]) -> None:
+        if self.consumers[channel] and len({self.holders[channel, tag] for tag in tags}) > 1:
+            self.documented[channel, DELIVER] = SEVERAL_HOLDERS
 
     def note(self, event: Method) -> None:
         if event.code in (DELIVER, GET_OK):
             at = 1 + event.fields[0] if event.code == DELIVER else 0
-            self.unseen[event.channel].append(int.from_bytes(event.fields[at : at + 8]))
+            self.unseen[event.channel].append(tag := int.from_bytes(event.fields[at : at + 8]))
+            self.holders[event.channel, tag] = event.fields[:at]
         elif event.code == CLOSE:
             self.unacked[event.channel], self.unseen[event.channel], self.consumers[event.channel] = [], [], set()
 
@@ -107,6 +119,8 @@ class Draw:
         arguments = {name: it for name, it in optional.items() if channel != DEAD and self.dice.random() < 0.25}
         if "x-overflow" not in arguments and any(name.startswith("x-max-length") for name in arguments):
             self.limited.add(channel)
+        if {"x-overflow", "x-max-length-bytes"} <= arguments.keys():
+            self.refusing_bytes.add(channel)
         if "x-max-priority" in arguments:
             self.with_priorities.add(channel)
         if channel == FIRST:
@@ -134,6 +148,8 @@ class Draw:
         dice = self.dice
         exchange = dice.choice(["", "", *self.kinds])
         key = dice.choice(KEYS) if exchange else f"{self.prefix}{dice.choice([FIRST, SECOND])}"
+        if self.is_pipelined and any(self.consumers[channel] for channel in self.refusing_bytes):
+            self.documented[PUBLISHER, NACK] = BYTE_LIMIT
         self.priority -= self.priority > 0 and dice.random() < 0.3
         return publish(PUBLISHER, exchange, key, b"%d" % dice.randrange(10 ** dice.randint(2, 6)), self.priority)
 
@@ -147,6 +163,8 @@ class Draw:
             code, requeue = dice.choice([(ACK, 0), (NACK, 0), (NACK, 2 * may_requeue)])
             is_dead = (channel, code, requeue) == (FIRST, NACK, 0)
             tag, is_multiple = dice.choice(unacked), dice.random() < 0.3 and not (is_dead or has_choice)
+            if is_multiple and requeue:
+                self.note_requeue(channel, [it for it in unacked if it <= tag])
             unacked[:] = [it for it in unacked if it > tag or (it < tag and not is_multiple)]
             return method(channel, code, struct.pack(">Q", tag), is_multiple | requeue)
         if dice.random() < 0.4:
@@ -161,15 +179,16 @@ class Draw:
             return method(channel, (60, 70), 0, 0, queue, 0)
         if kind < 0.88 or has_choice or not may_requeue:
             return method(channel, (50, 30), 0, 0, queue, 0)
-        is_idle = not unacked and not self.unseen[channel]
+        held = unacked + self.unseen[channel]
         unacked.clear()
         self.unseen[channel].clear()
         if kind < 0.93:
+            self.note_requeue(channel, held)
             return method(channel, (60, 110), 1)
         if kind < 0.96:
             look = method(channel, (50, 10), 0, 0, queue, PASSIVE | NO_WAIT, {})
             return look + method(channel, ACK, struct.pack(">Q", 999), 0)
-        conditions = IF_UNUSED | IF_EMPTY * (is_idle and dice.random() < 0.5)
+        conditions = IF_UNUSED | IF_EMPTY * (not held and dice.random() < 0.5)
         return method(channel, (50, 40), 0, 0, queue, conditions) + self.queue(channel)
 
     def step(self) -> tuple[int, bytes, bool]:
@@ -180,8 +199,8 @@ class Draw:
         return channel, self.consumption(channel), False
 
 
-def play(seed: int, peer_port: int, own_port: int) -> Iterator[tuple[Any, Any, Any]]:
-    """Yields each burst, with what the peer and raftmq have made of it."""
+def play(seed: int, peer_port: int, own_port: int) -> Iterator[tuple[Any, Any, Any, dict[Any, str]]]:
+    """Yields each burst, with what the peer and raftmq have made of it, and its documented differences."""
     draw = Draw(seed)
     sides = peer, own = Side(peer_port, draw.prefix), Side(own_port, draw.prefix)
     opening = [*map(draw.queue, [DEAD, FIRST, SECOND]), method(DEAD, (60, 20), 0, 0, draw.prefix + "3", "d", 0, {})]
@@ -191,9 +210,9 @@ def play(seed: int, peer_port: int, own_port: int) -> Iterator[tuple[Any, Any, A
             side.client.send(b"".join(opening))
             side.settle(DEAD, False)
             side.settle(PUBLISHER, False)
-        yield opening, peer.result(), own.result()
+        yield opening, peer.result(), own.result(), {}
         for _ in range(BURSTS):
-            burst, peer.heard, own.heard = [], [], []
+            burst, peer.heard, own.heard, draw.documented = [], [], [], {}
             draw.is_pipelined = (length := draw.dice.choice([1, 3, 8])) > 1
             for _ in range(length):
                 (channel, frames, is_confirmed), before, peer.reopening = draw.step(), len(peer.heard), b""
@@ -213,7 +232,7 @@ def play(seed: int, peer_port: int, own_port: int) -> Iterator[tuple[Any, Any, A
                 own.settle(PUBLISHER, False)
             except OSError:
                 own.counts = {}
-            yield burst, peer.result(), own.result()
+            yield burst, peer.result(), own.result(), draw.documented
     finally:
         peer.client.send(b"".join(method(DEAD, (40, 20), 0, 0, name, 2) for name in draw.kinds))
         for side in sides:

@@ -66,7 +66,7 @@ def draw(dice: Random, client: Mqtt, prefix: str) -> bytes:
     return client.cancellation(prefix + dice.choice(FILTERS))
 
 
-def play(seed: int, peer_port: int, own_port: int) -> Iterator[tuple[Any, Any, Any]]:
+def play(seed: int, peer_port: int, own_port: int) -> Iterator[tuple[Any, Any, Any, dict[Any, str]]]:
     """Yields each burst, with what the peer and raftmq have made of it."""
     dice, prefix = Random(seed), f"s{seed}/"
     levels = {prefix + name: dice.choice([4, 5]) for name in "xyz"}
@@ -94,7 +94,7 @@ def play(seed: int, peer_port: int, own_port: int) -> Iterator[tuple[Any, Any, A
             deadline = time.monotonic() + WAIT_S
             while own.result() != peer.result() and time.monotonic() < deadline:
                 own.listen(name)
-            yield (name, burst), peer.result(), own.result()
+            yield (name, burst), peer.result(), own.result(), {}
     finally:
         for side in sides:
             for client in side.clients.values():
