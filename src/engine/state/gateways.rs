@@ -15,6 +15,8 @@ use super::snapshot::Key;
 
 /// About how much memory a row takes beside its key and value, here and in its gateway.
 const ROW_OVERHEAD_BYTES: usize = 256;
+/// About how much memory the light queue takes that a row keeps in use.
+const LIGHT_QUEUE_BYTES: usize = 300;
 
 /// See [`super::Kind::ChangeRows`].
 #[derive(Clone, PartialEq, prost::Message)]
@@ -64,7 +66,8 @@ impl Rows {
 
     /// The value is copied, so that a row does not keep a whole entry in memory.
     pub(super) fn set(&mut self, key: &Arc<str>, value: Option<&[u8]>) {
-        let weight = |value: &[u8]| key.len() + value.len() + ROW_OVERHEAD_BYTES;
+        let queue_bytes = if key.starts_with(gateway::QUEUE_ROWS) { LIGHT_QUEUE_BYTES } else { 0 };
+        let weight = |value: &[u8]| key.len() + value.len() + ROW_OVERHEAD_BYTES + queue_bytes;
         let before = match value {
             Some(value) => self.by_key.insert(Arc::clone(key), Bytes::copy_from_slice(value)),
             None => self.by_key.remove(key),
@@ -115,5 +118,19 @@ impl State {
         Gateway::ALL.into_iter().flat_map(|gateway| {
             self.rows(gateway).by_key.keys().map(move |key| Key::Row(gateway, Arc::clone(key)))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_row_of_a_queue_counts_its_light_queue_until_it_is_removed() {
+        let (mut rows, key) = (Rows::default(), Arc::from(gateway::queue_key(7)));
+        rows.set(&key, Some(b""));
+        assert!(rows.bytes() > ROW_OVERHEAD_BYTES + LIGHT_QUEUE_BYTES);
+        rows.set(&key, None);
+        assert_eq!(rows.bytes(), 0);
     }
 }
