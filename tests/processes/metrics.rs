@@ -127,7 +127,12 @@ fn figures_are_those_of_what_was_sent_and_pulled() {
     );
     assert_eq!(samples.one("rocketmq_messages_out_total", &group), taken);
     assert_eq!(samples.one("rocketmq_consumer_lag_messages", &group), sent - taken);
-    assert!(samples.one("rocketmq_consumer_lag_latency", &group) >= 0.0);
+    assert_eq!(samples.one("rocketmq_consumer_ready_messages", &group), sent - taken);
+    let age_ms = samples.one("rocketmq_consumer_lag_latency_milliseconds", &group);
+    assert!(age_ms >= 0.0);
+    assert!(samples.one("rocketmq_storage_message_reserve_time_milliseconds", &[]) >= 0.0);
+    assert_eq!(samples.one("rocketmq_consumer_lag_latency", &group), age_ms);
+    assert_eq!(samples.one("rocketmq_consumer_queueing_latency_milliseconds", &group), age_ms);
     let bytes = samples.one("rocketmq_throughput_in_total", &topic);
     assert!(bytes > samples.one("rocketmq_throughput_out_total", &group) && bytes > sent * 1050.0);
     assert_eq!(samples.one("raftmq_raft_role", &[r#"role="leader""#]), 1.0);

@@ -29,6 +29,7 @@ use crate::broker::operate::replication::standbys_behind_ms;
 
 const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
+const FIRST_MESSAGE_SEARCH_BYTES: usize = 1 << 20;
 
 /// The present values of all metrics of a broker.
 pub fn page(core: &Core) -> String {
@@ -202,21 +203,28 @@ struct Lag {
     in_flight: i64,
     /// The age of the oldest message that the group has not consumed.
     latency_ms: i64,
+    /// The age of the oldest message that no consumer has got.
+    queueing_ms: i64,
 }
 
 fn lag(core: &Core, page: &mut Page) {
     let lags = if core.serving() { lags(core) } else { Vec::new() };
+    let mut each = |name, help, figure: fn(&Lag) -> i64| {
+        let mut family = page.family(name, Gauge, help, &[]);
+        for lag in &lags {
+            family.sample(&group_labels(core, &lag.group, &lag.topic), figure(lag));
+        }
+    };
     let help = "Messages that a group has not consumed yet (leader only).";
-    let mut family = page.family("rocketmq_consumer_lag_messages", Gauge, help, &[]);
-    for lag in &lags {
-        family.sample(&group_labels(core, &lag.group, &lag.topic), lag.messages);
-    }
-    let help = "Age in milliseconds of the oldest message that a group has not consumed (leader \
-                only).";
-    let mut family = page.family("rocketmq_consumer_lag_latency", Gauge, help, &[]);
-    for lag in &lags {
-        family.sample(&group_labels(core, &lag.group, &lag.topic), lag.latency_ms);
-    }
+    each("rocketmq_consumer_lag_messages", help, |lag| lag.messages);
+    let help =
+        "Age in milliseconds of the oldest message that a group has not consumed (leader only).";
+    each("rocketmq_consumer_lag_latency_milliseconds", help, |lag| lag.latency_ms);
+    each("rocketmq_consumer_lag_latency", help, |lag| lag.latency_ms);
+    let help = "Messages that no consumer of a group has got yet (leader only).";
+    each("rocketmq_consumer_ready_messages", help, |lag| (lag.messages - lag.in_flight).max(0));
+    let help = "Age in milliseconds of the oldest of these messages (leader only).";
+    each("rocketmq_consumer_queueing_latency_milliseconds", help, |lag| lag.queueing_ms);
     in_flight(core, page, &lags);
 }
 
@@ -239,15 +247,21 @@ fn lag_in(core: &Core, group: Arc<str>, topic: Arc<str>) -> Lag {
     let queues =
         core.view.with_state(|state| Vec::from_iter(Progress::in_topic(state, &group, &topic)));
     let now_ms = core.replica.now_ms();
-    let (mut messages, mut in_flight, mut oldest_ms) = (0, 0, now_ms);
+    let (mut messages, mut in_flight, mut latency_ms, mut queueing_ms) = (0, 0, 0, 0);
     for (queue_id, progress) in queues.into_iter().filter(|(_, progress)| progress.lag() > 0) {
         messages += progress.lag();
-        in_flight += core.consuming.pulled.in_flight((&group, &topic), queue_id, progress);
-        if let Ok(Some(stored_ms)) = core.view.store_time(&topic, queue_id, progress.consumed) {
-            oldest_ms = oldest_ms.min(stored_ms);
+        let held = core.consuming.pulled.in_flight((&group, &topic), queue_id, progress);
+        in_flight += held;
+        let age_ms = |offset| match core.view.store_time(&topic, queue_id, offset) {
+            Ok(Some(stored_ms)) => now_ms - stored_ms,
+            _ => 0,
+        };
+        latency_ms = latency_ms.max(age_ms(progress.consumed));
+        if held < progress.lag() {
+            queueing_ms = queueing_ms.max(age_ms(progress.consumed + held));
         }
     }
-    Lag { group, topic, messages, in_flight, latency_ms: now_ms - oldest_ms }
+    Lag { group, topic, messages, in_flight, latency_ms, queueing_ms }
 }
 
 /// Messages that a group has got and not finished. Lite topics have no lag, but have messages in flight.
@@ -357,15 +371,25 @@ fn storage(core: &Core, page: &mut Page) {
     };
     let labels = [("storage_type", "local"), ("storage_medium", "disk")];
     let help = "Bytes from the log's beginning to its end.";
-    page.family("rocketmq_storage_size", Gauge, help, &[]).sample(&labels, last - first.min(last));
+    for name in ["rocketmq_storage_size_bytes", "rocketmq_storage_size"] {
+        page.family(name, Gauge, help, &[]).sample(&labels, last - first.min(last));
+    }
     let help = "Bytes of the log that are not applied yet.";
     page.family("rocketmq_storage_dispatch_behind_bytes", Gauge, help, &[])
         .sample(&labels, last.saturating_sub(applied));
     let help = "Milliseconds since the oldest kept message was stored.";
-    let mut family = page.family("rocketmq_storage_message_reserve_time", Gauge, help, &[]);
-    let oldest_ms = core.disk.earliest_stored_ms();
-    if oldest_ms > 0 {
-        family.sample(&labels, (core.replica.now_ms() - oldest_ms).max(0));
+    // Retention notes the time only at its next turn after the first message.
+    let noted_ms = Some(core.disk.earliest_stored_ms()).filter(|it| *it > 0);
+    let oldest_ms = noted_ms
+        .or_else(|| core.view.stored_ms_from(core.view.min_position(), FIRST_MESSAGE_SEARCH_BYTES));
+    for name in [
+        "rocketmq_storage_message_reserve_time_milliseconds",
+        "rocketmq_storage_message_reserve_time",
+    ] {
+        let mut family = page.family(name, Gauge, help, &[]);
+        if let Some(oldest_ms) = oldest_ms {
+            family.sample(&labels, (core.replica.now_ms() - oldest_ms).max(0));
+        }
     }
     let help = "Used space of the disk in percent.";
     let used = core.disk.used_percent();
