@@ -152,8 +152,20 @@ struct BrokerArgs {
     /// Prints the most important part of the configuration in effect and exits.
     #[arg(short = 'm', long = "printImportantConfig")]
     print_important: bool,
+    /// Accepted for RocketMQ's scripts; every broker serves gRPC.
+    #[arg(long = "enable-proxy")]
+    _enable_proxy: bool,
+    /// Settings that override those of the files.
+    #[arg(value_name = "KEY=VALUE", value_parser = setting)]
+    settings: Vec<(String, String)>,
     #[command(flatten)]
     owner: OwnerArgs,
+}
+
+fn setting(text: &str) -> Result<(String, String), &'static str> {
+    let pair = text.split_once('=').filter(|(key, _)| !key.is_empty());
+    pair.map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .ok_or("write KEY=VALUE, or -c before a file")
 }
 
 #[derive(Debug, Args)]
@@ -349,7 +361,10 @@ fn proxy(arguments: &ProxyArgs, logging: &Logging) -> ExitCode {
 }
 
 fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
-    if arguments.config.is_empty() && (arguments.print || arguments.print_important) {
+    if arguments.config.is_empty()
+        && arguments.settings.is_empty()
+        && (arguments.print || arguments.print_important)
+    {
         return print(config::reference("Every key of a broker", BrokerConfig::keys()));
     }
     let brokers = match load_brokers(arguments) {
@@ -395,8 +410,8 @@ fn watch_over(settings: &[BrokerConfig]) {
 
 fn load_brokers(arguments: &BrokerArgs) -> Result<Vec<(String, BrokerConfig)>, ConfigError> {
     let addresses = arguments.namesrv_addr.as_deref();
-    let overrides: Vec<(&str, &str)> =
-        addresses.map(|addresses| ("namesrvAddr", addresses)).into_iter().collect();
+    let settings = arguments.settings.iter().map(|(key, value)| (&**key, &**value));
+    let overrides = Vec::from_iter(settings.chain(addresses.map(|it| ("namesrvAddr", it))));
     if arguments.config.is_empty() {
         let settings = BrokerConfig::without_file(&overrides)?;
         return Ok(vec![("command line".to_owned(), settings)]);
@@ -470,6 +485,19 @@ mod tests {
         let script = String::from_utf8(script).unwrap();
         assert!(
             ["clusterList", "doctor", "--namesrvAddr"].iter().all(|word| script.contains(word))
+        );
+    }
+
+    #[test]
+    fn a_published_command_line_of_a_broker_takes_effect() {
+        for is_on in [true, false] {
+            let line =
+                format!("mqbroker -n localhost:9876 --enable-proxy autoCreateTopicEnable={is_on}");
+            let Command::Broker(broker) = parse(&line).unwrap().command else { panic!("{line}") };
+            assert_eq!(load_brokers(&broker).unwrap()[0].1.auto_create_topic_enable, is_on);
+        }
+        assert!(
+            parse("mqbroker broker.conf").unwrap_err().to_string().contains("-c before a file")
         );
     }
 
