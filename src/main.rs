@@ -502,6 +502,22 @@ mod tests {
     }
 
     #[test]
+    fn tools_spell_json_and_the_name_server_alike() {
+        for tool in [
+            "bench produce --namesrvAddr h:1",
+            "bench push --namesrv h:1",
+            "mirror --from a:1 --to b:1",
+        ] {
+            for (flag, is_json) in
+                [("-o json", true), ("--output json", true), ("--json", true), ("-o table", false)]
+            {
+                let parsed = format!("{:?}", parse(&format!("raftmq {tool} {flag}")).unwrap());
+                assert!(parsed.contains(&format!("json: {is_json}")), "{parsed}");
+            }
+        }
+    }
+
+    #[test]
     fn rocketmqs_names_and_flags_work() {
         let parsed = parse("/usr/bin/mqbroker -c a.conf -c b.conf -n h:1;i:2 -m").unwrap();
         let Command::Broker(broker) = parsed.command else { panic!("not a broker") };

@@ -32,7 +32,13 @@ pub enum BenchCommand {
 #[derive(Debug, Clone, Args)]
 pub struct TargetArgs {
     /// NameServer addresses, `host:port;host:port`.
-    #[arg(short = 'n', long = "namesrv", env = "NAMESRV_ADDR", value_name = "ADDRS")]
+    #[arg(
+        short = 'n',
+        long = "namesrvAddr",
+        alias = "namesrv",
+        env = "NAMESRV_ADDR",
+        value_name = "ADDRS"
+    )]
     pub namesrv: Option<String>,
     /// A broker's address, to go there directly; wins over -n.
     #[arg(short = 'b', long = "broker", value_name = "ADDR")]
@@ -44,8 +50,11 @@ pub struct TargetArgs {
     #[arg(short = 'q', long, default_value_t = 8, value_name = "COUNT")]
     pub queues: u32,
     /// Print the report as one JSON object.
-    #[arg(long)]
+    #[arg(long, default_value_if("output", "json", "true"))]
     pub json: bool,
+    /// The format; json is the same as --json.
+    #[arg(id = "output", short, long, value_name = "FORMAT", value_parser = ["table", "json"])]
+    _output: Option<String>,
 }
 
 /// The run as a page.

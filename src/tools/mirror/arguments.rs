@@ -40,8 +40,11 @@ pub struct MirrorArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     pub(super) quiet_seconds: u64,
     /// Prints each line as JSON.
-    #[arg(long)]
+    #[arg(long, default_value_if("output", "json", "true"))]
     pub(super) json: bool,
+    /// The format; json is the same as --json.
+    #[arg(id = "output", short, long, value_name = "FORMAT", value_parser = ["table", "json"])]
+    _output: Option<String>,
 }
 
 fn pair(text: &str) -> Result<(String, String), &'static str> {
