@@ -181,6 +181,7 @@ await run({
       .split("\n")
       .map((line) => JSON.parse(line));
     assert.deepEqual(saved.map(({ body }) => JSON.parse(body).order).sort(), [70, 71, 72, 73, 74, 75, 76, 77, 78, 79]);
+    assert.deepEqual([saved[0].topic, saved[0].msgId, saved[0].queueOffset], ["Orders", saved[0].id, saved[0].offset]);
     await open("messages", { by: "content", topic: "Orders", sql: "TAGS =" });
     await see("the SQL92 expression is wrong");
     await open("messages", { by: "offset", topic: "Orders", queueId: 3, offset: 1 });

@@ -23,6 +23,7 @@ use std::time::Duration;
 
 pub use arguments::{AdminArgs, AdminCommand, BROKER_NAME_FLAG, BROKER_NAME_LONG_FLAG, released};
 use common::AdminError;
+pub(crate) use message::json as message_json;
 use raftmq_base::output;
 use raftmq_client::{
     Admin, Client, ClientError, ClientOptions, ClientSecurity, Upkeep, WritePermission,

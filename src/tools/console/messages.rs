@@ -2,8 +2,6 @@
 //!
 //! Invariant: no offset of a group is committed. The address inside a message id is never connected to.
 
-use std::collections::BTreeMap;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -17,6 +15,7 @@ use tokio::time::{Duration, Instant};
 
 use super::queries::one_of_each;
 use super::refusal::Refusal;
+use crate::admin::message_json;
 use crate::search::{self, Span, plain_body};
 
 /// The most messages of one answer by time, and of each broker group by key.
@@ -112,13 +111,16 @@ pub async fn find(admin: &Admin, search: Search) -> Result<Value, Refusal> {
 
 pub async fn whole(admin: &Admin, Place { queue, offset }: Place) -> Result<Value, Refusal> {
     let gone = || Refusal::missing("the queue has no message at this offset, or no longer");
-    let message = admin.message_at(&queue, offset).await?.ok_or_else(gone)?.message;
-    let mut shown = summary(&queue.topic, &message);
+    let stored = admin.message_at(&queue, offset).await?.ok_or_else(gone)?;
+    // The fields of `searchMsg`, and beside them those of the page.
+    let (mut shown, message) = (message_json(&stored, Default::default()), stored.message);
+    shown["brokerName"] = queue.broker_name.as_str().into();
+    for (name, value) in summary(&queue.topic, &message).as_object().into_iter().flatten() {
+        shown[name] = value.clone();
+    }
     shown["offsetId"] = message.offset_message_id().into();
     shown["bornMs"] = message.born_timestamp_ms.into();
-    shown["bornHost"] = message.born_host.to_string().into();
     shown["attempts"] = message.reconsume_times.into();
-    shown["properties"] = json!(message.properties().collect::<BTreeMap<_, _>>());
     shown["body"] = STANDARD.encode(body(&message)).into();
     Ok(shown)
 }

@@ -212,7 +212,7 @@ fn with_tracks(looked: &Looked) -> Value {
     message
 }
 
-pub(super) fn json(stored: &StoredMessage, charset: Charset) -> Value {
+pub(crate) fn json(stored: &StoredMessage, charset: Charset) -> Value {
     let message = &stored.message;
     let properties: std::collections::BTreeMap<_, _> = message.properties().collect();
     json!({
