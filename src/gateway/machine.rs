@@ -284,6 +284,11 @@ impl Machine {
         self.unread.extend(std::mem::take(&mut self.waiting));
     }
 
+    /// How many connections are open.
+    pub fn connections(&self) -> usize {
+        self.context.connections.count()
+    }
+
     /// Its clients and queues.
     pub fn report(&self) -> Report {
         let (connections, removed) = (self.context.connections.count(), self.context.removed);

@@ -106,6 +106,11 @@ impl Gateways {
         self.relayed.connection_closed(connection);
     }
 
+    /// How many connections the gateways have that run here.
+    pub fn connections(&self) -> usize {
+        self.each.iter().filter_map(|it| it.machine.lock().as_ref().map(Machine::connections)).sum()
+    }
+
     /// The clients and queues of the gateways that run here.
     pub fn reports(&self) -> Vec<Report> {
         self.each.iter().filter_map(|it| it.machine.lock().as_ref().map(Machine::report)).collect()

@@ -303,7 +303,10 @@ fn traffic_stats(core: &Core, put: Put<'_>) {
     put("putMessageDistributeTime", store::distribution(&commits_us));
     let (admission, files) = (&core.admission, OpenFiles::now());
     let clients = core.clients.connected(|id| !core.front_ends.has(id));
-    put("clientsConnected", (clients + core.front_ends.clients()).to_string());
+    put(
+        "clientsConnected",
+        (clients + core.front_ends.clients() + core.gateways.connections()).to_string(),
+    );
     put("clientsRefusedTotal", admission.refused().to_string());
     let ago = admission.last_refused().map_or_else(String::new, |ago| ago.as_secs().to_string());
     put("clientsRefusedSecondsAgo", ago);
