@@ -1,6 +1,7 @@
 //! The README's first command: it starts a group, kills its leader, and counts every message. It leaves no
 //! process behind.
 
+use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
@@ -73,11 +74,10 @@ fn a_quickstart_that_is_killed_leaves_no_process_behind() {
     parent.await_line("Stop with Ctrl-C", LIMIT);
     let answers = |port: &u16| TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).is_ok();
     let serving: Vec<u16> = ports.numbers().into_iter().filter(answers).collect();
-    // The first member has 8081 for gRPC, if no other test has taken it.
-    let (of_first, of_others) = (ports.numbers()[5], &ports.numbers()[6..8]);
-    let count = serving.iter().filter(|port| **port != of_first).count();
-    assert_eq!(count, 10, "a NameServer, the console, and three ports for each broker");
-    let endpoints = format!(";127.0.0.1:{};127.0.0.1:{}\n", of_others[0], of_others[1]);
+    assert_eq!(serving.len(), 11, "a NameServer, the console, and three ports for each broker");
+    let endpoints =
+        Vec::from_iter(ports.numbers()[5..8].iter().map(|port| format!("127.0.0.1:{port}")))
+            .join(";");
     assert!(parent.said(&endpoints), "{}", parent.tail());
     let is_open = |port: &u16| TcpStream::connect((Ipv4Addr::new(127, 0, 0, 2), *port)).is_ok();
     assert!(!serving.iter().any(is_open), "nobody has an account, so only 127.0.0.1 is served");
@@ -106,5 +106,50 @@ fn doctor_names_a_quickstart_that_listens_on_all_addresses() {
     TcpStream::connect((Ipv4Addr::new(127, 0, 0, 2), base + 1)).unwrap();
     let said = admin::run(&["doctor", "-n", &format!("127.0.0.1:{base}")]);
     assert!(said.printed.contains("clients need no account"), "{said:?}");
+    parent.terminate();
+}
+
+#[test]
+fn a_quickstart_serves_devices_and_keeps_the_settings_of_its_user() {
+    let directory = tempfile::tempdir().unwrap();
+    let ports = HeldPorts::with_steps(&[&STEPS[..], &[21, 22, 23, 31, 32, 33]].concat());
+    let base = ports.numbers()[0];
+    let start = |log: &str, flags: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_raftmq"));
+        command
+            .args(["quickstart", "--base-port", &base.to_string(), "--dir"])
+            .arg(directory.path())
+            .args(flags);
+        let parent = Process::spawn("quickstart", command, &directory.path().join(log));
+        parent.await_line("Stop with Ctrl-C", LIMIT);
+        parent
+    };
+    let connect = |port| TcpStream::connect((Ipv4Addr::LOCALHOST, port));
+    start("first.log", &[]).terminate();
+    poll::until("no port answers", LIMIT, || {
+        ports.numbers().iter().all(|it| connect(*it).is_err()).then_some(())
+    });
+    let file = directory.path().join("broker-n0.conf");
+    let edited = std::fs::read_to_string(&file).unwrap() + "mqttKeepAliveMax=77\n";
+    std::fs::write(file, edited.replace('\n', "\r\n")).unwrap();
+
+    let mut parent = start("second.log", &["--mqtt", "--amqp"]);
+    assert!(parent.said(&format!("MQTT        127.0.0.1:{};", base + 21)), "{}", parent.tail());
+    let config = admin::run(&["getBrokerConfig", "-b", &format!("127.0.0.1:{}", base + 1)]).printed;
+    assert!(
+        config.lines().any(|it| it.starts_with("mqttKeepAliveMax") && it.ends_with("77")),
+        "{config}"
+    );
+    let openings: [(u16, &[u8]); 2] =
+        [(21, b"\x10\x0c\0\x04MQTT\x04\x02\0\0\0\0"), (31, b"AMQP\0\0\x09\x01")];
+    let _clients = openings.map(|(step, opening)| {
+        poll::until("the gateway answers", LIMIT, || {
+            let mut client = connect(base + step).ok()?;
+            client.write_all(opening).and_then(|()| client.read_exact(&mut [0; 4])).ok()?;
+            Some(client)
+        })
+    });
+    let status = admin::run(&["status", "-o", "json", "-n", &format!("127.0.0.1:{base}")]).printed;
+    assert!(status.contains(r#""clients": 2"#), "{status}");
     parent.terminate();
 }

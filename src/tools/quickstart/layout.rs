@@ -20,6 +20,13 @@ const CLUSTER: &str = "RaftCluster";
 const RAFT_PORT_STEP: u16 = 10;
 /// The port that a broker takes for gRPC by default, if it is free.
 const GRPC_PORT_DEFAULT: u16 = 8081;
+/// The name server's usual port.
+pub(super) const BASE_PORT_DEFAULT: u16 = 9876;
+/// The first line of each file.
+const HEADER: &str =
+    "# Each start of the quickstart rewrites these lines. Add your own settings at the end.";
+/// The line behind which a file is the user's.
+const USER_SECTION: &str = "# The lines below are kept, and override those above.";
 
 /// The folder and ports of a quickstart.
 #[derive(Debug, Clone)]
@@ -30,6 +37,8 @@ pub(super) struct Layout {
     bind_address: Ipv4Addr,
     /// The members' ports for gRPC; zero for none.
     grpc_ports: [u16; MEMBERS as usize],
+    /// The members' ports for `mqtt` and `amqp`, as far as those are served.
+    pub gateway_ports: Vec<(&'static str, [u16; MEMBERS as usize])>,
 }
 
 impl Layout {
@@ -42,7 +51,25 @@ impl Layout {
             base_port,
             bind_address: Ipv4Addr::LOCALHOST,
             grpc_ports: Default::default(),
+            gateway_ports: Vec::new(),
         })
+    }
+
+    /// The same, with ports for these protocols.
+    pub(super) fn with_gateways(
+        mut self,
+        mqtt: bool,
+        amqp: bool,
+    ) -> Result<Layout, QuickstartError> {
+        let wanted = [mqtt.then_some(("mqtt", 20)), amqp.then_some(("amqp", 30))];
+        for (protocol, step) in wanted.into_iter().flatten() {
+            self.base_port
+                .checked_add(MEMBERS + step)
+                .ok_or(QuickstartError::PortRange(self.base_port))?;
+            let ports = [0, 1, 2].map(|member| self.client_port(member) + step);
+            self.gateway_ports.push((protocol, ports));
+        }
+        Ok(self)
     }
 
     /// The same, with ports that other machines reach too.
@@ -50,13 +77,13 @@ impl Layout {
         Layout { bind_address: Ipv4Addr::UNSPECIFIED, ..self }
     }
 
-    /// The same, with the ports after the console's for gRPC. The first member has the default port if that is free.
-    /// No port that is taken keeps the quickstart from starting.
+    /// The same, with the ports after the console's for gRPC. With the default base port, the first member has
+    /// gRPC's default port if that is free. No port that is taken keeps the quickstart from starting.
     pub(super) fn with_grpc_ports(mut self) -> Layout {
         let is_free = |port: &u16| TcpListener::bind((self.bind_address, *port)).is_ok();
-        let is_other = |port: &u16| !(self.base_port..=self.raft_port(MEMBERS - 1)).contains(port);
         let ports = [0, 1, 2].map(|member| {
-            let default = Some(GRPC_PORT_DEFAULT).filter(|port| member == 0 && is_other(port));
+            let default =
+                (member == 0 && self.base_port == BASE_PORT_DEFAULT).then_some(GRPC_PORT_DEFAULT);
             default.into_iter().chain([self.console_port() + 1 + member]).find(is_free).unwrap_or(0)
         });
         self.grpc_ports = ports;
@@ -99,6 +126,9 @@ impl Layout {
         for member in 0..MEMBERS {
             ports.push((self.client_port(member), format!("clients of n{member}")));
             ports.push((self.raft_port(member), format!("Raft transport of n{member}")));
+            for (protocol, all) in &self.gateway_ports {
+                ports.push((all[usize::from(member)], format!("{protocol} of n{member}")));
+            }
         }
         ports
     }
@@ -154,13 +184,18 @@ impl Layout {
             GRPC_PORT_DEFAULT => String::new(),
             port => format!("grpcServerPort={port}\n"),
         };
+        let gateways = self
+            .gateway_ports
+            .iter()
+            .map(|(protocol, ports)| format!("{protocol}Port={}\n", ports[usize::from(member)]));
+        let gateways = String::from_iter(gateways);
         format!(
             "brokerClusterName={CLUSTER}\n\
              brokerName={BROKER_NAME}\n\
              brokerIP1=127.0.0.1\n\
              bindAddress={}\n\
              listenPort={}\n\
-             {grpc}\
+             {grpc}{gateways}\
              namesrvAddr={}\n\
              storePathRootDir={}\n\
              mappedFileSizeCommitLog=134217728\n\
@@ -180,8 +215,19 @@ impl Layout {
     }
 }
 
+/// Replaces a file's generated lines. The user's section stays byte for byte, whatever its encoding.
 fn write_file(path: &Path, text: &str) -> io::Result<()> {
-    fs::File::create(path)?.write_all(text.as_bytes())
+    let old = if path.try_exists()? { fs::read(path)? } else { Vec::new() };
+    let marker = old.windows(USER_SECTION.len()).position(|it| it == USER_SECTION.as_bytes());
+    let kept = marker.map_or(&b"\n"[..], |at| &old[at + USER_SECTION.len()..]);
+    let draft = path.with_extension("draft");
+    let mut file = fs::File::create(&draft)?;
+    if let Ok(before) = path.metadata() {
+        // The user's lines may have a secret.
+        file.set_permissions(before.permissions())?;
+    }
+    file.write_all(&[format!("{HEADER}\n{text}{USER_SECTION}").as_bytes(), kept].concat())?;
+    fs::rename(draft, path)
 }
 
 #[cfg(test)]
@@ -191,12 +237,16 @@ mod tests {
 
     #[test]
     fn ports_do_not_collide() {
-        let layout = Layout::new(PathBuf::from("d"), 9876).unwrap();
+        let layout =
+            Layout::new(PathBuf::from("d"), 9876).unwrap().with_gateways(true, true).unwrap();
         let ports = layout.ports();
         let distinct: std::collections::BTreeSet<u16> =
             ports.iter().map(|(port, _)| *port).collect();
         assert_eq!(distinct.len(), ports.len());
         assert!(Layout::new(PathBuf::from("d"), 65_530).is_err());
+        assert!(
+            Layout::new(PathBuf::from("d"), 65_510).unwrap().with_gateways(false, true).is_err()
+        );
         assert!(Layout::new(PathBuf::from("d"), 0).is_err());
     }
 

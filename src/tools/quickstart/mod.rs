@@ -35,7 +35,7 @@ pub struct QuickstartArgs {
     #[arg(long, default_value = "raftmq-data", value_name = "DIR")]
     pub dir: PathBuf,
     /// The NameServer's port; the brokers take the next few.
-    #[arg(long, default_value_t = 9876, value_name = "PORT")]
+    #[arg(long, default_value_t = layout::BASE_PORT_DEFAULT, value_name = "PORT")]
     pub base_port: u16,
     /// Send and consume messages while the leader is killed, report, and exit.
     #[arg(long)]
@@ -54,6 +54,12 @@ pub struct QuickstartCommand {
     /// Listen on all addresses of this machine, not only on loopback. Whoever reaches the ports may do everything.
     #[arg(long)]
     all_addresses: bool,
+    /// Serve MQTT too, from 21 ports above the base port.
+    #[arg(long)]
+    mqtt: bool,
+    /// Serve AMQP 0-9-1 too, from 31 ports above the base port.
+    #[arg(long)]
+    amqp: bool,
 }
 
 /// Why the quickstart failed.
@@ -84,7 +90,7 @@ enum QuickstartError {
 /// Runs the quickstart until it is interrupted, or runs the demo to its end. The demo's exit code is 0 only if no
 /// acknowledged message was lost.
 pub fn run(arguments: QuickstartArgs) -> ExitCode {
-    run_command(QuickstartCommand { arguments, all_addresses: false })
+    run_command(QuickstartCommand { arguments, all_addresses: false, mqtt: false, amqp: false })
 }
 
 /// As [`run`], with all flags.
@@ -109,9 +115,9 @@ pub fn run_command(command: QuickstartCommand) -> ExitCode {
 }
 
 async fn dispatch(command: &QuickstartCommand) -> Result<ExitCode, QuickstartError> {
-    let QuickstartCommand { arguments, all_addresses } = command;
+    let QuickstartCommand { arguments, all_addresses, mqtt, amqp } = command;
     let layout = |dir| {
-        let layout = Layout::new(dir, arguments.base_port);
+        let layout = Layout::new(dir, arguments.base_port)?.with_gateways(*mqtt, *amqp);
         if *all_addresses { layout.map(Layout::on_all_addresses) } else { layout }
     };
     if arguments.demo {
@@ -132,6 +138,10 @@ async fn serve(layout: Layout) -> Result<ExitCode, QuickstartError> {
     output::announce(format_args!("NameServer  {}", group.layout.name_server()));
     output::announce(shown.describe(&group.layout).trim_end());
     output::announce(format_args!("gRPC        {}", group.layout.grpc_endpoints()));
+    for (protocol, ports) in &group.layout.gateway_ports {
+        let endpoints = ports.map(|port| format!("127.0.0.1:{port}")).join(";");
+        output::announce(format_args!("{:<12}{endpoints}", protocol.to_uppercase()));
+    }
     output::announce(format_args!("console     {}", console.url()));
     output::announce(format_args!("data        {}", group.layout.dir.display()));
     output::announce(format_args!(
