@@ -9,6 +9,8 @@
     reason = "they panic when nobody reads: see output"
 )]
 
+mod allocator;
+
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -27,9 +29,6 @@ use raftmq_server::front::{Proxy, ProxyError};
 use raftmq_server::namesrv::{NameServer, NamesrvError};
 use raftmq_tools::tls_flags::TlsArgs;
 use raftmq_tools::{admin, bench, quickstart};
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The version, with the commit if the build knew it (`build.rs`).
 const VERSION: &str = match option_env!("RAFTMQ_VERSION") {
@@ -451,7 +450,7 @@ fn run<E: std::error::Error>(
         }
     };
     runtime.spawn(spare_thread::keep());
-    match runtime.block_on(server) {
+    match runtime.block_on(allocator::releasing_memory(server)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             output::remark(format_args!("raftmq: {error}"));
