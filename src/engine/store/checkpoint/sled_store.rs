@@ -19,8 +19,8 @@ use crate::store::StoreError;
 const APPLIED_KEY: &[u8] = b"\xffapplied";
 /// sled's file in the directory. sled locks it while the database is open.
 const LOCKED_FILE: &str = "db";
-/// Pages that sled may keep, in bytes.
-const CACHE_BYTES: u64 = 8 << 20;
+/// Pages that sled may keep, in bytes on disk. Small pieces take four times as much in memory.
+const CACHE_BYTES: u64 = 2 << 20;
 /// The most changes in one batch. Until a batch ends, sled keeps about 4 KiB for each.
 const BATCH_CHANGES_MAX: usize = 1_024;
 
