@@ -139,7 +139,7 @@ fn a_machine_is_replaced_and_a_lost_majority_is_recovered() {
     let _new = site.start_another("n3", "dLegerSelfId=n3");
     site.run(&add);
     site.finish("recover");
-    site.run("raftmq admin waitUntilStoppable -g broker-a -m n1");
+    site.run("raftmq admin waitUntilStoppable -g RaftNode00 -m n1");
 }
 
 fn start_second_group(site: &mut Site) -> Process {
@@ -189,7 +189,7 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
         "{said}"
     );
     // Neither a new leader nor a change of a topic opens it again.
-    site.run("raftmq admin transferLeader -g broker-a\nraftmq admin waitUntilBack\nraftmq admin updateTopic -c RaftCluster -t Reports");
+    site.run("raftmq admin transferLeader -g RaftNode00\nraftmq admin waitUntilBack\nraftmq admin updateTopic -c RaftCluster -t Reports");
     assert!(site.run(&retire.replace("--wait", "--wait --ignoreUnread")).contains("It may go"));
     let route: serde_json::Value =
         serde_json::from_str(&site.run("raftmq admin topicRoute -t Reports")).unwrap();
@@ -197,7 +197,7 @@ fn a_broker_group_is_added_and_the_first_one_is_retired() {
     site.run(&format!("raftmq admin addWritePerm -b {BROKER_NAME}"));
     let send = format!("raftmq admin sendMessage -t Reports -p late -b {BROKER_NAME} -i 0");
     assert!(site.try_run(&send).1.contains("is retired"));
-    site.run(&format!("raftmq admin retireBrokerGroup -g broker-a --undo\n{send}"));
+    site.run(&format!("raftmq admin retireBrokerGroup -g RaftNode00 --undo\n{send}"));
     assert!(site.run(&retire.replace("--wait", "--wait --ignoreUnread")).contains("2 unread"));
     for member in 0..3 {
         site.cluster.process_mut(member).terminate();

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use super::page::blocks;
-use crate::support::cluster::{self, BOOT_LIMIT, BROKER_NAME, Cluster, built};
+use crate::support::cluster::{self, BOOT_LIMIT, Cluster, built};
 use crate::support::official;
 use crate::support::ports::HeldPorts;
 use crate::support::process::Process;
@@ -55,7 +55,6 @@ impl Site {
         let mut names = vec![
             ("127.0.0.1:9876".to_owned(), cluster.name_servers()),
             ("/etc/raftmq".to_owned(), cluster.directory().display().to_string()),
-            ("-g broker-a".to_owned(), format!("-g {BROKER_NAME}")),
             ("sleep 35".to_owned(), "sleep 2".to_owned()),
         ];
         names.extend(

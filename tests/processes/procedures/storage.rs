@@ -38,7 +38,7 @@ fn under_load(site: &mut Site, all: &mut Acknowledged, step: impl FnOnce(&mut Si
 }
 
 fn stop_first(site: &mut Site) {
-    site.run("raftmq admin waitUntilStoppable -g broker-a -m n0");
+    site.run("raftmq admin waitUntilStoppable -g RaftNode00 -m n0");
     site.cluster.process_mut(0).terminate();
     assert!(site.cluster.process_mut(0).wait().success());
 }
@@ -77,7 +77,7 @@ fn of_three_disks_one_is_drained_and_one_is_destroyed_and_replaced() {
     site.finish("drain a disk");
 
     let [replace] = blocks("disks.md", "Replace a disk");
-    site.run("raftmq admin waitUntilStoppable -g broker-a -m n0");
+    site.run("raftmq admin waitUntilStoppable -g RaftNode00 -m n0");
     under_load(&mut site, &mut all, |site| {
         site.cluster.kill(0);
         std::fs::remove_dir_all(site.path("disk2")).unwrap();
@@ -155,7 +155,7 @@ fn a_running_group_gets_a_key_an_archive_and_tiers_and_is_restored() {
     let [restore, add] = blocks("backup.md", "# Restore");
     site.run(&restore);
     site.cluster.restart(0);
-    site.run("raftmq admin waitUntilBack -g broker-a");
+    site.run("raftmq admin waitUntilBack -g RaftNode00");
     site.cluster.restart_all(&[1, 2]);
     site.run(&format!("{add}raftmq admin waitUntilBack"));
     for member in 0..3 {
