@@ -170,6 +170,12 @@ const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
         "turnover,accounts,tuning,retirement,added-group,long-time,dedup-keys,outputs,deferred-writes,bystander",
         "a member whose first snapshot and first entry were both damaged ended after the first repair",
     ),
+    (
+        8_003_192,
+        "archive,lost-objects,pruning,accounts,drain,group-settings,raised-level,compaction,short-time,long-time,\
+         deferred-writes,bystander,cleanup",
+        "a member did not start with damage in a sealed segment that retention had removed from all others",
+    ),
 ];
 
 #[test]

@@ -43,36 +43,15 @@ type Waiting = BTreeMap<Position, (DamagedEntry, u64)>;
 struct Round {
     /// The reasons why entries are still damaged.
     problems: Vec<String>,
-    /// An entry that no peer has any more.
-    gone: Option<DamagedEntry>,
-    /// An entry in whose place the group has committed another one.
-    given_up: Option<DamagedEntry>,
-}
-
-/// Why an entry cannot be repaired by any peer.
-pub(super) enum Hopeless {
-    /// No peer has the entry any more.
-    Gone(DamagedEntry),
-    /// The group gave up the entry, and all entries behind it.
-    GivenUp(DamagedEntry),
+    /// The first entry that no peer can repair: retention has removed it from all, or the group has committed another
+    /// one in its place.
+    hopeless: Option<DamagedEntry>,
 }
 
 impl Round {
-    fn note_given_up(&mut self, entry: &DamagedEntry) {
-        if self.given_up.as_ref().is_none_or(|known| entry.index < known.index) {
-            self.given_up = Some(entry.clone());
-        }
-    }
-
-    /// The first entry that no peer can repair. Entries behind one that was given up are removed
-    /// with it.
-    fn hopeless(self) -> Option<Hopeless> {
-        match (self.gone, self.given_up) {
-            (Some(gone), Some(given_up)) if gone.index < given_up.index => {
-                Some(Hopeless::Gone(gone))
-            }
-            (_, Some(given_up)) => Some(Hopeless::GivenUp(given_up)),
-            (gone, None) => gone.map(Hopeless::Gone),
+    fn note_hopeless(&mut self, entry: &DamagedEntry) {
+        if self.hopeless.as_ref().is_none_or(|known| entry.index < known.index) {
+            self.hopeless = Some(entry.clone());
         }
     }
 }
@@ -88,7 +67,7 @@ impl<D: Disk> Mender<D> {
 
     /// Repairs until nothing is damaged. With `give_up`, ends at an entry that no peer can repair,
     /// and returns it.
-    pub(super) async fn mend(&self, give_up: bool) -> Option<Hopeless> {
+    pub(super) async fn mend(&self, give_up: bool) -> Option<DamagedEntry> {
         let mut backoff = Backoff::new(self.identity.instance);
         let mut throttle = LogThrottle::default();
         let mut waiting = Waiting::default();
@@ -98,7 +77,7 @@ impl<D: Disk> Mender<D> {
                 return None;
             }
             let text = round.problems.join("; ");
-            if give_up && let Some(hopeless) = round.hopeless() {
+            if give_up && let Some(hopeless) = round.hopeless {
                 return Some(hopeless);
             }
             if throttle.is_due(text.clone()) {
@@ -202,7 +181,7 @@ impl<D: Disk> Mender<D> {
                 Err(problem) => {
                     compacted += usize::from(matches!(problem, AskError::Compacted(_)));
                     if let AskError::Mend(MendError::GivenUp(_)) = problem {
-                        round.note_given_up(&damaged);
+                        round.note_hopeless(&damaged);
                     }
                     problems.push(format!("entry {index}, peer {}: {problem}", peer.id));
                 }
@@ -215,7 +194,7 @@ impl<D: Disk> Mender<D> {
                 "entry {}: retention has removed it from all other members",
                 damaged.index
             ));
-            round.gone = Some(damaged);
+            round.note_hopeless(&damaged);
         }
         round.problems.extend(problems);
     }

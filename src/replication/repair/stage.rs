@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::ask::{AskError, fetch_snapshot, fill};
-use super::mend::{Hopeless, Mender, check_unapplied};
+use super::mend::{Mender, check_unapplied};
 use super::source::{EntrySource, LiveLog};
 use crate::handle::ReplicaStatus;
 use crate::options::{Listen, ReplicaOptions, StartError};
@@ -84,8 +84,8 @@ pub async fn open_log<D: Disk>(
 pub enum MendedLog {
     /// Nothing that raft reads at its start is damaged.
     Whole,
-    /// The group gave up the damaged entries. The caller closes the log and opens it again with this position doubted,
-    /// and [`open_log`] then removes those entries.
+    /// The group has replaced the damaged entries, or its retention has removed them. The caller closes the log and
+    /// opens it again with this position doubted, and [`open_log`] then removes those entries.
     GivenUp(Position),
 }
 
@@ -93,7 +93,7 @@ pub enum MendedLog {
 /// cannot wait for them.
 ///
 /// # Errors
-/// When no member has an entry any more.
+/// When the log is damaged and the member has no peers.
 pub async fn mend_log<D: Disk>(
     log: &Log<D>,
     applied: LogIndex,
@@ -102,14 +102,11 @@ pub async fn mend_log<D: Disk>(
     let reader = log.reader();
     check_unapplied(&reader, applied).await?;
     let Some(first) = reader.damaged().into_iter().next() else { return Ok(MendedLog::Whole) };
-    let error = |damaged: DamagedEntry| {
-        let DamagedEntry { file, position, index } = damaged;
-        let reason = format!("no member has the original entry {index}");
-        StartError::Log(LogError::Corrupt { file, position, reason })
-    };
     let stage = Stage::new(options, log.members_file(), log.history_file())?;
     if stage.identity.roster.table().is_empty() {
-        return Err(error(first));
+        let DamagedEntry { file, position, index } = first;
+        let reason = format!("no member has the original entry {index}");
+        return Err(StartError::Log(LogError::Corrupt { file, position, reason }));
     }
     let listener = listen(options).await?;
     let commit = LogIndex(log.initial_state()?.hard_state.commit);
@@ -120,15 +117,14 @@ pub async fn mend_log<D: Disk>(
     options.listen = Listen::Bound(listener);
     match hopeless {
         None => Ok(MendedLog::Whole),
-        Some(Hopeless::GivenUp(damaged)) => {
+        Some(damaged) => {
             tracing::warn!(
                 group = %options.group, file = %damaged.file.display(), index = %damaged.index,
-                "the group has replaced a damaged entry of this log: the log is opened again \
+                "the group has replaced or removed a damaged entry of this log: the log is opened again \
                  without it"
             );
             Ok(MendedLog::GivenUp(damaged.position))
         }
-        Some(Hopeless::Gone(damaged)) => Err(error(damaged)),
     }
 }
 
