@@ -60,7 +60,10 @@ impl Cluster {
                 let whole = is_member
                     && !self.lacks_head(number, group)
                     && member.status(group).is_some_and(|status| {
-                        status.role != Role::Recovering && status.leader.is_some()
+                        // A new member's status follows its list of members, and has term 0 until then.
+                        status.role != Role::Recovering
+                            && status.leader.is_some()
+                            && status.term.0 > 0
                     });
                 if whole {
                     let name = cluster::group_name(group);
