@@ -1,6 +1,6 @@
-//! Front ends for protocols other than remoting. They turn calls into remoting requests to the brokers that lead.
+//! Front ends for protocols other than remoting. They translate calls into remoting requests to the leader brokers.
 //!
-//! Invariant: a front end keeps nothing that must survive it. A client may continue with any other one.
+//! Invariant: a front end holds no durable state, so a client can fail over to any other front end.
 //!
 //! This crate is internal to raftmq: any release may change it.
 

@@ -1,6 +1,6 @@
 //! A process that has only the gRPC front end, and no broker.
 //!
-//! Invariant: it keeps nothing, so it can be stopped and started at any time, and there may be any number of them.
+//! Invariant: a proxy holds no durable state, so it can be restarted at any time, and any number of proxies may run.
 
 use std::io;
 use std::net::SocketAddr;
@@ -61,7 +61,7 @@ impl Proxy {
         self.0.address()
     }
 
-    /// Stops in an orderly way.
+    /// Shuts down gracefully.
     pub async fn shutdown(self) {
         self.0.shutdown().await;
     }

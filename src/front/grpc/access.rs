@@ -1,10 +1,10 @@
-//! Checks who calls, and whether they may.
+//! Authenticates and authorizes gRPC calls.
 //!
-//! This front end has no accounts. A broker checks the signature of a call, and the rights that the same request by
-//! remoting needs.
+//! The front end stores no accounts. A broker verifies a call's signature, and checks the permissions that the
+//! equivalent remoting request needs.
 //!
-//! Invariant: a call is let in only after a broker said so, at most [`FRESH`] ago. Clients sign the time of their call,
-//! to the second, so one answer serves many calls.
+//! Invariant: a call is admitted only if a broker approved it at most [`FRESH`] ago. Clients sign a timestamp with
+//! one-second resolution, so one cached approval covers many calls.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -24,14 +24,14 @@ use super::call::Call;
 use super::wire::{Code, Status};
 use super::{Front, Signatures};
 
-/// For how long a broker's consent counts.
+/// How long a broker's approval stays cached.
 const FRESH: Duration = Duration::from_secs(5);
-/// The most consents that are remembered.
+/// Maximum number of cached approvals.
 const CONSENTS_MAX: usize = 100_000;
-/// How the header begins with which clients sign.
+/// The scheme at the start of the `authorization` header.
 const SCHEME: &str = "MQv2-HMAC-SHA1";
 
-/// What a client signed a call with.
+/// A call's user name, signed text and signature.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Signed {
     user: String,
@@ -39,10 +39,10 @@ pub struct Signed {
     signature: String,
 }
 
-/// What a call is about, in the terms of remoting.
+/// The action to authorize, in terms of the remoting protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum About {
-    /// Only who calls.
+    /// Authentication only.
     User,
     Group(String),
     Send(String),
@@ -53,7 +53,7 @@ enum About {
     Route(String),
 }
 
-/// What a broker has consented to. Rules may hold for some addresses only.
+/// The cache key of a broker's approval. It includes the client's address, because access rules can depend on it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Consent {
     signed: Signed,
@@ -61,17 +61,18 @@ struct Consent {
     about: About,
 }
 
-/// The client for whom a front end asks a broker.
+/// The client on whose behalf the front end sends a request to a broker.
 #[derive(Debug, Clone)]
 pub struct OnBehalf {
-    /// Whose limits the request counts for: a user, or an address where nobody has to sign.
+    /// Whose quotas the request counts against: the user, or the client's address if authentication is off.
     client: String,
-    /// The address of that user, if the broker is to check its rights to the messages that the request leads to.
+    /// The user's address. Set if the broker must check the user's permissions on the messages that the request
+    /// touches.
     user_address: Option<IpAddr>,
 }
 
 impl OnBehalf {
-    /// Names the client in a request.
+    /// Adds the client's identity to a request.
     pub fn named_in(&self, ask: Ask) -> Ask {
         let ask = ask.with(ASKED_BY, &self.client);
         match self.user_address {
@@ -81,7 +82,7 @@ impl OnBehalf {
     }
 }
 
-/// The calls to which a broker consented a moment ago.
+/// Cache of recent approvals from brokers.
 #[derive(Default)]
 pub struct Consents(Mutex<HashMap<Consent, Instant>>);
 
@@ -92,7 +93,7 @@ impl Signed {
         let mut signed = Signed { text: text.to_owned(), ..Signed::default() };
         for (name, value) in fields.split(',').filter_map(|field| field.trim().split_once('=')) {
             match name {
-                // Some clients add a region behind the user.
+                // Some clients append a region to the user name.
                 "Credential" => {
                     let user = value.split('/').next().unwrap_or_default();
                     user.clone_into(&mut signed.user);
@@ -106,7 +107,7 @@ impl Signed {
 }
 
 impl About {
-    /// The remoting request that needs the same rights.
+    /// Returns a remoting request that needs the same permissions.
     fn to_remoting(&self) -> RemotingCommand {
         match self {
             About::User => RemotingCommand::request(request::UNREGISTER_CLIENT),
@@ -142,10 +143,10 @@ impl Consents {
 }
 
 impl Front {
-    /// Lets a client in, before its request is read.
+    /// Authenticates a client, before its request body is read.
     pub(super) async fn identify(&self, call: &Call) -> Result<(), Status> {
         let (id, Signed { user, text, signature }) = (&call.client_id, &call.signed);
-        // These are kept for each client, or for each consent.
+        // Bound these strings, because they are stored per client or per cached approval.
         if [id, user, text, signature].iter().any(|text| text.len() > TEXT_BYTES_MAX) {
             let text = format!(
                 "a client's id, and each part of a signature, has {TEXT_BYTES_MAX} bytes at most"
@@ -162,17 +163,17 @@ impl Front {
         Ok(())
     }
 
-    /// Lets a client be a member of a group.
+    /// Checks that the caller may join a consumer group.
     pub(super) async fn may_join(&self, call: &Call, group: &str) -> Result<(), Status> {
         self.admit(call, || About::Group(group.to_owned())).await
     }
 
-    /// Lets a client send to a topic.
+    /// Checks that the caller may send to a topic.
     pub(super) async fn may_send(&self, call: &Call, topic: &str) -> Result<(), Status> {
         self.admit(call, || About::Send(topic.to_owned())).await
     }
 
-    /// Lets a client consume a topic as a member of a group.
+    /// Checks that the caller may consume a topic as a member of a group.
     pub(super) async fn may_consume(
         &self,
         call: &Call,
@@ -183,16 +184,16 @@ impl Front {
         self.admit(call, about).await
     }
 
-    /// Lets a client know where a topic's queues are.
+    /// Checks that the caller may query a topic's route.
     pub(super) async fn may_find(&self, call: &Call, topic: &str) -> Result<(), Status> {
         self.admit(call, || About::Route(topic.to_owned())).await
     }
 
-    /// For whom this front end asks brokers during a call.
+    /// Returns the client identity to attach to this call's broker requests.
     pub(super) fn client_of(&self, call: &Call) -> OnBehalf {
         let Signatures { are_required, own, .. } = &self.signatures;
         let (user, address) = (&call.signed.user, call.peer.ip());
-        // Brokers have no account for the cluster's own user.
+        // Brokers have no account for the cluster's internal user.
         let is_own = own.as_ref().is_some_and(|own| own.access_key == *user);
         OnBehalf {
             client: if *are_required { user.clone() } else { address.to_string() },
@@ -237,8 +238,9 @@ impl Front {
         }
     }
 
-    /// Asks this front end's own broker, or else the first one that has a say. Everybody can create users at a broker
-    /// that lets everybody in, so its answer counts only if all brokers are like that.
+    /// Sends an access check to this front end's own broker, or else to the first broker that enforces authentication.
+    /// Anyone can create users on a broker without authentication, so its response counts only if no broker enforces
+    /// it.
     async fn ask_about_access(&self, ask: &Ask) -> Result<Answer, ClientError> {
         if let Some(own) = &self.signatures.checked_by {
             return self.gateway.ask_broker(own, ask).await;

@@ -1,6 +1,6 @@
-//! What the headers of a call say: who calls, from where, and how long it waits.
+//! Parses the headers of a gRPC call: the caller's identity, address and deadline.
 //!
-//! Invariant: no header makes a call fail. Clients differ in what they send, and some leave out everything.
+//! Invariant: parsing headers never fails a call. Clients differ in which headers they send, and some send none.
 
 use std::net::SocketAddr;
 
@@ -13,33 +13,33 @@ use tokio::time::{Duration, Instant};
 use super::access::Signed;
 use super::wire::{Address, AddressScheme, Code, Endpoints, Resource, Status};
 
-/// The deadline of calls that name none.
+/// Timeout for calls without a `grpc-timeout` header.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
-/// The longest deadline that is taken seriously. Clients give their streams decades.
+/// Cap on a call's timeout. Clients set timeouts of decades on their streams.
 const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
-/// The answer is ready so long before the client's deadline, because it also has to arrive by then.
+/// How long before the client's deadline the response must be ready, to allow for transit time.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
-/// RocketMQ 5.0.0, the first release with this protocol. Clients count as it whose versions are not RocketMQ's.
+/// RocketMQ 5.0.0, the first release with this protocol. Assumed for clients whose version is not a RocketMQ version.
 const VERSION_MIN: i32 = 413;
-/// Longest name of a group. The prefix of its retry topic has to fit too.
+/// Maximum length of a group name. It leaves space for the prefix of the group's retry topic.
 const GROUP_BYTES_MAX: usize = 120;
 
 /// A call's headers.
 #[derive(Debug, Clone)]
 pub struct Call {
-    /// The client's own name for itself; empty if it sent none.
+    /// The id that the client chose for itself; empty if it sent none.
     pub client_id: String,
-    /// Whether the client is the one for Node.js, which understands fewer settings.
+    /// Whether this is the Node.js client, which supports fewer settings.
     pub is_node: bool,
     language: Language,
     version: i32,
-    /// When the answer must be ready.
+    /// When the response must be ready.
     pub deadline: Instant,
     /// The client's address.
     pub peer: SocketAddr,
     /// The address that the client called.
     authority: Option<String>,
-    /// What the client signed the call with.
+    /// The call's credentials and signature.
     pub signed: Signed,
     namespace: String,
 }
@@ -73,7 +73,7 @@ impl Call {
     /// The client's id.
     ///
     /// # Errors
-    /// When the client sent none.
+    /// When the call has no client id.
     pub fn client_id(&self) -> Result<&str, Status> {
         if self.client_id.is_empty() {
             let text = "the call has no client id: send the header x-mq-client-id";
@@ -82,7 +82,7 @@ impl Call {
         Ok(&self.client_id)
     }
 
-    /// The client as operators see it.
+    /// Describes the client for admin connection listings.
     pub fn connection(&self) -> ClientConnection {
         ClientConnection {
             client_addr: self.peer.to_string(),
@@ -92,10 +92,10 @@ impl Call {
         }
     }
 
-    /// The name under which brokers know a topic, with its namespace.
+    /// Returns the broker-side name of a topic, including its namespace.
     ///
     /// # Errors
-    /// When the name is invalid, or the topic belongs to the system.
+    /// When the name is invalid or names a system topic.
     pub fn topic(&self, topic: Option<&Resource>) -> Result<String, Status> {
         let name = self.full_name(topic);
         let illegal = |text: String| Err(Status::new(Code::IllegalTopic, text));
@@ -108,10 +108,10 @@ impl Call {
         }
     }
 
-    /// The name under which brokers know a consumer group, with its namespace.
+    /// Returns the broker-side name of a consumer group, including its namespace.
     ///
     /// # Errors
-    /// When the name is invalid, or the group belongs to the system.
+    /// When the name is invalid or names a system group.
     pub fn group(&self, group: Option<&Resource>) -> Result<String, Status> {
         let name = self.full_name(group);
         let illegal = |text: String| Err(Status::new(Code::IllegalConsumerGroup, text));
@@ -127,8 +127,8 @@ impl Call {
         }
     }
 
-    /// The addresses by which this client reaches the server, since only it knows them: those that it names, or the
-    /// one that it called. There may be a proxy or a translation of addresses in between.
+    /// Returns the endpoints to advertise to this client: those in its request, or else the address that it dialed.
+    /// Only the client knows how it reaches the server, because a proxy or NAT may be in between.
     pub fn endpoints(&self, named: Option<Endpoints>) -> Result<Endpoints, Status> {
         if let Some(named) = named.filter(|named| !named.addresses.is_empty()) {
             let is_valid = |address: &Address| {
@@ -159,7 +159,7 @@ impl Call {
     }
 }
 
-/// Reads `3000m` and the like: at most eight digits and a unit.
+/// Parses a `grpc-timeout` value such as `3000m`: at most eight digits and a unit.
 fn timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number: u32 = digits.parse().ok()?;
@@ -174,7 +174,7 @@ fn timeout(text: &str) -> Option<Duration> {
     })
 }
 
-/// Reads `host:port`.
+/// Parses `host:port`.
 fn endpoints_of(authority: &str) -> Option<Endpoints> {
     let (host, port) = authority.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');

@@ -1,7 +1,7 @@
-//! The clients that this front end knows, and the streams on which it can ask them something.
+//! The registry of this front end's clients, and the telemetry streams used to send them commands.
 //!
-//! Invariant: the number of clients is bounded, and so is what is kept of each. A client that is not known here can
-//! still use every call: after a failover it continues before it sends its settings again.
+//! Invariant: the number of clients and the state per client are bounded. An unregistered client can still make every
+//! call, because after a failover clients resume before they resend their settings.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,20 +14,20 @@ use tokio::time::{Duration, Instant};
 
 use super::wire::TelemetryCommand;
 
-/// The most clients.
+/// Maximum number of registered clients.
 const CLIENTS_MAX: usize = 100_000;
-/// A client without a stream that says nothing for this time is gone. The slowest one sends a heartbeat every 30 s.
+/// Idle timeout for a client without a telemetry stream. The slowest client sends a heartbeat every 30 s.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
-/// Operators see a client without a stream for this time after it was heard last. Some clients open no new stream after
-/// a failover.
+/// How long a client without a stream stays in admin listings after its last call. Some clients open no new stream
+/// after a failover.
 const PRESENT_MAX: Duration = Duration::from_secs(45);
-/// The most topics of one client.
+/// Maximum number of topics tracked per client.
 pub const TOPICS_MAX: usize = 1_000;
-/// The most bytes in which brokers are told of the clients. Operators do not see those for which there is no room.
+/// Maximum size of the client list reported to brokers. Clients that do not fit are missing from admin listings.
 const TOLD_BYTES_MAX: usize = 960 << 10;
-/// More than the JSON around the texts of one entry.
+/// Upper bound on the JSON overhead per entry of the client list.
 const TOLD_BYTES_AROUND: usize = 256;
-/// Questions that wait until the client's connection takes them.
+/// Maximum number of commands queued for one client's stream.
 const QUESTIONS_MAX: usize = 64;
 
 /// The known clients, by id.
@@ -35,16 +35,16 @@ const QUESTIONS_MAX: usize = 64;
 pub struct Clients {
     table: Mutex<HashMap<String, Known>>,
     streams: AtomicU64,
-    /// Notified when operators should see something else.
+    /// Notified when the client list shown to operators changes.
     changed: Notify,
 }
 
-/// What a client consumes.
+/// A client's consumer group and subscriptions.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Consumer {
     /// The group, with its namespace.
     pub group: String,
-    /// Whether the client's library or the application asks for messages.
+    /// Whether the client library (push consumer) or the application (simple consumer) polls for messages.
     pub consume_type: ConsumeType,
     /// The topics with their filters.
     pub subscriptions: Vec<SubscriptionData>,
@@ -58,10 +58,10 @@ struct Known {
     request_timeout: Option<Duration>,
     /// The topics to which the client sends, while it has a stream.
     topics: Vec<String>,
-    /// Who the client is, as soon as that matters to operators.
+    /// The client's details for admin listings, once it acts as a producer or consumer.
     connection: Option<ClientConnection>,
     consumer: Option<Consumer>,
-    /// Whether the client's stream has ended, and it was not heard since.
+    /// Whether the client's stream has ended and it has made no call since.
     has_left: bool,
 }
 
@@ -74,12 +74,12 @@ struct Stream {
 pub struct OpenStream {
     client_id: String,
     number: u64,
-    /// What the server wants to send.
+    /// Commands queued for the client.
     pub questions: mpsc::Receiver<TelemetryCommand>,
 }
 
 impl Clients {
-    /// Notes a client's new stream, which replaces an older one. None if there are too many clients.
+    /// Registers a client's new stream, replacing any older one. Returns `None` if there are too many clients.
     pub fn connect(&self, client_id: &str) -> Option<OpenStream> {
         let number = self.streams.fetch_add(1, Ordering::Relaxed);
         let (ask, questions) = mpsc::channel(QUESTIONS_MAX);
@@ -89,7 +89,7 @@ impl Clients {
         Some(OpenStream { client_id: client_id.to_owned(), number, questions })
     }
 
-    /// Notes that a stream has ended. Returns the topics to which its client sent.
+    /// Unregisters a stream that has ended. Returns the topics that its client produced to.
     pub fn disconnect(&self, ended: &OpenStream) -> Vec<String> {
         let mut table = self.table.lock();
         let known = table.get_mut(&ended.client_id);
@@ -104,7 +104,7 @@ impl Clients {
         std::mem::take(&mut known.topics)
     }
 
-    /// Notes the settings of a client with a stream. Returns the topics to which it sent before.
+    /// Stores the settings of a client that has a stream. Returns its previous producer topics.
     pub fn configure(
         &self,
         client_id: &str,
@@ -119,7 +119,7 @@ impl Clients {
         std::mem::replace(&mut known.topics, topics)
     }
 
-    /// Notes who a client is, and what it consumes.
+    /// Records a client's connection details and subscriptions.
     pub fn introduce(&self, connection: ClientConnection, consumer: Option<Consumer>) {
         let mut table = self.table.lock();
         let Some(known) = table.get_mut(&connection.client_id) else { return };
@@ -128,8 +128,8 @@ impl Clients {
         self.changed.notify_one();
     }
 
-    /// Notes that a client receives from a topic. Some clients do not name their topics in their settings, or sent
-    /// them only to another front end.
+    /// Records that a client consumes a topic. Some clients do not list their topics in their settings, or sent the
+    /// settings only to another front end.
     pub fn receives(
         &self,
         client_id: &str,
@@ -160,12 +160,12 @@ impl Clients {
         self.changed.notify_one();
     }
 
-    /// Waits until operators should see something else.
+    /// Waits until the client list shown to operators changes.
     pub async fn changed(&self) {
         self.changed.notified().await;
     }
 
-    /// The present clients, by group.
+    /// Returns the active clients, by group.
     pub fn by_group(&self) -> FrontEndClients {
         let mut room = TOLD_BYTES_MAX;
         let mut fits = |bytes: usize| {
@@ -204,7 +204,8 @@ impl Clients {
         all
     }
 
-    /// Notes that a client sends to a topic. False if that is known, or the client is not.
+    /// Records that a client produces to a topic. Returns false if that is already recorded, or the client is not
+    /// registered.
     pub fn add_topic(&self, client_id: &str, topic: &str) -> bool {
         let mut table = self.table.lock();
         let Some(known) = table.get_mut(client_id).filter(|known| known.stream.is_some()) else {
@@ -218,7 +219,8 @@ impl Clients {
         is_new
     }
 
-    /// Notes whose client has an id. False if it is another user's: whoever has the id gets the client's stream.
+    /// Binds a client id to a user. Returns false if another user owns the id. This prevents hijacking, because the id
+    /// alone selects the client's stream.
     pub fn claim(&self, client_id: &str, user: &str) -> bool {
         let mut table = self.table.lock();
         if let Some(owner) = table.get(client_id).and_then(|known| known.user.as_deref()) {
@@ -230,43 +232,44 @@ impl Clients {
         true
     }
 
-    /// Notes a sign of life. A client that comes from another front end may begin with any call.
+    /// Updates a client's last-seen time, registering it if needed. A client that fails over from another front end may
+    /// begin with any call.
     pub fn heard(&self, client_id: &str) {
         if !client_id.is_empty() {
             entry(&mut self.table.lock(), client_id);
         }
     }
 
-    /// How long this client waits for an answer, as far as its settings say.
+    /// Returns the request timeout from the client's settings.
     pub fn request_timeout(&self, client_id: &str) -> Option<Duration> {
         self.table.lock().get(client_id)?.request_timeout
     }
 
-    /// Whether the client is connected, or was a moment ago.
+    /// Whether the client is connected or was recently active.
     pub fn is_alive(&self, client_id: &str) -> bool {
         self.table.lock().get(client_id).is_some_and(Known::is_alive)
     }
 
-    /// Forgets a client that ended. Returns the topics to which it sent.
+    /// Removes a client that has shut down. Returns the topics that it produced to.
     pub fn remove(&self, client_id: &str) -> Vec<String> {
         let known = self.table.lock().remove(client_id);
         self.changed.notify_one();
         known.map(|known| known.topics).unwrap_or_default()
     }
 
-    /// Forgets the clients that are gone.
+    /// Evicts clients that have exceeded the idle timeout.
     pub fn remove_silent(&self) {
         self.table.lock().retain(|_, known| known.is_alive());
     }
 
-    /// Sends a command to a client. False if the client did not take it.
+    /// Queues a command for a client. Returns false if the client has no stream or its queue is full.
     pub fn tell(&self, client_id: &str, command: TelemetryCommand) -> bool {
         let table = self.table.lock();
         let stream = table.get(client_id).and_then(|known| known.stream.as_ref());
         stream.is_some_and(|stream| stream.questions.try_send(command).is_ok())
     }
 
-    /// Sends a question to one of the connected clients that send to a topic. False if nobody took it.
+    /// Sends a command to one connected producer of a topic. Returns false if it could be queued for none.
     pub fn ask_producer(&self, topic: &str, turn: usize, question: TelemetryCommand) -> bool {
         let table = self.table.lock();
         let sends = |known: &&Known| known.topics.iter().any(|known| known == topic);
@@ -285,7 +288,7 @@ impl Clients {
 }
 
 impl Known {
-    /// Whether operators should see the client.
+    /// Whether the client appears in admin listings.
     fn is_present(&self) -> bool {
         self.stream.is_some() || (!self.has_left && self.seen.elapsed() < PRESENT_MAX)
     }

@@ -1,4 +1,4 @@
-//! Calls without HTTP/2, which the simulation does not have. They reach the same methods as calls to the port.
+//! In-process calls for the simulation, which has no HTTP/2. They reach the same handlers as network calls.
 
 use std::future::ready;
 use std::io;
@@ -16,7 +16,7 @@ use super::limits::Method;
 use super::methods;
 use super::wire::{ReceiveMessageRequest, TelemetryCommand};
 
-/// The encoded responses of a call. An error stands for a status of gRPC other than success.
+/// The encoded responses of a call. An error represents a non-OK gRPC status.
 pub type Answers = BoxStream<'static, io::Result<Bytes>>;
 
 impl Front {

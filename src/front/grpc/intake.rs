@@ -1,7 +1,7 @@
-//! Limits the memory for the requests of all clients together.
+//! A memory budget shared by the in-flight requests of all clients.
 //!
-//! Invariant: a request's bytes count from their arrival until it is answered. A request that does not fit fails, and
-//! the others go on.
+//! Invariant: a request's bytes are charged from their arrival until the response. A request that exceeds the budget
+//! fails without affecting the others.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,37 +12,37 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tonic::Status as Failure;
 
-/// The most bytes of requests that have not been answered yet.
+/// Maximum total size of in-flight requests.
 const BYTES_MAX: usize = 256 << 20;
 
-/// Counts the bytes of unanswered requests.
+/// Counts the bytes of in-flight requests.
 #[derive(Default)]
 pub struct Intake(AtomicUsize);
 
-/// The bytes of one request. They are free again when this is dropped.
+/// One request's reservation in the memory budget, released on drop.
 pub struct Share {
     intake: Arc<Intake>,
     bytes: AtomicUsize,
 }
 
-/// The body of a request whose bytes count.
+/// A request body that is charged to the memory budget as it is read.
 pub struct Counted<B = Incoming> {
     body: B,
     share: Arc<Share>,
 }
 
 impl Share {
-    /// The share of a new request.
+    /// Creates an empty reservation for a new request.
     pub fn of(intake: &Arc<Intake>) -> Arc<Share> {
         Arc::new(Share { intake: Arc::clone(intake), bytes: AtomicUsize::new(0) })
     }
 
-    /// Counts the bytes of a body to this share.
+    /// Wraps a body so that its bytes are charged to this reservation.
     pub fn count<B>(self: &Arc<Share>, body: B) -> Counted<B> {
         Counted { body, share: Arc::clone(self) }
     }
 
-    /// Counts more bytes. False if there is no room for them.
+    /// Charges more bytes. Returns false if the budget is exceeded.
     fn add(&self, bytes: usize) -> bool {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.intake.0.fetch_add(bytes, Ordering::Relaxed) + bytes <= BYTES_MAX

@@ -1,39 +1,39 @@
-//! The methods of the service, and the limits of their requests. They are checked before a request is decoded, because
-//! an empty entry of a list has two bytes, and what it is decoded to may have hundreds.
+//! The service's methods and their request limits. Limits are checked before decoding, because an empty list entry
+//! takes two bytes on the wire but can take hundreds once decoded.
 //!
-//! Invariant: every list in a request has a limit here, and so has every text that is copied for each entry of a list.
-//! The check takes no memory. It accepts a malformed request, which decoding then refuses.
+//! Invariant: every list in a request has a limit here, as does every string that is copied per list entry. The check
+//! does not allocate. It lets malformed requests through, and decoding rejects them.
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 use raftmq_protocol::json_limits::{EXPRESSION_BYTES_MAX, TEXT_BYTES_MAX};
 
 use super::wire::{Code, Status};
 
-/// The most messages that one call sends or acknowledges.
+/// Maximum number of messages sent or acked in one call.
 const MESSAGES_MAX: usize = 1_024;
-/// The most properties of a message that are decoded, and the most addresses or pauses in a client's settings.
+/// Maximum number of properties decoded per message, and of addresses or backoff intervals in a client's settings.
 const ENTRIES_MAX: usize = 256;
-/// The most keys of a message.
+/// Maximum number of keys per message.
 const KEYS_MAX: usize = 1_024;
-/// The most topics in a client's settings.
+/// Maximum number of topics in a client's settings.
 const TOPICS_MAX: usize = 4_096;
-/// The most lite topics in one change of subscriptions.
+/// Maximum number of lite topics in one subscription change.
 const LITE_TOPICS_MAX: usize = 100_000;
-/// The largest send: a message of the largest size that brokers take, with its properties.
+/// Maximum size of a send request: the largest message that brokers accept, plus its properties.
 const SEND_BYTES_MAX: usize = 17 << 20;
-/// The largest change of subscriptions to lite topics.
+/// Maximum size of a request that changes lite topic subscriptions.
 const LITE_BYTES_MAX: usize = 8 << 20;
-/// The largest of the other requests, and of a command in a client's stream.
+/// Maximum size of a telemetry command, and of any request without a limit of its own.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
-/// The most fields of one message that have limits.
+/// Maximum number of fields with limits in one protobuf message.
 const LIMITED_FIELDS_MAX: usize = 5;
 
 /// A method of the service.
 #[derive(Debug)]
 pub struct Method {
-    /// Such as `SendMessage`.
+    /// The method name, such as `SendMessage`.
     pub name: &'static str,
-    /// Its largest request.
+    /// Maximum size of an encoded request.
     pub request_bytes_max: usize,
     fields: &'static [Field],
 }
@@ -43,11 +43,12 @@ pub struct Method {
 struct Field {
     number: u32,
     name: &'static str,
-    /// How often it may occur. A message that occurred twice would join its lists.
+    /// Maximum number of occurrences. Singular message fields need this too, because protobuf merges duplicates and
+    /// concatenates their lists.
     count_max: usize,
     bytes_max: usize,
     fields: &'static [Field],
-    /// The code with which too many occurrences are refused.
+    /// The status code returned when the field occurs too often.
     code: Code,
 }
 
@@ -65,7 +66,7 @@ const fn one(number: u32, name: &'static str, fields: &'static [Field]) -> Field
     list(number, name, 1, fields)
 }
 
-/// A text, or a message without lists.
+/// Returns a size limit for a string field, or for a message field that contains no lists.
 const fn short(number: u32, name: &'static str) -> Field {
     Field { bytes_max: TEXT_BYTES_MAX, ..list(number, name, usize::MAX, &[]) }
 }
@@ -76,7 +77,7 @@ const fn method(name: &'static str, request_bytes_max: usize, fields: &'static [
 }
 
 const ENDPOINTS: &[Field] = &[list(2, "addresses", ENTRIES_MAX, &[short(1, "host")])];
-/// A route repeats them for each queue.
+/// Maximum size of the endpoints in a route query, because the response repeats them for each queue.
 const ROUTE_ENDPOINTS_BYTES_MAX: usize = 4 << 10;
 const FILTER: &[Field] = &[Field { bytes_max: EXPRESSION_BYTES_MAX, ..short(2, "expression") }];
 const MESSAGE: &[Field] = &[
@@ -94,7 +95,7 @@ const MESSAGE: &[Field] = &[
 const QUEUE: &[Field] = &[
     short(1, "topic"),
     one(4, "broker", &[short(1, "name"), one(3, "endpoints", ENDPOINTS)]),
-    // Its entries may be packed into one occurrence.
+    // Limit the size too, because the entries may be packed into one occurrence.
     Field { count_max: 16, bytes_max: 16, ..short(5, "accept_message_types") },
 ];
 const SETTINGS: &[Field] = &[
@@ -174,7 +175,7 @@ impl Method {
     /// Checks an encoded request.
     ///
     /// # Errors
-    /// The first limit that it exceeds.
+    /// The first limit that the request exceeds.
     pub fn check(&self, request: &[u8]) -> Result<(), Status> {
         check(self.fields, request)
     }
@@ -205,7 +206,8 @@ fn check(fields: &[Field], mut message: &[u8]) -> Result<(), Status> {
     Ok(())
 }
 
-/// Takes the next field: its number, and its bytes unless it is a number. None if it is malformed.
+/// Consumes the next protobuf field. Returns its field number and payload (empty for a varint), or `None` if it is
+/// malformed.
 fn take_field<'a>(message: &mut &'a [u8]) -> Result<Option<(u32, &'a [u8])>, Status> {
     let Ok((number, kind)) = decode_key(message) else { return Ok(None) };
     let bytes = match kind {
@@ -213,7 +215,7 @@ fn take_field<'a>(message: &mut &'a [u8]) -> Result<Option<(u32, &'a [u8])>, Sta
         WireType::ThirtyTwoBit => Ok(4),
         WireType::SixtyFourBit => Ok(8),
         WireType::LengthDelimited => decode_varint(message),
-        // Decoding would pass over it, and go on with fields that were not counted.
+        // Reject protobuf groups: the decoder would skip a group and continue with fields that were not counted.
         WireType::StartGroup | WireType::EndGroup => {
             return Err(Status::new(
                 Code::BadRequest,

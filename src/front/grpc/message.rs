@@ -1,7 +1,7 @@
-//! Turns stored messages into those of this protocol.
+//! Converts stored records to gRPC messages.
 //!
-//! Invariant: a client of any language can read the result. Bodies are sent as they were before compression, because no
-//! compressed form is understood by all clients.
+//! Invariant: clients in every language can read the result. Bodies are sent decompressed, because no compression
+//! format is supported by all clients.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -36,25 +36,25 @@ pub const BORN_HOST: &str = "__BORNHOST";
 const BODY_BYTES_MAX: u64 = 64 << 20;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
-/// What a delivery adds to the stored message.
+/// Per-delivery metadata added to a stored message.
 #[derive(Debug, Clone, Default)]
 pub struct Delivery {
-    /// By this handle the consumer acknowledges the message.
+    /// The handle that the consumer uses to ack the message.
     pub receipt_handle: Option<String>,
-    /// How long other consumers do not get the message.
+    /// The visibility timeout, during which other consumers do not get the message.
     pub invisible_ms: Option<i64>,
     /// How often the message was delivered before.
     pub earlier_attempts: i32,
 }
 
-/// The id by which clients know the message in a record.
+/// Returns the client-visible id of the message in a record.
 pub fn id_of(record: &RecordView<'_>) -> String {
     let offset_id =
         OffsetMessageId { store_host: record.store_host, offset: record.physical_offset };
     record.property(UNIQ_KEY).map_or_else(|| offset_id.to_string(), str::to_owned)
 }
 
-/// The message in a record, for a client that knows its topic as `topic`.
+/// Converts a record to a gRPC message. `topic` is the topic name that the client uses.
 pub fn of_record(record: &RecordView<'_>, topic: Resource, delivery: Delivery) -> Message {
     let text = |name: &str| record.property(name).map(str::to_owned);
     let body = plain_body(record);
@@ -95,7 +95,7 @@ pub fn of_record(record: &RecordView<'_>, topic: Resource, delivery: Delivery) -
     }
 }
 
-/// What a consumer wants of a topic, as brokers know it. Without an expression it is everything.
+/// Converts a consumer's filter to a broker subscription. An empty expression matches everything.
 pub fn subscription(topic: String, filter: Option<&FilterExpression>) -> SubscriptionData {
     let is_sql = filter.is_some_and(|filter| filter.kind == i32::from(FilterType::Sql));
     let expression = filter.map_or("", |filter| filter.expression.trim());
@@ -108,7 +108,7 @@ pub fn subscription(topic: String, filter: Option<&FilterExpression>) -> Subscri
     }
 }
 
-/// The type that follows from a message's properties.
+/// Infers a message's type from its properties.
 pub fn type_of(properties: &[u8]) -> MessageType {
     let has = |name| properties::get(properties, name).is_some();
     if properties::get(properties, TRAN_MSG) == Some("true") {
@@ -128,7 +128,7 @@ pub fn type_of(properties: &[u8]) -> MessageType {
 
 fn user_properties(stored: &[u8]) -> HashMap<String, String> {
     let text = |(name, value)| Some((from_utf8(name).ok()?, from_utf8(value).ok()?));
-    // The broker has added the light queue of a lite topic.
+    // For a lite topic, hide the light queue property that the broker added.
     let is_lite = properties::get(stored, LITE_TOPIC).is_some();
     properties::iter(stored)
         .filter_map(text)
@@ -147,7 +147,7 @@ fn md5(body: &[u8]) -> String {
     })
 }
 
-/// The body before its producer compressed it. A body that cannot be decompressed stays as it is.
+/// Returns the decompressed body, or the stored body if decompression fails.
 pub fn plain_body(record: &RecordView<'_>) -> Bytes {
     let stored = || Bytes::copy_from_slice(record.body);
     if record.sys_flag & sysflag::COMPRESSED == 0 {
@@ -167,7 +167,7 @@ pub fn decompressed(body: &[u8], compression: i32) -> Option<Bytes> {
     }
 }
 
-/// Decompresses a body in the format of zlib or gzip, as far as its first `bytes_max` bytes.
+/// Decompresses a zlib or gzip body, truncating the output at `bytes_max` bytes.
 pub fn inflated(body: &[u8], bytes_max: u64) -> Option<Bytes> {
     if body.starts_with(&GZIP_MAGIC) {
         return read_all(flate2::read::MultiGzDecoder::new(body).take(bytes_max), bytes_max);

@@ -1,7 +1,6 @@
-//! The methods with one request and one response, by name. Requests and responses are encoded here, however a call
-//! arrives.
+//! Dispatches unary RPCs by name. Requests are decoded and responses encoded here, independent of the transport.
 //!
-//! Invariant: a request that was understood gets a response, which says what went wrong.
+//! Invariant: every decodable request gets a response, whose status describes any failure.
 
 use bytes::Bytes;
 use prost::{DecodeError, Message};
@@ -16,7 +15,7 @@ use super::wire::{
     Status, SyncLiteSubscriptionResponse,
 };
 
-/// A response that has a status and can consist of nothing else.
+/// A response type that can be built from an error status alone.
 trait Refused: Default {
     fn refused(status: Status) -> Self;
 }
@@ -45,12 +44,13 @@ fn answered<A: Refused>(outcome: Result<A, Status>) -> A {
     outcome.unwrap_or_else(A::refused)
 }
 
-/// The response of any method that consists of a status. All of them have it as their first field.
+/// Encodes a status-only response. It is valid for any method, because every response has the status as its first
+/// field.
 pub fn refusal(status: Status) -> Bytes {
     HeartbeatResponse { status: Some(status) }.encode_to_vec().into()
 }
 
-/// Answers a call whose client was let in ([`Front::identify`]).
+/// Handles a unary call from an authenticated client ([`Front::identify`]).
 ///
 /// # Errors
 /// When the request cannot be decoded.
@@ -66,7 +66,7 @@ pub async fn unary(
     macro_rules! method {
         (|$request:ident $(: $kind:ty)?| $answer:expr) => {{
             let $request $(: $kind)? = Message::decode(encoded)?;
-            // The future of a method may be large. In a box, the others do not pay for it.
+            // Box each handler's future, so that a large one does not inflate the future of every call.
             Box::pin(async move { $answer }).await.encode_to_vec().into()
         }};
     }

@@ -1,7 +1,7 @@
 //! The protocol of RocketMQ's 5.x clients: gRPC, service `apache.rocketmq.v2.MessagingService`.
 //!
-//! Each broker has this front end, and `raftmq proxy` is one without a broker. It is a proxy in both: it finds a
-//! topic's brokers through the name servers and calls them by remoting. So a client may be connected to any member,
+//! Every broker embeds this front end, and `raftmq proxy` runs it standalone. Either way it acts as a proxy: it finds a
+//! topic's brokers through the name servers and calls them over remoting. A client can therefore connect to any member,
 //! and an election delays its calls but does not fail them.
 //!
 //! | module | what it does |
@@ -16,7 +16,7 @@
 //! | [`route`], [`produce`], [`consume`] | routes, and the calls of producers and consumers |
 //! | [`message`], [`status`] | what both protocols share, translated |
 //!
-//! Invariant: whatever a client sends, it gets a status that says what is wrong, and other clients notice nothing.
+//! Invariant: any invalid input gets a status that describes the problem, and does not affect other clients.
 
 mod access;
 mod call;
@@ -67,7 +67,7 @@ use raftmq_protocol::credentials::Credentials;
 pub use raftmq_net::tls::CertificateError;
 use raftmq_net::tls::Dialer;
 
-/// How often clients are looked for that are gone.
+/// Interval between sweeps for timed-out clients.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The settings of a front end.
@@ -77,24 +77,24 @@ pub struct Options {
     pub name_servers: Vec<String>,
     /// Distinguishes this front end from others on the same machine.
     pub instance: String,
-    /// The largest body of a message.
+    /// Maximum size of a message body.
     pub body_bytes_max: usize,
-    /// The most connections. Further ones wait.
+    /// Maximum number of connections. Further connections wait to be accepted.
     pub connections_max: usize,
 }
 
-/// Signatures of a front end's clients, and its own. By default there are none.
+/// Request signing settings, for clients and for the front end itself. Signing is off by default.
 #[derive(Debug, Clone, Default)]
 pub struct Signatures {
     /// Whether clients have to sign their calls.
     pub are_required: bool,
-    /// The broker that checks them; any one if none is named.
+    /// The broker that verifies client signatures; any broker if unset.
     pub checked_by: Option<String>,
-    /// What this front end signs with when it asks brokers and name servers.
+    /// The credentials that sign this front end's requests to brokers and name servers.
     pub own: Option<Credentials>,
 }
 
-/// What all calls share.
+/// The gRPC front end's state, shared by all calls.
 pub struct Front {
     options: Options,
     signatures: Signatures,
@@ -111,7 +111,7 @@ pub struct Front {
     balancers: parking_lot::Mutex<raftmq_net::balancers::Balancers>,
     /// Becomes true when this front end stops.
     stopping: watch::Sender<bool>,
-    /// Each pop and each release that is under way holds a receiver.
+    /// Each pop or release in flight holds a receiver, so that shutdown can wait for it.
     unfinished: watch::Sender<()>,
     /// True while clients should use another front end.
     shedding: watch::Sender<bool>,
@@ -167,19 +167,19 @@ impl Front {
         Ok(front)
     }
 
-    /// The cluster, as this front end sees it.
+    /// Returns the client that this front end uses to reach the cluster.
     #[doc(hidden)]
     pub fn gateway(&self) -> &Gateway {
         &self.gateway
     }
 
-    /// Closes the connections of clients and refuses new ones, or serves them again.
+    /// Turns connection shedding on or off. While it is on, client connections are closed and new ones rejected.
     #[doc(hidden)]
     pub fn set_shedding(&self, sheds: bool) {
         self.shedding.send_if_modified(|known| std::mem::replace(known, sheds) != sheds);
     }
 
-    /// Runs work for which a stop waits a moment, because messages would stay invisible without it.
+    /// Spawns a task that shutdown briefly waits for, because messages would stay invisible if it did not finish.
     fn finish_before_stop(&self, work: impl Future<Output = ()> + Send + 'static) {
         let unfinished = self.unfinished.subscribe();
         tokio::spawn(async move {

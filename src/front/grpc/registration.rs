@@ -1,4 +1,4 @@
-//! Tells brokers which clients use this front end, so that operators see them.
+//! Reports this front end's clients to the brokers, for admin listings.
 //!
 //! Invariant: a leader knows of a change within seconds, however many clients come and go.
 
@@ -9,12 +9,12 @@ use tokio::time::{Duration, sleep};
 
 use super::Front;
 
-/// How often brokers are told the same again. They forget a front end that is silent for two minutes.
+/// Interval for resending an unchanged client list. Brokers expire a front end after two minutes without a report.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// The shortest time between two of these calls.
+/// Minimum interval between two reports.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Tells brokers of all changes, until the front end ends.
+/// Reports changes of the client list to the brokers, until the front end shuts down.
 pub async fn tell_brokers(front: Weak<Front>) {
     let Some((clients, mut routes)) =
         front.upgrade().map(|front| (Arc::clone(&front.clients), front.gateway.route_changes()))
@@ -27,13 +27,13 @@ pub async fn tell_brokers(front: Weak<Front>) {
         tokio::select! {
             biased;
             () = clients.changed() => {}
-            // A new leader knows nothing yet.
+            // A route change may mean a new leader, which has no client list yet.
             _ = routes.changed() => {}
             () = sleep(wait) => {}
         }
         let Some(front) = front.upgrade() else { return };
         let by_group = clients.by_group();
-        // A front end that never had a client has nothing to say.
+        // Send no reports until this front end has had a client.
         has_told |= by_group != FrontEndClients::default();
         if has_told {
             wait = if front.gateway.tell_clients(&by_group).await { INTERVAL } else { PAUSE };

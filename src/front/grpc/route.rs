@@ -1,9 +1,9 @@
-//! Tells clients the queues of a topic, and consumers from where to receive.
+//! Serves topic routes and consumer assignments.
 //!
-//! Clients connect to the broker that a queue names. Here this is always the front end that the client already uses:
-//! each front end finds the leader itself, so a client need not follow an election.
+//! Clients connect to the broker address in a queue's route. That address is always the front end that the client
+//! already uses: each front end finds the leader itself, so clients need not track elections.
 //!
-//! Invariant: a route has at least one queue, and each queue has everything without which a released client fails.
+//! Invariant: a route has at least one queue, and each queue sets every field that any released client requires.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::wire::{
     QueryAssignmentRequest, QueryRouteRequest, Resource, Status,
 };
 
-/// Stands for all queues of a broker.
+/// The queue id that means any queue of a broker.
 const ANY_QUEUE: i32 = -1;
 
 impl Front {
@@ -51,8 +51,8 @@ impl Front {
         Ok(queues)
     }
 
-    /// From where a push consumer receives the messages of a topic. Each consumer of the group gets the same answer,
-    /// and each message goes to one of them.
+    /// Returns the queues that a push consumer receives from. All consumers of a group get the same assignment, and
+    /// each message goes to one of them.
     pub(super) async fn query_assignment(
         &self,
         call: &Call,
@@ -92,7 +92,7 @@ impl Front {
         })
     }
 
-    /// Checks that a message's type is one for which its topic is.
+    /// Checks that a topic accepts messages of this type.
     pub(super) async fn check_type(&self, topic: &str, kind: MessageType) -> Result<(), Status> {
         let accepted = accepted_types(&*self.gateway.topic(topic).await?);
         if accepted.contains(&kind) {
@@ -110,7 +110,7 @@ impl Front {
     }
 }
 
-/// The topic or group with this full name, as clients name it.
+/// Splits a full topic or group name into namespace and name.
 pub(super) fn resource(full_name: &str) -> Resource {
     match full_name.split_once('%') {
         Some((namespace, name)) if !namespace.is_empty() => {
@@ -129,7 +129,7 @@ fn broker(name: &str, endpoints: Endpoints) -> Broker {
     Broker { name: name.to_owned(), id: 0, endpoints: Some(endpoints) }
 }
 
-/// The types of messages that a topic takes. Without the attribute these are ordinary messages.
+/// Returns the message types that a topic accepts; only normal messages if it has no `message.type` attribute.
 fn accepted_types(topic: &TopicConfig) -> Vec<MessageType> {
     let named = topic.attributes.get(MESSAGE_TYPE).map(|kind| kind.to_ascii_uppercase());
     match named.as_deref() {

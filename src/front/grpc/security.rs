@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 
 use super::{Front, Options, Server, Signatures};
 
-/// Who may call a front end, and how it speaks TLS with its clients and with the cluster.
+/// A front end's access control, and its TLS settings towards clients and the cluster.
 #[derive(Debug, Clone)]
 pub struct Security {
     port: Port,
@@ -18,7 +18,8 @@ pub struct Security {
 }
 
 impl Security {
-    /// As a file says. `own` is the certificate of the port for gRPC, if it has another one than the other ports.
+    /// Builds the settings from the TLS configuration. `own` is the gRPC port's certificate, if it differs from that of
+    /// the other ports.
     ///
     /// # Errors
     /// When a configured file cannot be used.
@@ -33,14 +34,14 @@ impl Security {
         Ok(Security { port, servers, signatures, connections_per_address_max: 0 })
     }
 
-    /// The same, for a cluster with accounts.
+    /// Sets request signing, for a cluster with accounts.
     #[must_use]
     pub fn with_signatures(mut self, signatures: Signatures) -> Security {
         self.signatures = signatures;
         self
     }
 
-    /// The same, with a limit for the connections of one address; zero stands for none.
+    /// Sets the maximum number of connections per client address; zero for no limit.
     #[must_use]
     pub fn with_connections_per_address(mut self, max: usize) -> Security {
         self.connections_per_address_max = max;
@@ -48,8 +49,8 @@ impl Security {
     }
 }
 
-/// Starts a front end on a listener, until `unwanted` completes: see [`Server::start`]. Its port takes plain text and
-/// TLS. Without a configured certificate one is made.
+/// Serves a front end on a listener until `unwanted` completes: see [`Server::start`]. The port accepts both plaintext
+/// and TLS. A certificate is generated if none is configured.
 ///
 /// # Errors
 /// When the certificate cannot be used, or no name server is given.
@@ -63,7 +64,7 @@ pub async fn serve<T: Send + 'static>(
     serve_with(listener, options, security, unwanted).await
 }
 
-/// As [`serve`], with accounts and TLS as `security` says.
+/// As [`serve`], with the authentication and TLS settings in `security`.
 ///
 /// # Errors
 /// When no name server is given.

@@ -1,7 +1,7 @@
-//! The port for gRPC: one port for plain text and TLS, told apart by a connection's first byte.
+//! The gRPC listener. One port serves plaintext and TLS, distinguished by a connection's first byte.
 //!
-//! Invariant: connections and the calls of each are bounded. A client that does not finish its handshake, or whose
-//! machine has gone, loses its connection.
+//! Invariant: the number of connections, and of calls per connection, is bounded. A client that stalls in its handshake
+//! or becomes unreachable is disconnected.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,29 +22,30 @@ use tokio::time::{Duration, sleep, timeout};
 
 use super::{Front, service};
 
-/// Calls of one connection that run at the same time. A client's further calls wait for these.
+/// Maximum number of concurrent calls per connection. Further calls wait.
 const CALLS_MAX: u32 = 1_024;
-/// The longest time from the beginning of a connection to the end of its handshake.
+/// Timeout for a new connection's handshake.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// How often a silent client is asked for a sign of life.
+/// Interval between HTTP/2 keepalive pings to an idle client.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
-/// How long it may take to give one.
+/// Timeout for the reply to a keepalive ping.
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
-/// A connection ends when the client's machine is silent for this long.
+/// A connection is closed when the client's host is unresponsive at the TCP level for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// The same for a balancer's machine, which is near, and whose clients are back at once.
+/// The TCP-level timeout for a load balancer. It is shorter, because the balancer is nearby and its clients reconnect
+/// immediately.
 const BALANCER_SILENCE_MAX: Duration = Duration::from_secs(2);
-/// How long a member without a leader keeps a new connection from a balancer, which has no better member then. A
-/// completed handshake resets the client's reconnect back-off, which would otherwise grow to two minutes.
+/// How long a leaderless member keeps a new connection from a load balancer, which evidently has no healthier member. A
+/// completed handshake resets the client's reconnect backoff, which would otherwise grow to two minutes.
 const LAST_RESORT_TIME: Duration = Duration::from_secs(2);
-/// How long a stopping server waits for pops that are under way, to release their messages.
+/// How long shutdown waits for in-flight pops, so that their messages can be released.
 const RELEASE_MAX: Duration = Duration::from_secs(1);
-/// How long a stopping server waits for its calls to end.
+/// How long shutdown waits for in-flight calls to finish.
 const DRAIN_MAX: Duration = Duration::from_secs(3);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const HEADER_BYTES_MAX: u32 = 16 << 10;
 
-/// An open port. It closes when this is dropped.
+/// A running gRPC server. Dropping it closes the port.
 pub struct Server {
     address: SocketAddr,
     front: Arc<Front>,
@@ -73,7 +74,7 @@ impl Server {
         self.address
     }
 
-    /// From now on these balancers may name the clients of their connections.
+    /// Sets the load balancers that are trusted to report their connections' real client addresses.
     #[doc(hidden)]
     pub fn trust(&self, balancers: Balancers) {
         *self.front.balancers.lock() = balancers;
@@ -85,18 +86,18 @@ impl Server {
         Arc::clone(&self.front)
     }
 
-    /// From now on takes the shortcut to the broker of this process.
+    /// Sends requests for this process's own broker in-process from now on, bypassing TCP.
     pub fn take_shortcut(&self, shortcut: Shortcut) {
         self.front.gateway.take_shortcut(shortcut);
     }
 
-    /// Ends waiting calls, lets the others finish, and closes the port.
+    /// Ends long polls, lets other calls finish, and closes the port.
     pub async fn shutdown(mut self) {
         self.front.stopping.send_replace(true);
-        // The only error is the end of the runtime.
+        // This fails only if the runtime is shutting down.
         let _ = (&mut self.serving).await;
         self.front.change_due_leases();
-        // The pops that still wait for messages end with their connections.
+        // Pops that are still long-polling after the timeout end when the broker connections close.
         let _ = timeout(RELEASE_MAX, self.front.unfinished.closed()).await;
         self.front.gateway.connections().shutdown();
     }
@@ -127,7 +128,7 @@ async fn serve<T>(
             biased;
             () = front.stopped() => break None,
             caller = &mut unwanted => break Some(caller),
-            // An ended connection leaves the set.
+            // Reap finished connection tasks.
             Some(_) = connections.join_next() => {}
             (permit, accepted) = accepted => match accepted {
                 Ok((stream, peer)) => {
@@ -148,7 +149,7 @@ async fn serve<T>(
     };
     drop(listener);
     drop(caller);
-    // Connections that are still open after an optional port was given up go on.
+    // Keep serving open connections after an optional port has been released.
     while connections.join_next().await.is_some() {}
 }
 

@@ -1,8 +1,7 @@
-//! Calls over HTTP/2: checks who calls, reads the request, has the method answer it, and writes the response.
+//! Serves calls over HTTP/2: authenticates the caller, reads the request, runs the handler, and writes the response.
 //!
-//! Invariant: a call that was understood ends with the status of gRPC for success, and says in its response what went
-//! wrong. Clients repeat calls, or isolate this server, if they get another status of gRPC. The request of a caller who
-//! is not let in is not read.
+//! Invariant: a decodable call ends with gRPC status OK, and reports any failure in its response body. On any other
+//! gRPC status, clients retry or isolate this server. The request body of an unauthenticated caller is never read.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -27,18 +26,20 @@ use super::limits::Method;
 use super::wire::{self, ReceiveMessageResponse, SERVICE, Status, TelemetryCommand};
 use super::{methods, telemetry};
 
-/// A message of gRPC without content: it is not compressed, and its length is zero.
+/// An empty gRPC frame: uncompressed, with length zero.
 const EMPTY_REQUEST: &str = "\0\0\0\0\0";
 
-/// Tonic's own first size of 8 KiB, twice for each call, is far more than most calls need. The buffers grow.
+/// Initial size of the codec buffers, which grow on demand. Tonic's default of two 8 KiB buffers per call is far more
+/// than most calls need.
 const BUFFER_BYTES: usize = 256;
-/// A stream's responses are written when so much has gathered, as tonic has it.
+/// Flush threshold for a stream's buffered responses, the same as tonic's default.
 const GATHERED_BYTES: usize = 32 << 10;
 
 type Responses<T> = BoxStream<'static, Result<T, Failure>>;
 type Outcome<T> = Pin<Box<dyn Future<Output = Result<tonic::Response<T>, Failure>> + Send>>;
 
-/// Leaves requests encoded, so that their limits can be checked first. The function writes a response.
+/// A codec that leaves requests encoded, so that their limits can be checked first. The wrapped function encodes a
+/// response.
 struct Undecoded<A>(fn(A, &mut EncodeBuf<'_>));
 
 impl<A: Send + 'static> Codec for Undecoded<A> {
@@ -95,7 +96,7 @@ fn of_messages<A: Message + 'static>(method: &Method) -> Grpc<Undecoded<A>> {
     Grpc::new(codec).max_decoding_message_size(method.request_bytes_max)
 }
 
-/// A call whose client was let in.
+/// An authenticated call.
 #[derive(Clone)]
 struct Admitted {
     front: Arc<Front>,
@@ -116,7 +117,7 @@ impl UnaryService<Bytes> for Admitted {
     }
 }
 
-/// The method with a stream in each direction.
+/// Serves the bidirectional `Telemetry` stream.
 impl StreamingService<Bytes> for Admitted {
     type Response = TelemetryCommand;
     type ResponseStream = Responses<TelemetryCommand>;
@@ -133,7 +134,7 @@ impl StreamingService<Bytes> for Admitted {
     }
 }
 
-/// The method that answers with a stream of messages.
+/// Serves the server-streaming `ReceiveMessage` method.
 impl ServerStreamingService<Bytes> for Admitted {
     type Response = ReceiveMessageResponse;
     type ResponseStream = Responses<ReceiveMessageResponse>;
@@ -153,7 +154,7 @@ impl ServerStreamingService<Bytes> for Admitted {
     }
 }
 
-/// A call that is answered with a status, whatever its request.
+/// A handler that ignores the request and responds with a fixed status.
 struct Refused(Status);
 
 impl UnaryService<Bytes> for Refused {
@@ -183,7 +184,7 @@ fn failure(reason: telemetry::Failure) -> Failure {
     Failure::new(code, reason.to_string())
 }
 
-/// Answers a call from `peer`.
+/// Handles a call from `peer`.
 pub async fn answer(
     front: Arc<Front>,
     request: Request<Incoming>,
@@ -195,7 +196,7 @@ pub async fn answer(
         return Ok(Failure::unimplemented("this server does not have the method").into_http());
     };
     let identified = front.identify(&call).await;
-    // It is dropped after the answer.
+    // The memory reservation is held until the response is ready.
     let share = Share::of(&front.intake);
     let admitted = Admitted { front, call, method };
     Ok(match (method.name, identified) {

@@ -1,7 +1,7 @@
-//! Answers a client's settings with those that hold.
+//! Negotiates settings: replies to a client's requested settings with the effective ones.
 //!
-//! Invariant: every field without which a released client fails is set. Clients of all languages wait for this answer
-//! before they start.
+//! Invariant: the reply sets every field that any released client requires. Clients in all languages wait for this
+//! reply at startup.
 
 use raftmq_protocol::group::{GroupRetryPolicy, SubscriptionGroupConfig};
 use raftmq_protocol::heartbeat::ConsumeType;
@@ -17,16 +17,16 @@ use super::wire::{
     Publishing, RetryPolicy, Settings, Status, Subscription,
 };
 
-/// How often a producer tries to send a message.
+/// Maximum number of attempts that a producer makes per message.
 const SEND_ATTEMPTS_MAX: i32 = 3;
-/// The pauses between attempts to send, if the server is busy.
+/// Backoff between send attempts when the server is busy.
 const SEND_BACKOFF: ExponentialBackoff = exponential(10, 1_000);
-/// The pauses between deliveries if a group has no policy of its own: RocketMQ's.
+/// Redelivery delays for a group without its own retry policy: RocketMQ's defaults.
 const RETRY_SECONDS: [i64; 18] =
     [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1_200, 1_800, 3_600, 7_200];
-/// The same for clients that understand no list.
+/// Default redelivery backoff for clients that do not support a list of delays.
 const RETRY_BACKOFF: ExponentialBackoff = exponential(5_000, 7_200_000);
-/// The most messages that a push consumer receives with one call.
+/// Maximum number of messages that a push consumer receives per call.
 const RECEIVE_BATCH_SIZE: i32 = 32;
 /// How long a push consumer waits for messages.
 const LONG_POLLING_SECONDS: i64 = 20;
@@ -40,7 +40,7 @@ const fn span(ms: i64) -> Duration {
 }
 
 impl Front {
-    /// Notes a client's settings, and returns those that hold.
+    /// Records a client's settings, and returns the effective settings.
     ///
     /// # Errors
     /// When the settings are neither those of a producer nor of a consumer.
@@ -100,8 +100,8 @@ impl Front {
         Ok((Publishing { max_body_size, validate_message_type: true, ..publishing }, topics))
     }
 
-    /// A consumer of a group that it may join, without the topics that it may not consume. It is told of those when it
-    /// receives from them.
+    /// Checks that a consumer may join its group, and drops the topics that it may not consume. The client gets an
+    /// error for those when it receives from them.
     async fn permitted(&self, call: &Call, mut consumer: Consumer) -> Result<Consumer, Status> {
         self.may_join(call, &consumer.group).await?;
         for subscription in std::mem::take(&mut consumer.subscriptions) {
@@ -114,13 +114,13 @@ impl Front {
         Ok(consumer)
     }
 
-    /// Checks that a consumer of lite topics names their parent topic, and that others do not.
+    /// Checks that a lite consumer subscribes to a parent of lite topics, and that other consumers do not.
     async fn check_parent(&self, consumer: &Consumer, is_lite: bool) -> Result<(), Status> {
         let Some(first) = consumer.subscriptions.first() else { return Ok(()) };
         let topic = match self.gateway.topic(&first.topic).await {
             Ok(topic) => topic,
             Err(error) if is_lite => return Err(error.into()),
-            // The client is told when it receives from the topic.
+            // The client gets the error later, when it receives from the topic.
             Err(_) => return Ok(()),
         };
         if topic.has_lite_topics() == is_lite {
@@ -162,7 +162,7 @@ impl Front {
     }
 }
 
-/// What a client says that it consumes.
+/// Extracts the group and subscriptions from a consumer's settings.
 fn consumer_of(
     call: &Call,
     kind: Option<ClientType>,
@@ -176,7 +176,7 @@ fn consumer_of(
     if let Some(first) = subscription.subscriptions.first() {
         call.topic(first.topic.as_ref())?;
     }
-    // What is wrong with a further topic the client is told when it receives from it.
+    // Skip invalid topics after the first. The client gets the error when it receives from them.
     let subscriptions = subscription.subscriptions.iter().take(TOPICS_MAX).filter_map(|one| {
         let topic = call.topic(one.topic.as_ref()).ok()?;
         Some(message::subscription(topic, one.expression.as_ref()))
@@ -189,7 +189,7 @@ fn sending_policy() -> RetryPolicy {
     RetryPolicy { max_attempts: SEND_ATTEMPTS_MAX, backoff }
 }
 
-/// How a push consumer repeats failed messages.
+/// Returns a push consumer's retry policy for failed messages.
 fn retry_policy(group: &SubscriptionGroupConfig, only_exponential: bool) -> RetryPolicy {
     let policy = &group.group_retry_policy;
     let backoff = exponential_of(policy)

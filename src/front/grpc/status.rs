@@ -1,6 +1,6 @@
-//! Turns the errors of brokers into the statuses of this protocol.
+//! Maps broker errors to the status codes of the gRPC protocol.
 //!
-//! Invariant: a client that may repeat its call gets a code on which it does so.
+//! Invariant: a retriable error maps to a code that clients retry on.
 
 use raftmq_client::ClientError;
 use raftmq_protocol::code::response;

@@ -1,7 +1,7 @@
-//! The stream between a client and this front end. The client sends its settings and gets those that hold. This front
-//! end asks producers for the outcome of transactions.
+//! The telemetry stream between a client and this front end. The client sends its settings and receives the effective
+//! ones. The front end sends transaction status checks to producers.
 //!
-//! Invariant: each of the client's settings gets exactly one answer, because the client waits for it.
+//! Invariant: each settings command gets exactly one reply, because the client waits for it.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use super::limits::Method;
 use super::route;
 use super::wire::{Code, Command, Status, TelemetryCommand};
 
-/// Why a stream ends. Clients get it as a status of gRPC.
+/// Why a telemetry stream failed. Sent to the client as a gRPC status.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error("{}", .0.message)]
@@ -34,7 +34,7 @@ impl From<Status> for Failure {
     }
 }
 
-/// The answers and questions of this front end.
+/// The stream of replies and commands from this front end to a client.
 pub type Commands = BoxStream<'static, Result<TelemetryCommand, Failure>>;
 
 /// An open stream. It ends when this is dropped.
@@ -105,8 +105,8 @@ impl Session {
         }
     }
 
-    /// A question for the client, if the client may still have the half message in it. A stream outlasts rights and
-    /// passwords, so it ends at a refusal, and the client signs a new one.
+    /// Reauthorizes the client before forwarding a transaction check, which contains the half message. Permissions and
+    /// passwords can change while a stream is open, so a denial closes the stream, and the client must sign a new one.
     async fn permitted(
         &mut self,
         question: TelemetryCommand,
@@ -120,18 +120,18 @@ impl Session {
             Err(status) if matches!(status.code(), Code::Unauthorized | Code::Forbidden) => {
                 Some(Err(status.into()))
             }
-            // No broker can tell at the moment. The transaction is checked again.
+            // No broker can authorize the client right now. Drop the transaction check; it will be retried.
             Err(_) => None,
         }
     }
 
-    /// The answer to the client's command, if it gets one.
+    /// Handles a client's command, and returns the reply, if any.
     async fn answer(
         &mut self,
         command: TelemetryCommand,
     ) -> Option<Result<TelemetryCommand, Failure>> {
         self.front.clients.heard(&self.call.client_id);
-        // The other commands are answers to questions that this front end does not ask.
+        // Ignore other commands: they are replies to requests that this front end never sends.
         let Some(Command::Settings(settings)) = command.command else { return None };
         // The call itself has no deadline, because the stream stays open.
         let settled = tokio::time::timeout(SETTLE_MAX, self.front.settle(&self.call, settings));
@@ -146,5 +146,5 @@ impl Session {
     }
 }
 
-/// Clients wait at most 3 s for their settings.
+/// Timeout for settings negotiation. Clients wait at most 3 s for the reply.
 const SETTLE_MAX: Duration = Duration::from_millis(2_500);

@@ -1,7 +1,7 @@
-//! Receipt handles: the texts by which consumers name the messages that they received.
+//! Receipt handles: the strings that consumers use to refer to received messages.
 //!
-//! Invariant: a handle has RocketMQ's form. Behind that stand the position of the message, so that its dead letter can
-//! be written without a search, and its lite topic if it has one.
+//! Invariant: a handle starts in RocketMQ's format. It is followed by the message's log position, so that
+//! dead-lettering needs no lookup, and by its lite topic if it has one.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -14,7 +14,7 @@ use raftmq_protocol::{light_queue, lite_topic, names};
 
 use crate::grpc::wire::{Code, Status};
 
-/// The name of a received message.
+/// The receipt handle of a received message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Handle {
     receipt: ReceiptHandle,
@@ -24,21 +24,21 @@ pub struct Handle {
     lite_topic: Option<String>,
 }
 
-/// What the answer to a pop says of all its messages.
+/// The fields of a POP response that apply to all its messages.
 pub struct Popped {
     pop_time_ms: i64,
     invisible_ms: i64,
     revive_queue_id: i32,
-    /// The start offset of each queue, by the digit of its topic and its number.
+    /// The start offset of each queue, by topic marker (normal or retry) and queue id.
     start_offsets: HashMap<(char, i32), i64>,
-    /// For messages in order: how often they were handed out before, by the names that the answer has for them.
+    /// For ordered consumption: the number of earlier deliveries, keyed as in the response's `orderCountInfo`.
     attempts: HashMap<String, i32>,
-    /// The same for messages of lite topics, in their order in the answer.
+    /// For lite topics: the number of earlier deliveries of each message, in response order.
     lite_attempts: Vec<i32>,
 }
 
 impl Popped {
-    /// Reads the fields of an answer.
+    /// Parses the fields of a POP response.
     pub fn of(answer: &Answer) -> Result<Popped, Status> {
         let info = answer.text("startOffsetInfo").unwrap_or_default();
         let start = |part: &str| {
@@ -61,7 +61,7 @@ impl Popped {
         })
     }
 
-    /// How often a message was handed out before.
+    /// Returns how many times a message was delivered before.
     pub fn earlier_attempts(&self, record: &RecordView<'_>) -> i32 {
         if self.attempts.is_empty() {
             return record.reconsume_times;
@@ -72,7 +72,7 @@ impl Popped {
         self.attempts.get(&own).or_else(of_queue).copied().unwrap_or(record.reconsume_times)
     }
 
-    /// How often a message of a lite topic was handed out before. `number` is its place in the answer.
+    /// Returns how many times a lite topic's message was delivered before. `number` is its index in the response.
     pub fn earlier_lite_attempts(&self, number: usize) -> i32 {
         self.lite_attempts.get(number).copied().unwrap_or_default()
     }
@@ -100,10 +100,10 @@ impl Popped {
         Some(Handle { receipt, position: record.physical_offset, lite_topic })
     }
 
-    /// The handle of one of the messages.
+    /// Returns the receipt handle for one message of the response.
     pub fn handle(&self, record: &RecordView<'_>, broker_name: &str) -> Handle {
         let position = record.physical_offset;
-        // The broker has renamed the topic of this message, and says here where it lies.
+        // If the broker rewrote this message's topic, `POP_CK` holds its real location.
         let given = record.property(POP_CK).and_then(|text| ReceiptHandle::parse(text).ok());
         if let Some(receipt) = given {
             return Handle { receipt, position, lite_topic: None };
@@ -128,10 +128,10 @@ impl Popped {
 }
 
 impl Handle {
-    /// Reads a handle.
+    /// Parses a receipt handle.
     ///
     /// # Errors
-    /// When the text is not one of ours.
+    /// When the text is not a receipt handle in this front end's format.
     pub fn parse(text: &str) -> Result<Handle, Status> {
         let mut own = text.split(' ').skip(8);
         let position = own.next().and_then(|position| position.parse().ok());
@@ -143,7 +143,7 @@ impl Handle {
         }
     }
 
-    /// The handle after the message's invisible time was changed.
+    /// Returns the new handle after a change of the message's visibility timeout.
     pub fn changed(&self, answer: &Answer) -> Result<Handle, Status> {
         let mut changed = self.clone();
         changed.receipt.start_offset = self.offset();
@@ -152,7 +152,7 @@ impl Handle {
         Ok(changed)
     }
 
-    /// For how long the message was made invisible.
+    /// The message's visibility timeout.
     pub fn invisible_ms(&self) -> i64 {
         self.receipt.invisible_ms
     }
@@ -162,7 +162,7 @@ impl Handle {
         &self.receipt.broker_name
     }
 
-    /// The topic in which the message lies, for a group that received it from `topic`.
+    /// Returns the topic that stores the message, given the group and the topic that it was received from.
     pub fn topic(&self, group: &str, topic: &str) -> String {
         if let Some(name) = &self.lite_topic {
             return lite_topic::queue(topic, name);
@@ -173,22 +173,22 @@ impl Handle {
         }
     }
 
-    /// The queue in which it lies.
+    /// The queue that stores the message.
     pub fn queue_id(&self) -> i32 {
         self.receipt.queue_id
     }
 
-    /// Its offset in the queue.
+    /// The message's queue offset.
     pub fn offset(&self) -> i64 {
         self.receipt.queue_offset.unwrap_or_default()
     }
 
-    /// Its position in the log.
+    /// The message's position in the log.
     pub fn position(&self) -> i64 {
         self.position
     }
 
-    /// The handle as brokers know it.
+    /// Returns the handle in the brokers' `extraInfo` format.
     pub fn extra_info(&self) -> String {
         self.receipt.to_string()
     }

@@ -1,4 +1,4 @@
-//! Clients' subscriptions to lite topics. The brokers keep them: every member is told of each change.
+//! Client subscriptions to lite topics. Brokers hold them, and each change is sent to every member.
 
 use std::sync::{Arc, Weak};
 
@@ -64,7 +64,7 @@ fn offset_of(option: OffsetOption) -> Option<LiteOffset> {
     Some(LiteOffset { kind, value })
 }
 
-/// Tells clients that others have taken their subscriptions over, until the front end ends.
+/// Notifies clients when another client takes over one of their subscriptions. Runs until the front end shuts down.
 pub async fn tell_losses(front: Weak<Front>, mut losses: mpsc::Receiver<LiteLoss>) {
     while let Some(LiteLoss { client_id, lite_topic }) = losses.recv().await {
         let Some(front): Option<Arc<Front>> = front.upgrade() else { return };

@@ -1,7 +1,7 @@
-//! What consumers call: receive, acknowledge, change of a message's invisible time, dead letters.
+//! Consumer RPCs: receive, ack, change the visibility timeout, and dead-letter.
 //!
-//! Consumers of this protocol have no queues of their own. They pop: the broker hands each message to one of them and
-//! keeps it invisible to the others until it is acknowledged or its time has passed.
+//! gRPC consumers do not own queues. They use POP: the broker delivers each message to one consumer, and hides it from
+//! the others until it is acked or its visibility timeout expires.
 
 mod handle;
 mod lite;

@@ -1,7 +1,7 @@
 //! Receives messages for a consumer.
 //!
-//! Invariant: a message that was popped for a client that has gone, or for a call that has ended, becomes visible
-//! to others at once, not only after its invisible time.
+//! Invariant: a message popped for a disconnected client or a finished call is made visible again immediately, without
+//! waiting for its visibility timeout.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -30,24 +30,24 @@ use crate::grpc::wire::{
     Timestamp,
 };
 
-/// The most messages of one call.
+/// Maximum number of messages per call.
 const BATCH_MAX: i32 = 32;
-/// The range of the time for which a call waits for messages.
+/// Bounds on the long-polling time.
 const POLL_MIN: Duration = Duration::from_secs(5);
 const POLL_MAX: Duration = Duration::from_secs(20);
-/// How long after that time a call still waits for the broker's answer.
+/// How long after the long-polling time a call still waits for the broker's response.
 const ANSWER_MARGIN: Duration = Duration::from_secs(1);
-/// The pause after an answer without messages that came too early.
+/// Backoff after an empty response that arrived before the long-polling time was over.
 const EARLY_PAUSE: Duration = Duration::from_millis(100);
-/// The range of the invisible time that a consumer may choose.
+/// Bounds on the visibility timeout that a consumer may choose.
 const INVISIBLE_MS_MIN: i64 = 10_000;
 const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
-/// Stands for all queues of a broker.
+/// The queue id that means any queue of a broker.
 const ANY_QUEUE: i32 = -1;
 /// A group without an offset begins at the end of a queue.
 const INIT_AT_END: i32 = 1;
 
-/// A checked request.
+/// A validated `ReceiveMessage` request.
 #[derive(Debug, Clone)]
 struct CheckedReceive {
     client: OnBehalf,
@@ -61,9 +61,9 @@ struct CheckedReceive {
     invisible_ms: i64,
     is_renewed: bool,
     is_in_order: bool,
-    /// Whether each message gets the name by which an output can name it.
+    /// Whether each message gets the `INPUT` property, which a message produced from it can use to refer to it.
     names_inputs: bool,
-    /// How often the group gets a message before it becomes a dead letter.
+    /// Maximum number of deliveries to the group before a message is dead-lettered.
     attempts_max: i32,
     /// The client's id, if it receives from the lite topics below the topic.
     lite_client: Option<String>,
@@ -73,14 +73,14 @@ struct CheckedReceive {
 
 /// A message and its handle.
 struct Parcel {
-    /// It is translated when its turn comes, so that only one body of a call is decompressed at a time.
+    /// The raw record. It is converted only when streamed, so that a call decompresses one body at a time.
     record: Bytes,
     earlier_attempts: i32,
     handle: Handle,
 }
 
-/// The response: a status, the messages, and the time of their delivery. Messages that the client does not take become
-/// visible again.
+/// The response stream: a status, the messages, and the delivery timestamp. Messages not yet streamed when it is
+/// dropped become visible again.
 pub struct Messages {
     front: Arc<Front>,
     checked: Option<Arc<CheckedReceive>>,
@@ -147,7 +147,7 @@ impl Parcel {
 }
 
 impl Front {
-    /// Receives messages, or waits for some. In place of a request that exceeds a limit, it takes the refusal.
+    /// Receives messages, with long polling. `request` is an error status if the request exceeded a limit.
     pub(in crate::grpc) async fn receive_message(
         self: Arc<Front>,
         call: Call,
@@ -183,7 +183,7 @@ impl Front {
         request: Result<ReceiveMessageRequest, Status>,
     ) -> Result<(Arc<CheckedReceive>, VecDeque<Parcel>), Status> {
         let checked = Arc::new(self.check_receive(call, request?).await?);
-        // The pop goes on if the client gives up, so that its messages can be released.
+        // Run the pop in its own task, so that its messages can be released even if the client cancels the call.
         let (tell, mut popped) = oneshot::channel();
         let (front, asked) = (Arc::clone(self), Arc::clone(&checked));
         self.finish_before_stop(async move {
@@ -196,11 +196,12 @@ impl Front {
         let outcome = tokio::select! {
             biased;
             outcome = &mut popped => outcome.ok(),
-            // The client goes on with another front end.
+            // On shutdown, return early. The client continues with another front end.
             () = self.stopped() => None,
             () = sleep_until(call.deadline.min(checked.until + ANSWER_MARGIN)) => None,
         };
-        // From now on the task releases the messages. It may have sent them just before.
+        // After this close, the pop task releases the messages itself. It may have sent them just before, so check once
+        // more.
         popped.close();
         let parcels = outcome.or_else(|| popped.try_recv().ok()).transpose()?;
         Ok((checked, parcels.unwrap_or_default()))
@@ -283,14 +284,14 @@ impl Front {
                         return Ok(parcels);
                     }
                 }
-                // A broker that has too many waiting requests, or stops, answers early.
+                // A broker responds early when it has too many long polls or is shutting down.
                 Ok(_)
                     if Instant::now() + EARLY_PAUSE < checked.until && !*self.stopping.borrow() =>
                 {
                     sleep(EARLY_PAUSE).await
                 }
                 Ok(_) => return Ok(VecDeque::new()),
-                // The time to wait is over while there is no leader or no connection. The client asks again.
+                // The polling time expired with no leader or no connection. Return no messages; the client polls again.
                 Err(ClientError::Budget { last, .. }) if last.code().is_none() => {
                     return Ok(VecDeque::new());
                 }
@@ -299,8 +300,9 @@ impl Front {
         }
     }
 
-    /// Moves the messages that have used up their attempts to the dead letters. In order, a message stays at the head
-    /// of its queue, and a simple consumer has no call to remove it. The client gets a message that cannot be moved.
+    /// Dead-letters messages that have exhausted their attempts, and returns the rest. In ordered consumption such a
+    /// message blocks the head of its queue, and a simple consumer has no call to remove it. If dead-lettering fails,
+    /// the message is delivered.
     async fn without_dead(
         &self,
         checked: &CheckedReceive,
@@ -328,7 +330,7 @@ impl Front {
     }
 }
 
-/// Until when a call waits for messages. The answer has to arrive before the client's deadline.
+/// Returns when long polling ends. The response must arrive before the client's deadline.
 fn polls_until(
     deadline: Instant,
     polling: Option<Duration>,
@@ -336,7 +338,8 @@ fn polls_until(
 ) -> Result<Instant, Status> {
     let now = Instant::now();
     let left = deadline.saturating_duration_since(now);
-    // Without a time for polling, the deadline consists of that time and the usual time for an answer.
+    // If the request has no polling time, derive it from the deadline, which is the polling time plus the normal
+    // request timeout.
     let usual = || left.saturating_sub(request_timeout.unwrap_or_default() / 2);
     let polling = polling.unwrap_or_else(usual).clamp(POLL_MIN, POLL_MAX);
     if polling <= left {
@@ -399,7 +402,7 @@ fn parcels(checked: &CheckedReceive, answer: &Answer) -> Result<VecDeque<Parcel>
     records(answer.body()).enumerate().map(parcel).collect()
 }
 
-/// Makes messages visible again that no client has.
+/// Makes messages visible again that were popped but never reached a client.
 async fn release(front: Arc<Front>, checked: Arc<CheckedReceive>, handles: Vec<Handle>) {
     let (CheckedReceive { group, topic, .. }, deadline) = (&*checked, Instant::now() + POLL_MIN);
     let released = handles.iter().map(async |handle| {
@@ -426,12 +429,12 @@ mod tests {
             let now = Instant::now();
             polls_until(now + deadline * SECOND, polling, usual).map(|until| until - now)
         };
-        // Java and Python, with 3 s for the answer.
+        // The Java and Python clients allow 3 s for the response.
         assert_eq!(waits(23, Some(20), Some(3)).unwrap(), 20 * SECOND);
-        // Rust asks for as long as it waits.
+        // The Rust client's polling time equals its deadline.
         assert_eq!(waits(40, Some(40), None).unwrap(), 20 * SECOND);
         assert_eq!(waits(10, Some(40), None).unwrap(), 10 * SECOND);
-        // A simple consumer of Go has only a deadline.
+        // Go's simple consumer sends only a deadline.
         assert_eq!(waits(13, None, Some(6)).unwrap(), 10 * SECOND);
         assert_eq!(waits(5, Some(1), None).unwrap(), 5 * SECOND);
         assert_eq!(waits(3, Some(20), None).unwrap_err().code, 40_018);

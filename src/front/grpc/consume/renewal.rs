@@ -1,10 +1,11 @@
-//! Keeps the messages of push consumers invisible for as long as their listeners work.
+//! Renews the visibility timeout of push consumers' messages while their listeners process them.
 //!
-//! A push consumer does not say how long it needs. So each message has a lease that is renewed here. The first lease is
-//! short, because the answer with the message may get lost with a leader, a front end or a connection.
+//! A push consumer does not specify a processing time, so each message has a lease that this module renews. The first
+//! lease is short, because the response that carries the message can be lost when a leader, front end or connection
+//! fails.
 //!
-//! Invariants: a lease is renewed only while the connection that got the message is open. The client always uses the
-//! handle that it received; this table has the one that has replaced it.
+//! Invariants: a lease is renewed only while the connection that received the message is open. The client keeps using
+//! the original receipt handle, and the renewal table maps it to the current one.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -19,39 +20,40 @@ use super::handle::Handle;
 use crate::grpc::Front;
 use crate::grpc::wire::{Code, Status};
 
-/// The first lease of a message that is not consumed in order.
+/// Duration of the first lease of a message that is not consumed in order.
 pub const FIRST_LEASE_MS: i64 = 3_600;
-/// Every other lease.
+/// Duration of renewed leases, and of first leases that cannot use `FIRST_LEASE_MS`.
 pub const LEASE_MS: i64 = 60_000;
 const LEASE: Duration = Duration::from_millis(LEASE_MS.cast_unsigned());
-/// How often the messages are looked at.
+/// Interval between scans for leases that are due.
 const POLL_PERIOD: Duration = Duration::from_millis(250);
 /// The time limit of one renewal or release.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// After this time a listener is taken for stuck, and another consumer gets the message.
+/// Maximum total renewal time. After it, the listener is considered stuck and the message is redelivered.
 const RENEWED_MAX: Duration = Duration::from_secs(3 * 3_600);
-/// The most messages that are kept invisible. Others become visible after their first lease.
+/// Maximum number of messages under renewal. Further messages become visible when their first lease expires.
 const MESSAGES_MAX: usize = 1_000_000;
-/// The most renewals and releases that are under way.
+/// Maximum number of renewals and releases in flight.
 const CHANGES_MAX: usize = 8_192;
 
-/// The messages that are kept invisible.
+/// The messages whose visibility leases are being renewed.
 #[derive(Default)]
 pub struct Renewals {
-    /// By [`key`].
+    /// Renewal state per message, indexed by [`key`].
     messages: Mutex<HashMap<String, Renewal>>,
-    /// The connections that have ended since the last look, each with the time in which its answers may have got lost.
+    /// Connections closed since the last scan, each with the time window in which responses to it may have been lost.
     ended: Mutex<HashMap<SocketAddr, RangeInclusive<Instant>>>,
 }
 
-/// Who has received messages.
+/// The consumer that holds leased messages.
 pub struct Holder {
     pub client_id: String,
     /// The client's end of its connection.
     pub peer: SocketAddr,
     pub group: String,
     pub topic: String,
-    /// No other consumer may get these messages while this one may still work on them.
+    /// Ordered consumption: no other consumer may get these messages while this consumer could still be processing
+    /// them.
     pub is_in_order: bool,
 }
 
@@ -59,14 +61,14 @@ struct Renewal {
     holder: Arc<Holder>,
     began: Instant,
     plan: Plan,
-    /// Locked while the lease is being changed. None when it has ended.
+    /// Locked while the lease is being changed. `None` once the lease has ended.
     lease: Arc<tokio::sync::Mutex<Option<Lease>>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Plan {
     Renew,
-    /// The client has the message, and may acknowledge it on another connection.
+    /// Let the lease expire: the client has the message, and may still ack it on another connection.
     Lapse,
     Release,
 }
@@ -77,26 +79,27 @@ struct Lease {
     length: Duration,
 }
 
-/// A lease that gets a new length; zero releases its message.
+/// A pending change of a lease's duration. Zero releases the message.
 struct Change {
     holder: Arc<Holder>,
     lease: OwnedMutexGuard<Option<Lease>>,
     invisible_ms: i64,
 }
 
-/// A handle names neither group nor topic, and a client has rights to only some.
+/// Returns the table key. It includes group and topic, because a handle names neither and a client is authorized only
+/// for some.
 fn key(group: &str, topic: &str, handle: &str) -> String {
     format!("{group} {topic} {handle}")
 }
 
 impl Renewals {
-    /// The invisible time with which a push consumer's messages are popped.
+    /// Returns the initial visibility timeout for a push consumer's messages.
     pub fn first_lease_ms(&self, is_in_order: bool) -> i64 {
         let is_crowded = self.messages.lock().len() >= MESSAGES_MAX / 2;
         if is_in_order || is_crowded { LEASE_MS } else { FIRST_LEASE_MS }
     }
 
-    /// Keeps a message invisible from now on.
+    /// Starts renewing a message's lease.
     pub fn add(&self, holder: &Arc<Holder>, handle: Handle) {
         let (key, began) = (key(&holder.group, &holder.topic, &handle.to_string()), Instant::now());
         let length = Duration::from_millis(handle.invisible_ms().unsigned_abs()).min(LEASE);
@@ -113,25 +116,25 @@ impl Renewals {
     /// Ends the renewal of a message that a group has received from a topic, and returns its newest handle.
     ///
     /// # Errors
-    /// When the text is no handle.
+    /// When `text` is not a valid receipt handle.
     pub async fn take(&self, group: &str, topic: &str, text: &str) -> Result<Handle, Status> {
         let given = Handle::parse(text)?;
         let Some(renewal) = self.messages.lock().remove(&key(group, topic, text)) else {
             return Ok(given);
         };
-        // Waits for a renewal that is under way, because the message has a new handle after it.
+        // Wait for any renewal in flight, because it changes the message's handle.
         let lease = renewal.lease.lock().await.take();
         Ok(lease.map_or(given, |lease| lease.handle))
     }
 
-    /// Notes the end of a connection. The messages that it got within the last `doubt` are released.
+    /// Records that a connection closed. Messages sent to it within the last `doubt` may be lost, and are released.
     #[cfg(any(not(madsim), test))]
     pub fn connection_ended(&self, peer: SocketAddr, doubt: Duration) {
         let now = Instant::now();
         self.ended.lock().insert(peer, now.checked_sub(doubt).unwrap_or(now)..=now);
     }
 
-    /// The leases that have to change now. Forgets those that are over.
+    /// Returns the leases due for renewal or release, and drops those that have ended.
     fn due(&self, is_alive: impl Fn(&str) -> bool) -> Vec<Change> {
         let (ended, now) = (std::mem::take(&mut *self.ended.lock()), Instant::now());
         let (mut due, mut under_way) = (Vec::new(), 0);
@@ -152,7 +155,7 @@ impl Renewals {
                 return false;
             };
             let invisible_ms = match plan {
-                // The rest of the lease outlasts an election.
+                // Renew after a quarter of the lease, so that the remainder outlasts a leader election.
                 Plan::Renew if now >= held.granted + held.length / 4 => LEASE_MS,
                 Plan::Release => 0,
                 Plan::Renew | Plan::Lapse => return true,
@@ -165,7 +168,7 @@ impl Renewals {
     }
 }
 
-/// Renews and releases what is due, until the front end ends.
+/// Periodically renews and releases leases, until the front end shuts down.
 pub async fn keep_invisible(front: Weak<Front>) {
     loop {
         sleep(POLL_PERIOD).await;
@@ -175,7 +178,7 @@ pub async fn keep_invisible(front: Weak<Front>) {
 }
 
 impl Front {
-    /// Begins the renewals and releases that are due. A group without a leader does not hold up the others.
+    /// Spawns a task per renewal or release that is due, so that a leaderless broker group does not delay the others.
     pub(in crate::grpc) fn change_due_leases(self: &Arc<Front>) {
         for change in self.renewals.due(|client| self.clients.is_alive(client)) {
             self.finish_before_stop(change.carry_out(Arc::clone(self)));
@@ -230,7 +233,7 @@ mod tests {
         })
     }
 
-    /// The port of each due message's connection, and its new invisible time.
+    /// Returns the client port and new visibility timeout of each lease that is due.
     fn due(renewals: &Renewals, is_alive: bool) -> Vec<(u16, i64)> {
         let due = renewals.due(|_| is_alive);
         let mut due = Vec::from_iter(due.iter().map(|it| (it.holder.peer.port(), it.invisible_ms)));

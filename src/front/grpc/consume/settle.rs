@@ -1,7 +1,7 @@
-//! Ends or changes the invisible time of received messages: acknowledgements, further attempts, dead letters.
+//! Settles received messages: acks, visibility timeout changes for retries, and dead-lettering.
 //!
-//! Invariant: a client whose handle is of no use any more is told exactly that. With another status it would repeat its
-//! call for ever.
+//! Invariant: a stale receipt handle always yields `InvalidReceiptHandle`. On any other error status the client would
+//! retry forever.
 
 use futures_util::stream::{self, StreamExt as _};
 use raftmq_client::{Answer, Ask, ClientError};
@@ -21,15 +21,15 @@ use crate::grpc::wire::{
     ForwardMessageToDeadLetterQueueRequest, Resource, Status,
 };
 
-/// Messages of one call that are acknowledged at the same time.
+/// Maximum number of concurrent acks per call.
 const AT_ONCE: usize = 32;
-/// The longest time for which a consumer may make a message invisible.
+/// Maximum visibility timeout that a consumer may set.
 const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
-/// The delay level that stands for no further attempt.
+/// The delay level that sends a message straight to the dead-letter queue.
 const TO_DEAD_LETTERS: i32 = -1;
 
 impl Front {
-    /// Acknowledges messages. Each of them has an outcome of its own.
+    /// Acks messages, with a separate result for each.
     pub(in crate::grpc) async fn ack_message(
         &self,
         call: &Call,
@@ -53,7 +53,7 @@ impl Front {
         AckMessageResponse { status: Some(status), entries }
     }
 
-    /// The names of a group and of a topic that it may consume.
+    /// Resolves the group and topic names, and checks that the caller may consume the topic.
     pub(super) async fn consumed(
         &self,
         call: &Call,
@@ -82,7 +82,7 @@ impl Front {
         }
     }
 
-    /// Tells the broker that a message is done with.
+    /// Sends the ack for a message to its broker.
     async fn end(
         &self,
         group: &str,
@@ -127,7 +127,7 @@ impl Front {
         self.change(ask, (&group, &topic), &handle, invisible_ms, call.deadline).await
     }
 
-    /// Makes a message invisible for a time from now on. Returns its new handle.
+    /// Sets a message's visibility timeout, counted from now. Returns its new handle.
     pub(in crate::grpc) async fn set_invisible(
         &self,
         group: &str,
@@ -153,7 +153,7 @@ impl Front {
         handle.changed(&answer.map_err(refusal)?)
     }
 
-    /// Moves a message to the dead letters of its group.
+    /// Moves a message to its group's dead-letter queue.
     pub(in crate::grpc) async fn forward_to_dead_letters(
         &self,
         call: &Call,
@@ -198,13 +198,13 @@ impl Front {
     }
 }
 
-/// A request for a client, which may have received the message from another front end.
+/// Builds a request for a client-supplied handle, whose lease another front end may have renewed.
 fn of_client(code: i32, handle: &Handle) -> Ask {
     Ask::new(code)
         .with_some(MAY_BE_RENEWED, (handle.invisible_ms() == FIRST_LEASE_MS).then_some(true))
 }
 
-/// Names a received message in a request.
+/// Adds the fields that identify a received message to a request.
 fn named(ask: Ask, group: &str, topic: &str, handle: &Handle) -> Ask {
     ask.with("consumerGroup", group)
         .with("topic", handle.topic(group, topic))

@@ -1,4 +1,4 @@
-//! A front end before a broker that answers a pop when the test says so.
+//! Tests a front end against a mock broker whose POP responses the test controls.
 
 #![allow(clippy::unwrap_used)]
 
@@ -26,7 +26,7 @@ use crate::grpc::{Front, Options};
 const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Name server and broker in one. Requests about messages go to the test.
+/// A mock name server and broker. It forwards requests about messages to the test.
 struct Broker(mpsc::Sender<Request>);
 
 impl RequestHandler for Broker {

@@ -1,7 +1,7 @@
 //! Checks a producer's message and turns it into the properties with which brokers store it.
 //!
-//! Invariant: a message that passes is stored with everything that its producer set, so that clients of both protocols
-//! read the same.
+//! Invariant: a valid message is stored with every field that its producer set, so gRPC and remoting consumers see the
+//! same message.
 
 use bytes::{Bytes, BytesMut};
 use raftmq_base::clock;
@@ -16,12 +16,12 @@ use crate::grpc::wire::{
     Code, Duration, Encoding, Message, MessageType, Status, SystemProperties, Timestamp,
 };
 
-/// The user's properties, keys and tag together.
+/// Maximum total size of a message's user properties, keys and tag.
 const PROPERTIES_BYTES_MAX: usize = 16 << 10;
 const USER_PROPERTIES_MAX: usize = 128;
-/// A message group has fewer bytes than this.
+/// Exclusive upper bound on the length of a message group's name.
 const MESSAGE_GROUP_BYTES_MAX: usize = 64;
-/// How long a producer may keep brokers from asking for the outcome of its transaction.
+/// Maximum delay that a producer may request before brokers check the outcome of its transaction.
 const RECOVERY_SECONDS_MAX: i64 = 3_600;
 
 /// A message that passed all checks.
@@ -42,7 +42,7 @@ fn refused(code: Code, text: impl Into<String>) -> Status {
 /// Checks a message for `topic`. `peer` is the address of its producer.
 ///
 /// # Errors
-/// What is wrong with the message.
+/// When the message is invalid.
 pub fn check(
     message: Message,
     topic: &str,
@@ -51,7 +51,7 @@ pub fn check(
 ) -> Result<Checked, Status> {
     let Message { user_properties, system_properties, body, .. } = message;
     let mut system = system_properties.unwrap_or_default();
-    // Go's client sends what a program sets, such as `SetTag("")`. As with remoting, empty means absent.
+    // The Go client sends empty values, as after `SetTag("")`. As in remoting, empty means absent.
     system.tag.take_if(|tag| tag.is_empty());
     system.keys.retain(|key| !key.is_empty());
     check_body(&body, body_bytes_max)?;
@@ -64,7 +64,7 @@ pub fn check(
     let mut text = BytesMut::new();
     let mut put = |name: &str, value: &str| properties::append(&mut text, name, value);
     let mut user: Vec<_> = user_properties.iter().collect();
-    // The same message always has the same bytes.
+    // Sort, so that the encoding is deterministic.
     user.sort_unstable();
     user.into_iter().for_each(|(name, value)| put(name, value));
     put(UNIQ_KEY, &system.message_id);
@@ -92,7 +92,7 @@ pub fn check(
     let half = if kind == MessageType::Transaction { sysflag::TRANSACTION_PREPARED } else { 0 };
     Ok(Checked {
         kind,
-        // The messages of a lite topic stay together as those of a message group do.
+        // A lite topic's messages go to one queue, like those of a message group.
         message_group: system.message_group.or(system.lite_topic),
         properties,
         sys_flag: half,
@@ -103,7 +103,7 @@ pub fn check(
 
 fn check_body(body: &Bytes, body_bytes_max: usize) -> Result<(), Status> {
     if body.is_empty() {
-        // Some clients panic on the younger code for an empty body.
+        // Use the generic code: some clients panic on the newer status code for an empty body.
         return Err(refused(Code::BadRequest, "the message has no body"));
     }
     if body.len() > body_bytes_max {
@@ -174,7 +174,7 @@ fn check_user_properties(
     Ok(())
 }
 
-/// The type of a message. It follows from what its producer set, because not all clients say it.
+/// Infers a message's type from the fields that are set, because not all clients send the type.
 fn type_of(system: &SystemProperties) -> Result<MessageType, Status> {
     if let Some(name) = &system.lite_topic {
         lite_topic::validate(name)
@@ -213,13 +213,13 @@ fn recovery_seconds(system: &SystemProperties) -> Result<Option<i64>, Status> {
     Ok((seconds > 0).then_some(seconds))
 }
 
-/// The body in a form that all clients read: not every one knows gzip.
+/// Returns the body to store. Decompresses gzip, which not every client can read.
 fn stored_body(body: Bytes, encoding: i32, bytes_max: usize) -> Result<Bytes, Status> {
     if encoding != i32::from(Encoding::Gzip) {
         return Ok(body);
     }
     let corrupted = || refused(Code::MessageCorrupted, "the body is not compressed as it says");
-    // One byte more shows that it is too large.
+    // Inflate one extra byte to detect an oversized body.
     let plain = inflated(&body, bytes_max as u64 + 1).ok_or_else(corrupted)?;
     if plain.len() > bytes_max {
         let text = format!(

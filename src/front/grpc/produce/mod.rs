@@ -1,4 +1,4 @@
-//! What producers call: sends, the end of transactions, recalls.
+//! Producer RPCs: send, end a transaction, and recall.
 
 mod check;
 mod recall;

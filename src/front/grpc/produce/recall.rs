@@ -1,4 +1,4 @@
-//! Takes back a message with a delivery time.
+//! Recalls (cancels) a scheduled message.
 //!
 //! Invariant: after a successful recall no consumer gets the message.
 
@@ -11,7 +11,7 @@ use crate::grpc::call::Call;
 use crate::grpc::wire::{Code, RecallMessageRequest, RecallMessageResponse, Status};
 
 impl Front {
-    /// Takes a message back, and returns its id.
+    /// Recalls a scheduled message, and returns its id.
     pub(in crate::grpc) async fn recall_message(
         &self,
         call: &Call,

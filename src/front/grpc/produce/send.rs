@@ -1,4 +1,4 @@
-//! Sends messages to the brokers that lead.
+//! Forwards producers' messages to the leaders of the broker groups.
 //!
 //! Invariant: messages of one message group are stored in one queue, in the order in which their sends arrive, whatever
 //! the language of their producers.
@@ -23,13 +23,13 @@ use crate::grpc::wire::{
     Code, Message, MessageType, SendMessageRequest, SendMessageResponse, SendResultEntry, Status,
 };
 
-/// Messages of one call that are sent at the same time.
+/// Maximum number of concurrent sends per call.
 const AT_ONCE: usize = 32;
-/// The most bytes to which the compressed bodies of a call with several messages are inflated, in equal shares.
+/// Decompression budget for a call with several messages, split equally among them.
 const INFLATED_BYTES_MAX: usize = 16 << 20;
 
 impl Front {
-    /// Sends messages of one topic. Each of them has an outcome of its own.
+    /// Sends messages to one topic, with a separate result for each.
     pub(in crate::grpc) async fn send_message(
         &self,
         call: &Call,
@@ -113,7 +113,8 @@ impl Front {
         })
     }
 
-    /// The queue of a message that cannot go to any. Producers of this protocol do not choose queues.
+    /// Returns the queue that a message is pinned to, or `None` if any queue will do. gRPC producers do not choose
+    /// queues.
     async fn fixed_queue(
         &self,
         topic: &str,
@@ -133,7 +134,7 @@ impl Front {
     }
 }
 
-/// The topic of all messages of a call.
+/// Returns the topic that all messages of a call must share.
 fn topic_of(call: &Call, messages: &[Message]) -> Result<String, Status> {
     let corrupted = |text: &str| Status::new(Code::MessageCorrupted, text);
     let Some(first) = messages.first() else {
@@ -142,7 +143,7 @@ fn topic_of(call: &Call, messages: &[Message]) -> Result<String, Status> {
     if messages.iter().any(|message| message.topic != first.topic) {
         return Err(corrupted("the messages of a call need the same topic"));
     }
-    // Each message is sent by itself, so the second output would pass for a repetition of the first.
+    // Messages are sent individually, so two outputs of one input with the same number would be treated as duplicates.
     let mut outputs = BTreeSet::new();
     for own in messages
         .iter()
@@ -159,7 +160,7 @@ fn topic_of(call: &Call, messages: &[Message]) -> Result<String, Status> {
     call.topic(first.topic.as_ref())
 }
 
-/// The status of a call whose parts have these: the one that they share, or a mark that they differ.
+/// Combines per-message statuses: their common status, or `MultipleResults` if they differ.
 pub(in crate::grpc) fn common_status<'a>(mut statuses: impl Iterator<Item = &'a Status>) -> Status {
     let Some(first) = statuses.next() else { return Status::ok() };
     if statuses.all(|status| status.code == first.code) {
@@ -168,8 +169,8 @@ pub(in crate::grpc) fn common_status<'a>(mut statuses: impl Iterator<Item = &'a 
     Status::new(Code::MultipleResults, "the messages have different outcomes: see their entries")
 }
 
-/// The queue for a message group. It stays the same while the topic has the same queues, whoever leads. If the topic
-/// gets more queues, few groups move.
+/// Maps a message group to a queue by consistent hashing. The mapping is stable across leader changes, and adding
+/// queues moves few groups.
 fn queue_of_group(route: &TopicRoute, topic: &str, group: &str) -> Result<MessageQueue, Status> {
     let writable =
         |queues: &&raftmq_protocol::route::QueueData| permission::is_writable(queues.perm);
@@ -201,7 +202,7 @@ fn jump_hash(mut key: u64, buckets: i32) -> i32 {
 
 fn ask(message: &Checked, queue: &MessageQueue) -> Ask {
     Ask::new(request::SEND_MESSAGE_V2)
-        // Producers of this protocol have no group. As in RocketMQ, the topic stands for it.
+        // gRPC producers have no producer group. As in RocketMQ, the topic name is used instead.
         .with("a", &queue.topic)
         .with("b", &queue.topic)
         .with("c", AUTO_CREATE_TOPIC)
@@ -218,7 +219,7 @@ fn ask(message: &Checked, queue: &MessageQueue) -> Ask {
         .with_body(message.body.clone())
 }
 
-/// How safely a message was stored.
+/// Maps a send's response code, which reports its durability, to a status.
 fn stored(code: i32) -> Status {
     match code {
         response::FLUSH_DISK_TIMEOUT => Status::new(

@@ -1,11 +1,10 @@
-//! Transactions: half messages whose producers commit them or roll them back, and brokers' questions about those whose
-//! outcome is missing.
+//! Transactions: commit and rollback of half messages, and brokers' status checks for unresolved transactions.
 //!
-//! Producers of this protocol have no group. The topic stands for it: brokers ask any front end that has a producer of
-//! the topic, and the front end asks that producer.
+//! gRPC producers have no producer group, so the topic name is used instead. A broker sends a check to any front end
+//! that has a producer of the topic, and the front end forwards it to that producer.
 //!
-//! Invariant: a transaction's id says where its half message is. So any front end can end the transaction, and none has
-//! to remember it.
+//! Invariant: a transaction id encodes the location of its half message, so any front end can end the transaction
+//! without keeping state.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -34,11 +33,11 @@ use crate::grpc::wire::{
 
 const VERSION: &str = "v1";
 
-/// Where a half message is stored.
+/// A transaction id, which encodes where the half message is stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionId {
     broker_name: String,
-    /// Names the transaction to its broker.
+    /// The broker's id for the transaction.
     transaction: i64,
     /// Position of the half message in the log.
     position: i64,
@@ -70,13 +69,13 @@ impl fmt::Display for TransactionId {
     }
 }
 
-/// The topics with producers that use this front end. Brokers may ask about their transactions here.
+/// The topics that have producers on this front end. Brokers may send transaction checks for them here.
 #[derive(Default)]
 pub struct Producers(Mutex<HashMap<String, Group>>);
 
 struct Group {
     producers: usize,
-    /// Passes brokers' questions on.
+    /// The task that forwards brokers' transaction checks to producers.
     asking: AbortHandle,
 }
 
@@ -127,7 +126,7 @@ impl Front {
         Ok(())
     }
 
-    /// Notes to which topics a producer sends. They replace those of its last settings.
+    /// Records the topics in a producer's settings, replacing its previous topics.
     pub(in crate::grpc) fn note_producer(
         &self,
         call: &Call,
@@ -139,14 +138,14 @@ impl Front {
         self.leave(before);
     }
 
-    /// Notes that a client has sent a half message to a topic that it may not have named.
+    /// Registers the sender of a half message as a producer of the topic, which its settings may not list.
     pub(super) fn note_sender(&self, call: &Call, topic: &str) {
         if self.clients.add_topic(&call.client_id, topic) {
             self.join(topic);
         }
     }
 
-    /// Notes that producers of these topics have left, one for each entry.
+    /// Unregisters one producer for each entry of `topics`.
     pub(in crate::grpc) fn leave(&self, topics: Vec<String>) {
         let mut groups = self.producers.0.lock();
         for topic in topics {
@@ -183,14 +182,14 @@ impl Front {
     }
 }
 
-/// Passes brokers' questions to the connected producers of a topic, in turn.
+/// Forwards brokers' transaction checks to a topic's connected producers, round-robin.
 async fn pass_on(
     mut questions: tokio::sync::mpsc::Receiver<Question>,
     topic: String,
     gateway: Gateway,
     clients: Arc<crate::grpc::clients::Clients>,
 ) {
-    // The heartbeats that announce the producers go to the brokers of known routes.
+    // Fetch the route first: producer heartbeats go only to brokers in cached routes.
     if let Err(error) = gateway.route(&topic).await {
         tracing::debug!(topic, %error, "the brokers of a producer's topic are not known yet");
     }
@@ -201,7 +200,7 @@ async fn pass_on(
             command(&question, &topic).map(|command| clients.ask_producer(&topic, turn, command));
         match asked {
             Ok(true) => {}
-            // The broker asks again.
+            // The broker will retry the check.
             Ok(false) => tracing::debug!(topic, "no producer is connected that could be asked"),
             Err(reason) => {
                 tracing::warn!(
@@ -214,7 +213,7 @@ async fn pass_on(
     }
 }
 
-/// The question as a producer gets it.
+/// Converts a broker's transaction check to a telemetry command for the producer.
 fn command(question: &Question, topic: &str) -> Result<TelemetryCommand, String> {
     let asked = CheckTransactionHeader::decode(&question.command.ext_fields)
         .map_err(|error| error.to_string())?;

@@ -1,6 +1,6 @@
 //! Requests and responses.
 //!
-//! Invariant: as for all of [`super`].
+//! Invariant: field and enum numbers never change; see [`super`].
 
 use super::message::{
     Duration, Endpoints, FilterExpression, Message, MessageQueue, Resource, Status, Timestamp,
@@ -109,7 +109,7 @@ pub struct ReceiveMessageRequest {
     pub auto_renew: bool,
     #[prost(message, optional, tag = "7")]
     pub long_polling_timeout: Option<Duration>,
-    /// Names an attempt to receive. Repeating it returns the same messages of a queue in order.
+    /// Identifies a receive attempt. In ordered consumption, a retry with the same id returns the same messages.
     #[prost(string, optional, tag = "8")]
     pub attempt_id: Option<String>,
 }
@@ -209,7 +209,7 @@ pub struct ChangeInvisibleDurationRequest {
 pub struct ChangeInvisibleDurationResponse {
     #[prost(message, optional, tag = "1")]
     pub status: Option<Status>,
-    /// Replaces the client's handle, after a failure too.
+    /// The client replaces its handle with this value, even after a failure.
     #[prost(string, tag = "2")]
     pub receipt_handle: String,
 }
@@ -223,7 +223,7 @@ pub enum TransactionResolution {
     Rollback = 2,
 }
 
-/// Why the producer reports its decision.
+/// Whether the producer reports its decision on its own initiative or in reply to a server check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum TransactionSource {
@@ -290,7 +290,7 @@ pub enum LiteAction {
     CompleteRemove = 3,
 }
 
-/// Where the group goes on in the lite topics that a client adds.
+/// The offset at which the group starts consuming the lite topics that a client adds.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct OffsetOption {
     #[prost(oneof = "OffsetKind", tags = "1, 2, 3, 4")]
@@ -300,7 +300,7 @@ pub struct OffsetOption {
 /// The content of an [`OffsetOption`].
 #[derive(Clone, Copy, PartialEq, prost::Oneof)]
 pub enum OffsetKind {
-    /// 0 the present offset, 1 the first message, 2 behind the last message.
+    /// 0 for the current offset, 1 for the first message, 2 for after the last message.
     #[prost(int32, tag = "1")]
     Policy(i32),
     #[prost(int64, tag = "2")]

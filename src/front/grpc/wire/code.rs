@@ -1,13 +1,13 @@
-//! The outcomes that clients know.
+//! The status codes of the gRPC protocol.
 //!
-//! Invariant: only numbers that every released client knows are in this list, or that only callers get that know lite
-//! topics. The Rust client 5.0.0 panics on others.
+//! Invariant: every code here is either known to all released clients, or sent only to clients that support lite
+//! topics. The Rust client 5.0.0 panics on unknown codes.
 
 /// The outcome of a call, or of one message in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum Code {
-    /// Never sent: some clients take it for a broken answer.
+    /// Never sent: some clients treat it as a malformed response.
     Unspecified = 0,
     /// Success.
     Ok = 20_000,
@@ -15,7 +15,7 @@ pub enum Code {
     MultipleResults = 30_000,
     /// The request is wrong in a way that has no code of its own.
     BadRequest = 40_000,
-    /// The request does not say by which address the client came.
+    /// The request has no valid endpoint for this server.
     IllegalAccessPoint = 40_001,
     /// The topic's name is invalid, or clients may not use the topic.
     IllegalTopic = 40_002,
@@ -27,19 +27,19 @@ pub enum Code {
     IllegalMessageKey = 40_005,
     /// The message group is invalid.
     IllegalMessageGroup = 40_006,
-    /// A property of the user has a name that is reserved.
+    /// A user property has a reserved name.
     IllegalMessagePropertyKey = 40_007,
     /// The transaction's id is missing or invalid.
     InvalidTransactionId = 40_008,
     /// The message has no id.
     IllegalMessageId = 40_009,
-    /// The filter expression cannot be read.
+    /// The filter expression cannot be parsed.
     IllegalFilterExpression = 40_010,
-    /// The invisible time is out of range.
+    /// The visibility timeout is out of range.
     IllegalInvisibleTime = 40_011,
     /// The delivery time is too far ahead.
     IllegalDeliveryTime = 40_012,
-    /// The receipt handle is invalid, or its time has passed.
+    /// The receipt handle is invalid or has expired.
     InvalidReceiptHandle = 40_013,
     /// The topic is for messages of another type.
     MessagePropertyConflictWithType = 40_014,
@@ -53,9 +53,9 @@ pub enum Code {
     IllegalPollingTime = 40_018,
     /// The name of the lite topic is invalid.
     IllegalLiteTopic = 40_020,
-    /// The call is not signed by a user.
+    /// The call has no valid signature.
     Unauthorized = 40_100,
-    /// The user has no right to this, or the topic has no queue with the permission.
+    /// The user lacks permission, or the topic has no queue that allows the read or write.
     Forbidden = 40_300,
     /// There is nothing to receive.
     MessageNotFound = 40_401,
@@ -65,7 +65,7 @@ pub enum Code {
     ConsumerGroupNotFound = 40_403,
     /// The body is too large.
     MessageBodyTooLarge = 41_301,
-    /// The server has too much to do. Clients wait before they call again.
+    /// The server is overloaded. Clients back off before they retry.
     TooManyRequests = 42_900,
     /// There are too many lite topics.
     LiteTopicQuotaExceeded = 42_901,
@@ -73,7 +73,7 @@ pub enum Code {
     LiteSubscriptionQuotaExceeded = 42_902,
     /// The properties are too large, or too many.
     MessagePropertiesTooLarge = 43_101,
-    /// Anything else went wrong in the server or behind it.
+    /// Any other failure in the front end or a broker.
     InternalServerError = 50_001,
     /// The message is stored, but no replica has it.
     HaNotAvailable = 50_002,

@@ -1,6 +1,6 @@
 //! Messages, queues and the parts that many calls share.
 //!
-//! Invariant: as for all of [`super`].
+//! Invariant: field and enum numbers never change; see [`super`].
 
 use std::collections::HashMap;
 
@@ -106,7 +106,7 @@ pub enum MessageType {
     Priority = 6,
 }
 
-/// A queue of a topic. To clients its id is only a label.
+/// A queue of a topic. Clients treat its id as opaque.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MessageQueue {
     #[prost(message, optional, tag = "1")]
@@ -141,7 +141,7 @@ pub struct Digest {
     pub checksum: String,
 }
 
-/// The form of a body.
+/// The compression of a message body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum Encoding {
@@ -150,7 +150,7 @@ pub enum Encoding {
     Gzip = 2,
 }
 
-/// The message that a dead letter once was.
+/// The original topic and id of a dead-lettered message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct DeadLetterQueue {
     #[prost(string, tag = "1")]
@@ -192,7 +192,7 @@ pub struct SystemProperties {
     pub queue_offset: Option<i64>,
     #[prost(message, optional, tag = "15")]
     pub invisible_duration: Option<Duration>,
-    /// The first delivery is number one.
+    /// The delivery attempt, counted from 1.
     #[prost(int32, optional, tag = "16")]
     pub delivery_attempt: Option<i32>,
     #[prost(string, optional, tag = "17")]

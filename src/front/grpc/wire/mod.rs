@@ -13,7 +13,7 @@ pub use code::Code;
 pub use message::*;
 pub use settings::*;
 
-/// The path of the service before the name of the call.
+/// The service's URL path prefix, which the method name follows.
 pub const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
 
 impl Status {

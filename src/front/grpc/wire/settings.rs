@@ -1,10 +1,10 @@
-//! The stream between a client and the server: settings in both directions, and questions of the server.
+//! Messages of the telemetry stream: settings in both directions, and commands from the server.
 //!
-//! Invariant: as for all of [`super`].
+//! Invariant: field and enum numbers never change; see [`super`].
 
 use super::message::{Duration, Endpoints, FilterExpression, Message, Resource, Status};
 
-/// What a client is.
+/// The kind of client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum ClientType {
@@ -17,7 +17,7 @@ pub enum ClientType {
     LiteSimpleConsumer = 6,
 }
 
-/// How often something is tried, and how long to wait in between.
+/// The maximum number of attempts, and the backoff between them.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RetryPolicy {
     #[prost(int32, tag = "1")]
@@ -26,7 +26,7 @@ pub struct RetryPolicy {
     pub backoff: Option<Backoff>,
 }
 
-/// The pauses between attempts.
+/// The delays between attempts.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Backoff {
     #[prost(message, tag = "2")]
@@ -35,7 +35,7 @@ pub enum Backoff {
     Customized(CustomizedBackoff),
 }
 
-/// Each pause is a multiple of the one before.
+/// Exponential backoff: each delay is a multiple of the previous one.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct ExponentialBackoff {
     #[prost(message, optional, tag = "1")]
@@ -46,7 +46,7 @@ pub struct ExponentialBackoff {
     pub multiplier: f32,
 }
 
-/// A list of pauses. The last one repeats.
+/// An explicit list of retry delays. The last one repeats.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct CustomizedBackoff {
     #[prost(message, repeated, tag = "1")]
@@ -64,7 +64,7 @@ pub struct Publishing {
     pub validate_message_type: bool,
 }
 
-/// A topic and what a consumer wants of it.
+/// A subscribed topic and its filter.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SubscriptionEntry {
     #[prost(message, optional, tag = "1")]
@@ -86,15 +86,15 @@ pub struct Subscription {
     pub receive_batch_size: Option<i32>,
     #[prost(message, optional, tag = "5")]
     pub long_polling_timeout: Option<Duration>,
-    /// The most lite topics to which the client subscribes.
+    /// Maximum number of lite topics that the client may subscribe to.
     #[prost(int32, optional, tag = "6")]
     pub lite_subscription_quota: Option<i32>,
-    /// The longest name of a lite topic.
+    /// Maximum length of a lite topic's name.
     #[prost(int32, optional, tag = "7")]
     pub max_lite_topic_size: Option<i32>,
 }
 
-/// The client's program.
+/// The client's language, version and host.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct UserAgent {
     #[prost(int32, tag = "1")]
@@ -107,7 +107,7 @@ pub struct UserAgent {
     pub hostname: String,
 }
 
-/// Whether and where the client reports figures.
+/// Whether and where the client reports metrics.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Metric {
     #[prost(bool, tag = "1")]
@@ -116,7 +116,7 @@ pub struct Metric {
     pub endpoints: Option<Endpoints>,
 }
 
-/// A client's settings. The client sends what it wants, and the server answers with what holds.
+/// A client's settings. The client sends its requested values, and the server replies with the effective ones.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Settings {
     #[prost(enumeration = "ClientType", optional, tag = "1")]
@@ -169,7 +169,7 @@ pub enum Command {
     NotifyUnsubscribeLite(NotifyUnsubscribeLite),
 }
 
-/// The client's answer to a question of an operator.
+/// A client's reply to a diagnostic command from an operator.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Answered {
     #[prost(string, tag = "1")]
