@@ -8,73 +8,77 @@ use std::net::SocketAddr;
 
 use bytes::{Bytes, BytesMut};
 
-/// A connection gets no further message while so many bytes wait for it.
+/// Backpressure threshold: a connection gets no more messages while this many bytes are unsent.
 const UNSENT_BYTES: usize = 256 << 10;
-/// A connection that asks on without reading the answers is closed when so many wait, beside two largest messages.
+/// Limit on unsent bytes, on top of two maximum-size messages. A client that exceeds it by sending requests without
+/// reading the responses is disconnected.
 const UNREAD_ANSWERS_BYTES: usize = 16 << 20;
-/// The bytes that wait for all connections. Above it, each has only its reserve.
+/// Limit on unsent bytes across all connections. Above it, each connection may use only `RESERVED_BYTES`.
 const ALL_UNSENT_BYTES: usize = 256 << 20;
-/// So many bytes may wait for a connection whatever the others do.
+/// Unsent bytes allowed per connection even when the global limit is exceeded.
 const RESERVED_BYTES: usize = 16 << 10;
-/// What one connection may hold of unfinished packets and transactions, beside two largest messages.
+/// Per-connection limit on buffered partial packets and transactions, on top of two maximum-size messages.
 const HELD_BYTES: usize = 16 << 20;
-/// What all connections may hold.
+/// Limit on buffered partial packets and transactions across all connections.
 const ALL_HELD_BYTES: usize = 256 << 20;
-/// A connection may hold so much whatever the others do.
+/// Buffered input allowed per connection even when the global limit is exceeded.
 const SMALL_BYTES: usize = 128 << 10;
 
-/// How long the last packets of a client that has gone may wait. Its unsettled deliveries are requeued only then.
+/// How long a disconnected client's remaining packets may wait to be processed. Its unacked deliveries are requeued
+/// only afterwards.
 const LAST_PACKETS_MS: i64 = 30_000;
 
-/// The number of a connection. None is used twice.
+/// Identifies a connection. Ids are never reused.
 pub type ConnectionId = u64;
 
-/// What a port knows of a client.
+/// A client's transport-level identity.
 #[derive(Debug, Clone)]
 pub struct Peer {
-    /// Its address.
+    /// The client's address.
     pub address: SocketAddr,
-    /// The user that its verified certificate names.
+    /// The user named by the client's verified certificate.
     pub identity: Option<String>,
 }
 
-/// Bytes for a client.
+/// Bytes to send to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output {
-    /// Its connection.
+    /// The destination connection.
     pub connection: ConnectionId,
-    /// What it gets.
+    /// The bytes to send.
     pub bytes: Bytes,
-    /// Whether the connection ends behind them.
+    /// Whether to close the connection after sending the bytes.
     pub is_last: bool,
 }
 
-/// See the module.
+/// The bounded input and output buffers of a gateway's connections.
 pub struct Connections {
     open: BTreeMap<ConnectionId, Connection>,
-    /// What the next step releases, and whether the connection then ends.
+    /// Per connection, the output to send with the next step, and whether to close the connection afterwards.
     outputs: BTreeMap<ConnectionId, (BytesMut, bool)>,
-    /// Those that were refused a message for lack of room.
+    /// Connections whose deliveries are paused for lack of output buffer space.
     congested: BTreeSet<ConnectionId>,
     message_bytes_max: usize,
     unsent_bytes: usize,
     held_bytes: usize,
-    /// The time by the count of ticks. It stands still while the gateway does, so no client is taken for silent then.
+    /// Elapsed time, counted in ticks. It does not advance while the gateway is stalled, so a stall cannot time clients
+    /// out.
     pub(crate) elapsed_ms: i64,
 }
 
 struct Connection {
     peer: Peer,
     input: BytesMut,
-    /// Its share of [`Connections::held_bytes`].
+    /// This connection's share of [`Connections::held_bytes`].
     held_bytes: usize,
     unsent_bytes: usize,
     heard_ms: i64,
     told_ms: i64,
-    /// The protocol has not handled all that came. The client cannot send more meanwhile.
+    /// Received input is still unprocessed. No more is read from the client until it is.
     is_unread: bool,
     is_at_end: bool,
-    /// The size of the message for which it had no room. So that message is not read again and again.
+    /// The size of the last message that did not fit the output buffer. Kept to avoid rereading that message until it
+    /// fits.
     wanted_bytes: usize,
 }
 
@@ -91,12 +95,12 @@ impl Connections {
         }
     }
 
-    /// How many are open.
+    /// Returns the number of open connections.
     pub fn count(&self) -> usize {
         self.open.len()
     }
 
-    /// What a client has sent and the protocol has not taken yet. None if the connection is closed.
+    /// Returns a client's unprocessed input; `None` if the connection is closed.
     pub fn input(&mut self, id: ConnectionId) -> Option<&mut BytesMut> {
         self.open.get_mut(&id).map(|connection| &mut connection.input)
     }
@@ -111,8 +115,8 @@ impl Connections {
         self.open.get(&id)?.peer.identity.as_deref()
     }
 
-    /// For how long nothing came from a client, and for how long it got nothing. A client whose bytes wait for their
-    /// turn is not silent.
+    /// Returns the time since the last input from a client, and since the last output to it. A client with unprocessed
+    /// input does not count as idle.
     pub fn silence_ms(&self, id: ConnectionId) -> (i64, i64) {
         let since = |it: &Connection| {
             (
@@ -123,17 +127,17 @@ impl Connections {
         self.open.get(&id).map_or((0, 0), since)
     }
 
-    /// Whether bytes of a client wait for their turn.
+    /// Whether a client has input waiting to be processed.
     pub fn is_unread(&self, id: ConnectionId) -> bool {
         self.open.get(&id).is_some_and(|connection| connection.is_unread)
     }
 
-    /// The time for limits on connections, in milliseconds since the gateway was loaded.
+    /// Returns the clock for connection timeouts: milliseconds since the gateway was loaded.
     pub fn elapsed_ms(&self) -> i64 {
         self.elapsed_ms
     }
 
-    /// Appends bytes for a client. It gets them when the step under construction is applied.
+    /// Buffers output for a client. It is sent once the current step (write batch) is applied.
     pub fn write(&mut self, id: ConnectionId, write: impl FnOnce(&mut BytesMut)) {
         let Some(connection) = self.open.get_mut(&id) else { return };
         let (output, _) = self.outputs.entry(id).or_default();
@@ -144,7 +148,7 @@ impl Connections {
         self.unsent_bytes += output.len() - before;
     }
 
-    /// Whether a client may get another message. If not, the protocol is told when that changes.
+    /// Whether a client's output buffer can take another message. If not, the protocol is notified when it can.
     pub fn has_room(&mut self, id: ConnectionId) -> bool {
         let Some(wanted_bytes) = self.open.get(&id).map(|it| it.wanted_bytes) else { return false };
         self.has_room_for(id, wanted_bytes)
@@ -163,12 +167,12 @@ impl Connections {
         has_room
     }
 
-    /// Whether a client was refused a message for lack of room, and has read nothing since.
+    /// Whether deliveries to a client were paused for lack of buffer space, and it has read nothing since.
     pub fn is_congested(&self, id: ConnectionId) -> bool {
         self.congested.contains(&id)
     }
 
-    /// Ends a connection behind what was written to it.
+    /// Closes a connection after its buffered output is sent.
     pub fn close(&mut self, id: ConnectionId) {
         let Some(connection) = self.open.remove(&id) else { return };
         self.unsent_bytes -= connection.unsent_bytes;
@@ -194,7 +198,7 @@ impl Connections {
         assert!(self.open.insert(id, new).is_none(), "no number is used twice");
     }
 
-    /// Takes what a client has sent; none stands for the end of its bytes.
+    /// Buffers input from a client. `None` means end of stream.
     pub(crate) fn receive(&mut self, id: ConnectionId, bytes: Option<Bytes>) {
         let Some(connection) = self.open.get_mut(&id) else { return };
         (connection.heard_ms, connection.is_unread) = (self.elapsed_ms, true);
@@ -205,8 +209,8 @@ impl Connections {
         }
     }
 
-    /// Notes that a connection needs more bytes, and that the protocol holds so many beside its input. False if it
-    /// has to end: no more will come, or it takes too much memory.
+    /// Records that a connection needs more input, and that the protocol buffers `beside_bytes` for it in addition to
+    /// the input. Returns false if the connection must close, because its input has ended or it uses too much memory.
     pub(crate) fn may_go_on(&mut self, id: ConnectionId, beside_bytes: usize) -> bool {
         let Some(connection) = self.open.get_mut(&id) else { return false };
         (connection.heard_ms, connection.is_unread) = (self.elapsed_ms, false);
@@ -227,14 +231,14 @@ impl Connections {
         !is_greedy && !connection.is_at_end
     }
 
-    /// Whether a connection may go on waiting with its next packet.
+    /// Whether a connection's next packet may stay deferred.
     pub(crate) fn may_wait(&self, id: ConnectionId) -> bool {
         self.open
             .get(&id)
             .is_some_and(|it| !it.is_at_end || self.elapsed_ms - it.heard_ms < LAST_PACKETS_MS)
     }
 
-    /// Notes that bytes have left. Returns whether the connection was congested.
+    /// Records that bytes were written to the socket. Returns whether the connection was congested.
     pub(crate) fn sent(&mut self, id: ConnectionId, bytes: usize) -> bool {
         if let Some(connection) = self.open.get_mut(&id) {
             connection.unsent_bytes -= bytes;
@@ -243,7 +247,8 @@ impl Connections {
         self.congested.remove(&id)
     }
 
-    /// The congested connections that wait only for the bound of all together, if that has room.
+    /// Unblocks and returns the connections that were held back only by the global output limit, if usage is now below
+    /// it.
     pub(crate) fn relieved(&mut self) -> Vec<ConnectionId> {
         let has_room = |id: &ConnectionId| {
             self.unsent_bytes < ALL_UNSENT_BYTES && self.open[id].unsent_bytes < UNSENT_BYTES

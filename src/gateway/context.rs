@@ -1,7 +1,8 @@
-//! The step under construction, and all else that a protocol works with.
+//! The context passed to protocol handlers: the broker, the connection buffers, and the current *step*, a batch of
+//! writes that is proposed as one log entry.
 //!
-//! Invariant: a protocol begins no further work while [`Context::is_full`]. So a step exceeds its target by one piece
-//! of work at most, and fits an entry.
+//! Invariant: a protocol starts no new work while [`Context::is_full`]. A step therefore exceeds its target size by at
+//! most one unit of work, and fits in an entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,88 +15,90 @@ use raftmq_protocol::gateway::{QUEUE_BYTES_MAX, queue_key};
 use super::connections::{Connections, Output};
 use super::host::{Host, Stored};
 
-/// The row with the last number that was given out.
+/// Key of the row that stores the last allocated id.
 pub(crate) const LAST_ID_KEY: &str = "id";
-/// The most messages in a step. Routes may add their queues to the properties of each.
+/// Maximum number of messages per step (write batch), because routing may add queue names to each message's properties.
 const MESSAGES_MAX: usize = 512;
-/// The most messages of one connection in a step. Every other client waits for that step, also those of RocketMQ.
+/// Maximum number of messages from one connection per step (write batch). All other clients, including RocketMQ
+/// clients, wait for that step.
 const SHARE_MESSAGES: usize = 128;
-/// An upper bound for the bytes of a record beside its body and properties.
+/// Upper bound on a record's size excluding its body and properties.
 const RECORD_BYTES: usize = 400;
-/// An upper bound for the bytes of a row beside its key and value.
+/// Upper bound on a row's size excluding its key and value.
 const ROW_BYTES: usize = 12;
-/// A step reads at most so many times the bytes that it may store.
+/// A step's read budget, as a multiple of its write budget.
 const READ_PER_STORED: usize = 64;
 
-/// The sizes that the broker's configuration allows.
+/// Size limits derived from the broker's configuration.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// The largest body.
+    /// Maximum size of a message body.
     pub message_bytes_max: usize,
-    /// The size at which a step takes no more work.
+    /// The size at which a step (write batch) accepts no more work.
     pub step_bytes_target: usize,
-    /// The most that one piece of work may add to a step, such as a transaction. A largest message is no more.
+    /// Maximum bytes that one unit of work, such as a transaction, may add to a step. A maximum-size message always
+    /// fits.
     pub work_bytes_max: usize,
 }
 
-/// A message that a step stores.
+/// A message to append to the log.
 #[derive(Debug, Clone)]
 pub struct Publication {
-    /// Its topic.
+    /// The topic that stores the message.
     pub topic: Arc<str>,
-    /// Messages with the same number go to the same queue of the topic.
+    /// Partitioning hash: messages with the same value go to the same queue of the topic.
     pub spread: u32,
-    /// The gateway's queues that it enters, beside those to which routes lead it.
+    /// The gateway queues that receive the message, in addition to those matched by routes.
     pub queues: Vec<u64>,
-    /// The address of its sender.
+    /// The publisher's address.
     pub born_host: SocketAddr,
-    /// The properties of its record.
+    /// The record's properties.
     pub properties: Bytes,
-    /// The body of its record.
+    /// The record's body.
     pub body: Bytes,
 }
 
 impl Publication {
-    /// An upper bound for the bytes that it adds to an entry, without those for routes.
+    /// Returns an upper bound on the bytes that the message adds to an entry, excluding queue names added by routing.
     pub fn weight(&self) -> usize {
         self.body.len() + self.properties.len() + self.queues.len() * QUEUE_BYTES_MAX + RECORD_BYTES
     }
 }
 
-/// What one entry holds, and what clients get when it is applied.
+/// A batch of gateway writes that is proposed as one log entry, with the client output to send once it is applied.
 #[derive(Debug, Default)]
 pub struct Step {
-    /// The rows that change, with their new values.
+    /// Changed rows of the gateway's replicated key-value table. `None` deletes a row.
     pub rows: BTreeMap<String, Option<Bytes>>,
-    /// The messages.
+    /// The messages to append.
     pub messages: Vec<Publication>,
-    /// The queues that are never read again.
+    /// Deleted queues, which are never read again.
     pub ended_queues: BTreeSet<u64>,
-    /// The bytes for clients.
+    /// Output to send to clients once the step is applied.
     pub outputs: Vec<Output>,
 }
 
 impl Step {
-    /// Whether it needs an entry.
+    /// Whether the step writes anything, and so needs a log entry.
     pub fn has_changes(&self) -> bool {
         !self.rows.is_empty() || !self.messages.is_empty()
     }
 }
 
-/// See the module.
+/// The state passed to protocol handlers: the broker, the connection buffers, and the write batch being built.
 pub struct Context {
     /// The broker.
     pub host: Arc<dyn Host>,
-    /// Its limits.
+    /// The broker's size limits.
     pub limits: Limits,
     /// The buffers of the connections.
     pub connections: Connections,
     pub(crate) step: Step,
-    /// The number of the step under construction.
+    /// Sequence number of the step being built.
     pub(crate) number: u64,
-    /// The number of the last step that was applied.
+    /// Sequence number of the last applied step.
     pub(crate) applied: u64,
-    /// What the present phase, reading or delivering, has added to the step.
+    /// The bytes and messages that the current phase (reading or delivering) has added to the step.
     pub(crate) phase: (usize, usize),
     pub(crate) removed: u64,
     last_id: u64,
@@ -118,12 +121,12 @@ impl Context {
         }
     }
 
-    /// A number that this gateway has never given out, in any term. It is not zero.
+    /// Allocates a nonzero id that is unique within this gateway across all terms.
     pub fn new_id(&mut self) -> u64 {
         self.new_ids(1)
     }
 
-    /// The first of so many such numbers in a row.
+    /// Allocates `count` consecutive ids, and returns the first.
     pub fn new_ids(&mut self, count: u64) -> u64 {
         let first = self.last_id + 1;
         self.last_id += count;
@@ -131,70 +134,70 @@ impl Context {
         first
     }
 
-    /// Sets a row.
+    /// Writes a row to the gateway's replicated key-value table.
     pub fn put(&mut self, key: String, value: impl Into<Bytes>) {
         let value = value.into();
         self.weigh(key.len() + value.len());
         self.step.rows.insert(key, Some(value));
     }
 
-    /// Removes a row.
+    /// Deletes a row from the gateway's replicated key-value table.
     pub fn remove(&mut self, key: String) {
         self.weigh(key.len());
         self.step.rows.insert(key, None);
     }
 
-    /// Removes the row of a queue, and frees all that the group holds for it.
+    /// Deletes a queue's row, and frees all replicated state for the queue.
     pub fn end_queue(&mut self, id: u64) {
         self.remove(queue_key(id));
         self.weigh(QUEUE_BYTES_MAX);
         self.step.ended_queues.insert(id);
     }
 
-    /// Counts work that is done, or the bytes of a row that is set when the step is taken.
+    /// Charges bytes to the step's budget, for work done or for a row that is written when the step is finalized.
     pub fn weigh(&mut self, bytes: usize) {
         self.phase.0 += bytes + ROW_BYTES;
     }
 
-    /// Stores a message.
+    /// Adds a message to the current write batch.
     pub fn publish(&mut self, message: Publication) {
         self.phase = (self.phase.0 + message.weight(), self.phase.1 + 1);
         self.step.messages.push(message);
     }
 
-    /// Whether further work has to wait for the next step.
+    /// Whether the current step's budget is used up, so that further work must wait for the next step.
     pub fn is_full(&self) -> bool {
         self.phase.0 >= self.limits.step_bytes_target || self.phase.1 >= MESSAGES_MAX
     }
 
-    /// Whether a connection that has added so much has to wait for the next step.
+    /// Whether a connection that has added these bytes and messages has used up its fair share of the step.
     pub(crate) fn is_share(&self, (bytes, messages): (usize, usize)) -> bool {
         bytes >= self.limits.step_bytes_target / 2 || messages >= SHARE_MESSAGES
     }
 
-    /// The number of the step under construction.
+    /// Returns the sequence number of the step being built.
     pub fn step_number(&self) -> u64 {
         self.number
     }
 
-    /// Whether reads see what the step with that number has stored.
+    /// Whether the given step is applied, so that reads see its writes.
     pub fn is_applied(&self, step_number: u64) -> bool {
         step_number <= self.applied
     }
 
-    /// At most `count` messages of a queue that follow each other, and the offset at which they begin. Retention has
-    /// removed those between `from` and that offset. None if the queue cannot be read at the moment.
+    /// Reads up to `count` consecutive messages of a queue, and returns them with their start offset. Retention has
+    /// removed any messages between `from` and that offset. Returns `None` if the queue is temporarily unreadable.
     pub fn read(&mut self, queue: u64, from: i64, count: usize) -> Option<(i64, Vec<Stored>)> {
         let mut batch = self.host.read(queue, from, count)?;
         let first = batch.messages.first().map_or(batch.next.max(from), |first| first.offset);
         let adjacent = batch.messages.iter().zip(first..).take_while(|(it, at)| it.offset == *at);
         batch.messages.truncate(adjacent.count());
-        // Reading is work too, also if every message is passed over.
+        // Charge reads to the budget too, even if every message is then skipped.
         self.weigh(batch.messages.iter().map(|it| ROW_BYTES + it.bytes() / READ_PER_STORED).sum());
         Some((first, batch.messages))
     }
 
-    /// Counts and logs that retention has removed messages before they were delivered to somebody.
+    /// Counts and logs messages that retention removed before they were delivered to `receiver`.
     pub fn note_removed(&mut self, count: u64, receiver: &str) {
         self.removed += count;
         if count > 0 && self.throttle.is_due(receiver.to_owned()) {

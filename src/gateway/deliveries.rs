@@ -1,9 +1,10 @@
-//! How far the messages of a queue are delivered, if several consumers share it.
+//! Tracks the delivery state of a queue that several consumers share.
 //!
-//! A message is *open* from its first delivery until it is settled. One that a consumer returns comes again in its
-//! place. Only which messages are open is stored, so under a new leader all of them count as returned.
+//! A message is unacked (`open`) from its first delivery until it is settled. A requeued message (`returned`) is
+//! redelivered in offset order. Only the unacked set is persisted, so a new leader treats all unacked messages as
+//! requeued.
 //!
-//! Invariant: returned messages are open, and open ones lie below `next`.
+//! Invariant: `returned` is a subset of `open`, and every offset in `open` is below `next`.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -13,35 +14,35 @@ use prost::{DecodeError, Message as _};
 use super::context::Context;
 use super::host::Stored;
 
-/// The most messages that one read returns.
+/// Maximum number of messages per read.
 const READ_MAX: usize = 64;
-/// No new message is delivered while so many are open. That bounds the row.
+/// No new message is delivered while this many are unacked. This bounds the size of the persisted state.
 const OPEN_MAX: usize = 1 << 16;
 
-/// See the module.
+/// A shared queue's delivery state: the next offset, and the unacked and requeued messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deliveries {
-    /// The first message that was never delivered.
+    /// Offset of the first message that was never delivered.
     next: i64,
     open: BTreeSet<i64>,
     returned: BTreeSet<i64>,
 }
 
-/// The part of a row behind the offset of the oldest message that is not settled.
+/// The run-length encoded unacked set. In a row, it follows the offset of the oldest unsettled message.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Runs {
-    /// From that offset to `next`: how many messages are open, how many settled, how many open, and so on.
+    /// Alternating run lengths of unacked and settled messages, from the oldest unsettled offset up to `next`.
     #[prost(uint64, repeated, tag = "1")]
     lengths: Vec<u64>,
 }
 
 impl Deliveries {
-    /// Nothing is delivered from this offset on.
+    /// Creates a state in which delivery starts at offset `next`.
     pub fn new(next: i64) -> Deliveries {
         Deliveries { next, open: BTreeSet::new(), returned: BTreeSet::new() }
     }
 
-    /// The stored form. It begins as [`raftmq_protocol::gateway::held_offset`] expects.
+    /// Encodes the state for storage. It starts with the offset that [`raftmq_protocol::gateway::held_offset`] reads.
     pub fn encode(&self) -> Vec<u8> {
         mistake!(ForgetsUnacknowledged => return self.next.to_be_bytes().to_vec());
         let first = self.open.first().copied().unwrap_or(self.next);
@@ -57,10 +58,10 @@ impl Deliveries {
         [&first.to_be_bytes()[..], &Runs { lengths }.encode_to_vec()].concat()
     }
 
-    /// What [`Deliveries::encode`] wrote.
+    /// Decodes the output of [`Deliveries::encode`].
     ///
     /// # Errors
-    /// When it is something else.
+    /// When the row is malformed.
     pub fn decode(row: &[u8]) -> Result<Deliveries, DecodeError> {
         let (first, runs) = row.split_first_chunk().unwrap_or((&[0; 8], &[0]));
         let (mut next, mut open) = (i64::from_be_bytes(*first), BTreeSet::new());
@@ -74,12 +75,12 @@ impl Deliveries {
         Ok(Deliveries { next, returned: open.clone(), open })
     }
 
-    /// An upper bound for the bytes of the stored form, but for a few.
+    /// Returns an approximate upper bound on the encoded size.
     pub fn weight(&self) -> usize {
         32 + 2 * self.open.len()
     }
 
-    /// How many messages wait for a consumer, if the queue ends at this offset.
+    /// Returns the number of messages ready for delivery, given the queue's end offset.
     pub fn waiting(&self, end: i64) -> u64 {
         self.returned.len() as u64 + end.max(self.next).abs_diff(self.next)
     }
@@ -89,18 +90,18 @@ impl Deliveries {
         *offsets.end() >= self.next || self.open.range(offsets).next().is_some()
     }
 
-    /// How many are with consumers.
+    /// Returns the number of unacked messages that consumers currently hold.
     pub fn in_flight(&self) -> usize {
         self.open.len() - self.returned.len()
     }
 
-    /// The offset of the message that comes next.
+    /// Returns the offset of the next message to deliver.
     pub fn head(&self) -> i64 {
         self.returned.first().copied().unwrap_or(self.next)
     }
 
-    /// The next messages of a queue, about `count` at most, without taking them. None if they cannot be read at the
-    /// moment. Messages that retention has removed are settled, and counted for `receiver`.
+    /// Peeks at up to about `count` next messages of a queue. Returns `None` if they are temporarily unreadable.
+    /// Messages removed by retention are settled, and counted as lost for `receiver`.
     pub fn look(
         &mut self,
         context: &mut Context,
@@ -127,7 +128,7 @@ impl Deliveries {
         }
     }
 
-    /// Gives the message at the head to a consumer. Returns whether one has had it before.
+    /// Marks the head message as delivered. Returns whether this is a redelivery.
     pub fn take(&mut self, offset: i64) -> bool {
         assert_eq!(offset, self.head(), "messages are delivered in their order");
         let is_again = self.returned.remove(&offset);
@@ -138,30 +139,30 @@ impl Deliveries {
         is_again
     }
 
-    /// Notes that a consumer still has an open message from an earlier term.
+    /// Records that a consumer still holds an unacked message from an earlier term, so that it is not redelivered.
     pub fn keep(&mut self, offset: i64) {
         self.returned.remove(&offset);
     }
 
-    /// Has an open message come again.
+    /// Requeues an unacked message.
     pub fn give_back(&mut self, offset: i64) {
         if self.open.contains(&offset) {
             self.returned.insert(offset);
         }
     }
 
-    /// Ends an open message for good.
+    /// Settles an unacked message, so that it is never delivered again.
     pub fn settle(&mut self, offset: i64) {
         self.open.remove(&offset);
         self.returned.remove(&offset);
     }
 
-    /// Settles some of the messages that are with consumers.
+    /// Settles the in-flight messages that `is_settled` selects.
     pub fn settle_in_flight(&mut self, is_settled: impl Fn(i64) -> bool) {
         self.open.retain(|offset| self.returned.contains(offset) || !is_settled(*offset));
     }
 
-    /// Settles all messages that wait for a consumer, if the queue ends at this offset.
+    /// Discards all messages that are ready for delivery, given the queue's end offset.
     pub fn purge(&mut self, end: i64) {
         for offset in std::mem::take(&mut self.returned) {
             self.open.remove(&offset);

@@ -1,27 +1,29 @@
-//! What a gateway asks of its broker. Every answer comes from applied entries, and no call changes the group's state.
+//! The interface through which a gateway queries its broker. All results reflect applied entries, and no call changes
+//! replicated state.
 
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use raftmq_protocol::gateway::{AmqpResource, Target};
 
-/// A client with its account. Where clients need none, the name is empty.
+/// A client and its account. The name is empty if authentication is off.
 #[derive(Clone, PartialEq, Eq)]
 pub struct User {
     /// The name of the account.
     pub name: String,
-    /// The password with which it signed in. None if the broker vouches for the user.
+    /// The password that the client authenticated with. `None` if the broker trusts the user without one.
     pub password: Option<Bytes>,
-    /// Its address.
+    /// The client's address.
     pub address: SocketAddr,
-    /// Its client id of MQTT; empty for AMQP.
+    /// The MQTT client id; empty for AMQP.
     pub client_id: String,
-    /// Set for an operator whose request was allowed as a whole.
+    /// Set for an admin request that was already authorized as a whole.
     pub is_operator: bool,
 }
 
 impl User {
-    /// A user who signed in earlier, or whom the configuration names. `address` is a text of [`SocketAddr`].
+    /// Creates a user that needs no password, because it authenticated earlier or is named in the configuration.
+    /// `address` is a formatted [`SocketAddr`].
     pub fn vouched(name: &str, address: &str) -> User {
         let address = address.parse().unwrap_or(SocketAddr::new(IpAddr::from([0; 4]), 0));
         User {
@@ -34,35 +36,35 @@ impl User {
     }
 }
 
-/// What a user may lack.
+/// A permission to check.
 #[derive(Clone, Copy)]
 pub enum Right<'a> {
-    /// An account that is enabled and still has this password. All other rights include it.
+    /// Authentication: the account is enabled and the password is still valid. Every other check includes this one.
     SignIn,
-    /// To connect to a virtual host.
+    /// Permission to connect to a virtual host.
     Open(&'a str),
-    /// To publish.
+    /// Permission to publish.
     Send(&'a Target<'a>),
-    /// To subscribe or bind.
+    /// Permission to subscribe or bind.
     Consume(&'a Target<'a>),
-    /// To be a member of a shared subscription, which counts as a consumer group.
+    /// Permission to join a shared subscription, which counts as a consumer group.
     Join(&'a str),
-    /// To use a queue, by its virtual host and its name.
+    /// Permission to use a queue, given by virtual host and name.
     Queue(&'a str, &'a str),
-    /// To get a message, by MQTT or from a queue.
+    /// Permission to receive a particular message, over MQTT or from an AMQP queue.
     Read(&'a Stored, Option<AmqpResource<'a>>),
 }
 
-/// Why a message is not taken. The text says what to do.
+/// Why a publish is rejected. The text suggests a remedy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The user lacks the right.
+    /// The user lacks permission.
     #[error("{0}")]
     Denied(String),
-    /// It may be taken later.
+    /// A temporary rejection: a retry may succeed.
     #[error("{0}")]
     Busy(String),
-    /// It will never be taken.
+    /// A permanent rejection: the message is invalid.
     #[error("{0}")]
     Invalid(String),
 }
@@ -70,82 +72,83 @@ pub enum Refusal {
 /// A message in one of the gateway's queues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
-    /// Its offset in that queue.
+    /// The message's offset in the gateway queue.
     pub offset: i64,
-    /// The position of its record in the log, which orders the messages of different queues.
+    /// The record's position in the log, which orders messages across queues.
     pub position: i64,
-    /// The topic that holds it.
+    /// The topic that stores the message.
     pub topic: String,
-    /// When it was stored.
+    /// When the message was stored.
     pub stored_ms: i64,
-    /// The properties of its record.
+    /// The record's properties.
     pub properties: Bytes,
-    /// The body of its record, decompressed.
+    /// The record's body, decompressed.
     pub body: Bytes,
 }
 
-/// What a read has found.
+/// The result of reading a queue.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// The messages, in their order. Those that retention has removed are missing.
+    /// The messages in offset order, without those that retention has removed.
     pub messages: Vec<Stored>,
-    /// The offset behind what was read.
+    /// The offset at which the next read starts.
     pub next: i64,
 }
 
-/// The broker of a gateway; see the module.
+/// A gateway's view of its broker's applied state.
 pub trait Host: Send + Sync {
-    /// The group's time, with which messages are stamped.
+    /// Returns the time of the group's clock, which is used for message timestamps.
     fn now_ms(&self) -> i64;
 
-    /// Whether clients need an account.
+    /// Whether clients must authenticate.
     fn has_accounts(&self) -> bool;
 
     /// Whether there is an account of this name, enabled or not.
     fn has_account(&self, name: &str) -> bool;
 
-    /// Whether a user has the same rights as another one that is enabled, and so may go on with its sessions.
+    /// Whether user `name` has the same permissions as the enabled user `former`, and may therefore resume that user's
+    /// sessions.
     fn may_replace(&self, name: &str, former: &str) -> bool;
 
     /// A number that changes whenever an account does.
     fn accounts_version(&self) -> u64;
 
-    /// Checks a right by the present accounts.
+    /// Checks a permission against the current accounts.
     ///
     /// # Errors
-    /// What is missing.
+    /// The reason for the denial.
     fn check(&self, user: &User, right: Right<'_>) -> Result<(), String>;
 
-    /// Counts and logs that a client was refused.
+    /// Counts and logs an access denial.
     fn note_denied(&self, user: &User, reason: &str);
 
-    /// Whether a topic of that name exists, and is one of the users'.
+    /// Whether a non-system topic of this name exists.
     fn is_topic(&self, name: &str) -> bool;
 
-    /// Checks whether a user may store a message with a body of so many bytes now.
+    /// Checks whether a user may publish a message with a body of this size right now.
     ///
     /// # Errors
-    /// Why not.
+    /// The reason for the rejection.
     fn admit(&self, user: &User, target: &Target<'_>, body_bytes: usize) -> Result<(), Refusal>;
 
     /// Whether the group refuses messages for lack of disk space.
     fn is_disk_full(&self) -> bool;
 
-    /// Whether the group takes copies of messages now.
+    /// Whether the group currently accepts internal copies of messages, such as dead letters.
     fn takes_copies(&self) -> bool;
 
-    /// Whether all members know what feature level 13 has added to the records and rows of AMQP.
+    /// Whether all members support the additions of feature level 13 to AMQP's records and rows.
     fn has_extensions(&self) -> bool;
 
-    /// Checks whether the gateway may have more rows.
+    /// Checks whether the gateway may add rows to its replicated state.
     ///
     /// # Errors
-    /// The limit that they have reached.
+    /// The limit that the gateway's state has reached.
     fn may_grow(&self) -> Result<(), String>;
 
-    /// The offset that the next message of a queue gets.
+    /// Returns a queue's end offset, which its next message gets.
     fn end(&self, queue: u64) -> i64;
 
-    /// At most `count` messages of a queue from an offset on. None if they cannot be read at the moment.
+    /// Reads up to `count` messages of a queue, starting at `from`. Returns `None` if they are temporarily unreadable.
     fn read(&self, queue: u64, from: i64, count: usize) -> Option<Batch>;
 }

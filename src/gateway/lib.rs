@@ -1,11 +1,11 @@
-//! What the gateways for MQTT and AMQP share.
+//! The shared core of the MQTT and AMQP gateways.
 //!
-//! A gateway is a synchronous [`Machine`] on its group's leader. Clients' bytes go in, and [`Step`]s come out: rows of
-//! the replicated state, messages, and the bytes for clients that depend on them. The broker proposes one step at a
-//! time, and writes its bytes after it is applied. If a step fails, the broker drops the machine with all connections,
-//! and loads a new one from the rows.
+//! A gateway is a synchronous state [`Machine`] that runs on its group's leader. It consumes client bytes and produces
+//! [`Step`]s. A step is an atomic batch of row updates to a replicated key-value table, messages, and the client output
+//! that depends on them. The broker proposes one step at a time, and sends its output after it is applied. If a step
+//! fails, the broker drops the machine and all connections, and loads a new machine from the rows.
 //!
-//! Invariant: a client learns nothing that the log does not have.
+//! Invariant: a client never observes state that is not committed to the log.
 //!
 //! This crate is internal to raftmq: any release may change it.
 

@@ -1,7 +1,8 @@
-//! Runs a protocol: decides whose bytes are read, when messages are delivered, and where a step ends.
+//! Drives a protocol: schedules reads from connections and message deliveries, and batches the resulting writes into
+//! steps, one log entry each.
 //!
-//! Invariant: at most one step is in flight. Connections are read in turn, none fills a step alone, and deliveries have
-//! a share of each step, so that no client starves another.
+//! Invariant: at most one step is in flight. To prevent starvation, connections are read round-robin, no connection can
+//! fill a step alone, and deliveries have their own budget in each step.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,20 +18,20 @@ use super::host::Host;
 /// How often [`Machine::tick`] is to be called.
 pub const TICK_MS: i64 = 100;
 
-/// A gateway's rows, in the order of their keys.
+/// The rows of a gateway's replicated key-value table, sorted by key.
 pub struct Rows(pub Vec<(Arc<str>, Bytes)>);
 
 impl Rows {
-    /// The rows whose keys begin with a text, each with the rest of its key.
+    /// Returns the rows whose keys start with `prefix`, with the prefix stripped.
     pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Bytes)> {
         let first = self.0.partition_point(|(key, _)| **key < *prefix);
         self.0[first..].iter().map_while(move |(key, row)| Some((key.strip_prefix(prefix)?, row)))
     }
 
-    /// The rows whose keys are a text and a number.
+    /// Decodes the rows whose keys are `prefix` followed by a numeric id.
     ///
     /// # Errors
-    /// The first row that `decode` refuses.
+    /// The first row that fails to decode.
     pub fn numbered<T, E>(
         &self,
         prefix: &str,
@@ -43,35 +44,36 @@ impl Rows {
     }
 }
 
-/// A row that no version writes, by its key.
+/// The key of an invalid row, which no version of raftmq writes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the row {0:?} does not decode, or names a row that is missing")]
 pub struct BadRow(pub String);
 
-/// What became of an attempt to read.
+/// The result of trying to handle a connection's next packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reading {
     /// A packet was handled.
     Handled,
-    /// The next packet is not complete. The protocol holds so many bytes for the connection beside its input.
+    /// The next packet is incomplete. The value is the bytes that the protocol buffers for the connection in addition
+    /// to its input.
     Incomplete(usize),
-    /// The next packet is handled after a step was applied, or at a tick.
+    /// The next packet is deferred until a step is applied or the next tick.
     Waits,
 }
 
-/// An operator's change that is under way.
+/// An admin operation in progress.
 pub struct Order {
-    /// A number that no connection has.
+    /// Identifies the result in the outputs. Distinct from every real connection's id.
     pub id: ConnectionId,
-    /// What was asked for.
+    /// The requested operation.
     pub operation: Operation,
     /// The result so far.
     pub done: Done,
-    /// The key behind which it goes on.
+    /// The key after which the operation resumes.
     pub cursor: String,
 }
 
-/// MQTT or AMQP.
+/// A protocol implementation that a gateway drives: MQTT or AMQP.
 pub trait Protocol: Send {
     /// A client has connected.
     fn open(&mut self, context: &mut Context, id: ConnectionId);
@@ -79,38 +81,38 @@ pub trait Protocol: Send {
     /// Handles the next packet of a connection.
     fn read(&mut self, context: &mut Context, id: ConnectionId) -> Reading;
 
-    /// Ends a connection whose client has gone.
+    /// Cleans up after a lost connection.
     fn lose(&mut self, context: &mut Context, id: ConnectionId);
 
-    /// The packet that tells a client that this server stops serving it. Empty where the protocol has none.
+    /// Returns the packet that notifies a client of a server shutdown. Empty if the protocol has none.
     fn shutdown_notice(&self, context: &Context, id: ConnectionId) -> Bytes;
 
-    /// A connection that had no room for messages may have some.
+    /// Called when a congested connection may have output buffer space again.
     fn relieve(&mut self, id: ConnectionId);
 
-    /// A queue has got messages, and ends at this offset.
+    /// Called when a queue receives messages. `end` is its new end offset.
     fn arrive(&mut self, queue: u64, end: i64);
 
-    /// Time has passed.
+    /// Called periodically to run timers.
     fn tick(&mut self, context: &mut Context);
 
     /// Whether [`Protocol::deliver`] has something to do.
     fn has_work(&self) -> bool;
 
-    /// Hands messages out, until the step is full.
+    /// Delivers messages until the step's budget is used up.
     fn deliver(&mut self, context: &mut Context);
 
-    /// Works on an order until the step is full. Returns whether it is finished.
+    /// Advances an admin operation until the step's budget is used up. Returns whether it is finished.
     fn operate(&mut self, context: &mut Context, order: &mut Order) -> bool;
 
-    /// Sets the rows of all that has changed and is not in the step yet.
+    /// Writes the rows of all dirty state to the current step.
     fn save(&mut self, context: &mut Context);
 
-    /// Its clients and queues.
+    /// Lists the protocol's clients and queues.
     fn report(&self, context: &Context) -> Report;
 }
 
-/// See the module.
+/// Drives a protocol, and batches its writes into steps of one log entry each.
 pub struct Machine {
     protocol: Box<dyn Protocol>,
     context: Context,
@@ -118,7 +120,7 @@ pub struct Machine {
     waiting: BTreeSet<ConnectionId>,
     /// The bytes and the messages that each connection has added to the step under construction.
     added: BTreeMap<ConnectionId, (usize, usize)>,
-    /// The connections that have used their share of that step.
+    /// The connections that have used up their share of the current step.
     throttled: Vec<ConnectionId>,
     orders: VecDeque<Order>,
 }
@@ -127,7 +129,7 @@ impl Machine {
     /// A machine for a protocol that was loaded from these rows.
     ///
     /// # Errors
-    /// When they have no valid counter.
+    /// When the row with the id counter is malformed.
     pub fn new(
         protocol: Box<dyn Protocol>,
         rows: &Rows,
@@ -156,7 +158,7 @@ impl Machine {
         self.protocol.open(&mut self.context, id);
     }
 
-    /// Takes an operator's change. Its result is the last output for this number.
+    /// Queues an admin operation. Its result is emitted as the final output for `id`.
     pub fn order(&mut self, id: ConnectionId, operation: Operation) {
         self.orders.push_back(Order {
             id,
@@ -166,37 +168,38 @@ impl Machine {
         });
     }
 
-    /// Takes a client's bytes, or their end. More bytes may follow once [`Machine::read`] has named the connection.
+    /// Accepts input from a client; `None` means end of stream. Pass more input only after [`Machine::read`] has
+    /// requested it for this connection.
     pub fn receive(&mut self, id: ConnectionId, bytes: Option<Bytes>) {
         self.context.connections.receive(id, bytes);
         self.unread.push_back(id);
     }
 
-    /// See [`Protocol::shutdown_notice`]. It may follow the outputs of any applied step.
+    /// See [`Protocol::shutdown_notice`]. The notice is safe to send after the output of any applied step.
     pub fn shutdown_notice(&self, id: ConnectionId) -> Bytes {
         self.protocol.shutdown_notice(&self.context, id)
     }
 
-    /// Ends a connection with that notice.
+    /// Sends the shutdown notice, and closes the connection.
     pub fn dismiss(&mut self, id: ConnectionId) {
         let notice = self.shutdown_notice(id);
         self.context.connections.write(id, |output| output.extend_from_slice(&notice));
         self.protocol.lose(&mut self.context, id);
     }
 
-    /// So many bytes of a connection's outputs have left.
+    /// Records that `bytes` of a connection's output were written to the socket.
     pub fn sent(&mut self, id: ConnectionId, bytes: usize) {
         if self.context.connections.sent(id, bytes) {
             self.protocol.relieve(id);
         }
     }
 
-    /// A queue has got messages, and ends at this offset.
+    /// Notifies the protocol that a queue received messages. `end` is its new end offset.
     pub fn arrive(&mut self, queue: u64, end: i64) {
         self.protocol.arrive(queue, end);
     }
 
-    /// [`TICK_MS`] have passed.
+    /// Advances the clock by [`TICK_MS`], and runs timers.
     pub fn tick(&mut self) {
         self.context.connections.elapsed_ms += TICK_MS;
         for id in self.context.connections.relieved() {
@@ -247,19 +250,21 @@ impl Machine {
             || self.context.connections.has_outputs()
     }
 
-    /// How many messages the step under construction has, and whether a connection waits for the next one.
+    /// Returns the number of messages in the current step, and whether input is being held back for the next step.
     pub fn gathered(&self) -> (usize, bool) {
         (self.context.step.messages.len(), self.context.is_full() || !self.throttled.is_empty())
     }
 
-    /// Delivers messages, and ends the step under construction. If it has changes, [`Machine::applied`] comes next.
+    /// Delivers messages, then finalizes and returns the current step. If it has changes, call [`Machine::applied`]
+    /// before taking another.
     pub fn take_step(&mut self) -> Step {
         let context = &mut self.context;
         assert_eq!(context.applied + 1, context.number, "one step is in flight at a time");
         self.added.clear();
         self.unread.extend(self.throttled.drain(..));
         context.phase = (0, 0);
-        // A long order leaves every other step to the deliveries.
+        // While deliveries are pending, an admin operation runs only in every second step, so that it cannot starve
+        // them.
         let has_turn = context.number.is_multiple_of(2) || !self.protocol.has_work();
         let finished =
             self.orders.pop_front_if(|order| has_turn && self.protocol.operate(context, order));
@@ -278,7 +283,7 @@ impl Machine {
         step
     }
 
-    /// The step in flight is applied.
+    /// Records that the step in flight has been applied.
     pub fn applied(&mut self) {
         self.context.applied += 1;
         self.unread.extend(std::mem::take(&mut self.waiting));
@@ -289,7 +294,7 @@ impl Machine {
         self.context.connections.count()
     }
 
-    /// Its clients and queues.
+    /// Lists the gateway's clients and queues.
     pub fn report(&self) -> Report {
         let (connections, removed) = (self.context.connections.count(), self.context.removed);
         Report { connections, removed, ..self.protocol.report(&self.context) }

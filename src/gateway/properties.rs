@@ -1,6 +1,6 @@
-//! Users' properties and bodies in the records of messages, so that every protocol reads those of the others.
+//! Stores user properties and bodies in records in a common form, so that each protocol can read the others' messages.
 //!
-//! Invariant: no property that a client of a gateway names is one on which a broker or a RocketMQ client acts.
+//! Invariant: a gateway client cannot set a system property that a broker or RocketMQ client acts on.
 
 use bytes::{Bytes, BytesMut};
 use raftmq_protocol::gateway::{self, COPIES_TOPIC, PROPERTIES_BYTES_MAX, Target};
@@ -9,17 +9,18 @@ use raftmq_protocol::{exactly_once, reserved};
 
 use super::host::Stored;
 
-/// The quality of service with which a message was published. The name is that of Apache's bridge.
+/// Property with the quality of service of the publish. The name matches Apache's RocketMQ MQTT bridge.
 pub const QOS: &str = "qosLevel";
-/// The client id of its publisher, as in that bridge.
+/// Property with the publisher's client id, named as in Apache's MQTT bridge.
 pub const CLIENT_ID: &str = "clientId";
-/// Set if it was published to be retained.
+/// Property that is set if the message was published with the retain flag.
 pub const RETAIN: &str = "mqttRetain";
-/// Its properties of MQTT 5, in base64.
+/// Property with the message's MQTT 5 properties, in base64.
 pub const MQTT_PROPERTIES: &str = "mqttProperties";
-/// Set if its body is empty, as in that bridge. The record then has one byte, because Java consumers need a body.
+/// Property that marks an empty body, as in Apache's MQTT bridge. The record then has a one-byte placeholder, because
+/// Java consumers need a body.
 const IS_EMPTY: &str = "IS_EMPTY_MSG";
-/// Left free for the unique key and the region, which the broker adds.
+/// Property space reserved for the unique key and the region, which the broker adds.
 const ADDED_BYTES: usize = 128;
 
 const OWN: [&str; 13] = [
@@ -46,8 +47,8 @@ fn is_users(name: &str) -> bool {
     !is_taken || name == KEYS
 }
 
-/// Completes the properties of a record, and returns them with its body. Users' properties are there for other
-/// protocols, and are added as far as they have room. None if the gateway's own are too long.
+/// Returns a record's final properties and body. User properties are appended for other protocols to read, as far as
+/// they fit. Returns `None` if the gateway's own properties are too long.
 pub fn complete<'a>(
     mut own: BytesMut,
     users: impl Iterator<Item = (&'a str, &'a str)>,
@@ -66,7 +67,7 @@ pub fn complete<'a>(
     (own.len() <= bytes_max).then(|| (own.freeze(), body))
 }
 
-/// A number that keeps messages with the same name in one queue of their topic.
+/// Returns a partitioning hash, which keeps messages with the same routing key or MQTT topic in one queue.
 pub fn spread(name: &str) -> u32 {
     crc32fast::hash(name.as_bytes())
 }
@@ -77,19 +78,19 @@ impl Stored {
         properties::get(&self.properties, name)
     }
 
-    /// The names under which it was first published.
+    /// Returns the target (topic and exchange or MQTT topic) that the message was originally published to.
     pub fn target(&self) -> Target<'_> {
         let first = self.property(RETRY_TOPIC).filter(|_| self.topic == COPIES_TOPIC);
         Target::of_message(first.unwrap_or(&self.topic), &self.properties)
     }
 
-    /// The properties that its sender has given it.
+    /// Returns the user properties set by the publisher.
     pub fn users_properties(&self) -> impl Iterator<Item = (&str, &str)> {
         let text = |(name, value)| Some((str::from_utf8(name).ok()?, str::from_utf8(value).ok()?));
         properties::iter(&self.properties).filter_map(text).filter(|(name, _)| is_users(name))
     }
 
-    /// About how many bytes its delivery takes.
+    /// Returns the approximate size of the message on delivery.
     pub fn bytes(&self) -> usize {
         self.properties.len() + self.body.len()
     }

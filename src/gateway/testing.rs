@@ -1,4 +1,4 @@
-//! A broker in memory around a [`Machine`], for tests and fuzz targets.
+//! An in-memory mock broker that drives a [`Machine`], for tests and fuzz targets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -16,11 +16,11 @@ use super::{
     Stored, TICK_MS, User,
 };
 
-/// Small, so that tests meet full steps.
+/// Small limits, so that tests exercise full write batches.
 pub const LIMITS: Limits =
     Limits { message_bytes_max: 1 << 20, step_bytes_target: 4 << 10, work_bytes_max: 2 << 20 };
 
-/// What the broker has applied, and how it answers.
+/// The mock broker's applied state and fault switches.
 #[derive(Default)]
 pub struct World {
     /// The group's time.
@@ -33,17 +33,17 @@ pub struct World {
     pub records: usize,
     /// Retention has removed the messages below this offset of every queue.
     pub first_offset: i64,
-    /// No message can be read.
+    /// If set, all reads fail.
     pub is_damaged: bool,
-    /// No message is taken.
+    /// If set, the disk is full and all publishes are rejected.
     pub is_full: bool,
-    /// The rows have reached their limit.
+    /// If set, the gateway's replicated state is at its size limit.
     pub is_state_full: bool,
-    /// The feature level is that of the last release.
+    /// If set, the group runs at the previous release's feature level.
     pub has_old_members: bool,
-    /// The users' topics.
+    /// The existing non-system topics.
     pub topics: BTreeSet<String>,
-    /// Each user's name, with a topic or group to which it has no right.
+    /// Pairs of a user name and a topic or group that the user may not access.
     pub denied: BTreeSet<(String, String)>,
     /// The users whose accounts are deleted.
     pub deleted: BTreeSet<String>,
@@ -131,16 +131,16 @@ impl Host for Mutex<World> {
 /// Loads a protocol.
 pub type Load = fn(&Rows, &dyn Host) -> Result<Box<dyn Protocol>, BadRow>;
 
-/// A machine whose steps are applied at once.
+/// A test harness that applies a machine's steps immediately.
 pub struct Rig {
-    /// Its broker.
+    /// The mock broker.
     pub world: Arc<Mutex<World>>,
     load: Load,
     machine: Machine,
-    /// What each client has got and not taken.
+    /// Each client's received output that the test has not consumed yet.
     received: BTreeMap<ConnectionId, BytesMut>,
     open: BTreeSet<ConnectionId>,
-    /// The clients that read nothing, each with the number of bytes that wait for it.
+    /// Clients that have stopped reading, each with its number of unsent bytes.
     pub stalled: BTreeMap<ConnectionId, usize>,
 }
 
@@ -159,7 +159,7 @@ impl Rig {
         Rig { machine: loaded(&world, load), world, load, received, open, stalled }
     }
 
-    /// Another member leads: all connections end, and only the rows and the messages are left.
+    /// Simulates a failover: all connections close, and only the persisted rows and messages survive.
     pub fn fail_over(&mut self) {
         self.machine = loaded(&self.world, self.load);
         self.open.clear();
@@ -175,7 +175,7 @@ impl Rig {
         id
     }
 
-    /// Carries out an operator's change, and returns the result as JSON.
+    /// Runs an admin operation, and returns the result as JSON.
     pub fn operate(&mut self, operation: Operation) -> String {
         let id = self.received.len() as u64;
         self.machine.order(id, operation);
@@ -183,13 +183,13 @@ impl Rig {
         String::from_utf8_lossy(self.received(id)).into_owned()
     }
 
-    /// A client sends bytes, or ends its connection.
+    /// Sends bytes as a client. `None` closes the connection.
     pub fn send(&mut self, id: ConnectionId, bytes: Option<&[u8]>) {
         self.machine.receive(id, bytes.map(Bytes::copy_from_slice));
         self.settle();
     }
 
-    /// What a client has got and not taken.
+    /// Returns a client's received output that the test has not consumed yet.
     pub fn received(&mut self, id: ConnectionId) -> &mut BytesMut {
         self.received.entry(id).or_default()
     }
@@ -199,7 +199,7 @@ impl Rig {
         self.open.contains(&id)
     }
 
-    /// Lets time pass.
+    /// Advances the clock.
     pub fn pass(&mut self, time_ms: i64) {
         for _ in 0..time_ms / TICK_MS {
             self.world.lock().now_ms += TICK_MS;
@@ -213,12 +213,12 @@ impl Rig {
         self.machine.report()
     }
 
-    /// A client's bytes arrive, and wait for the next step.
+    /// Queues a client's input without processing it yet.
     pub fn queue(&mut self, id: ConnectionId, bytes: &[u8]) {
         self.machine.receive(id, Some(Bytes::copy_from_slice(bytes)));
     }
 
-    /// Lets time pass on a busy machine: each step takes a tick.
+    /// Advances the clock as on an overloaded broker, running only one step per tick.
     pub fn pass_slowly(&mut self, time_ms: i64) {
         for _ in 0..time_ms / TICK_MS {
             self.machine.read(drop);
@@ -299,8 +299,9 @@ impl Rig {
     }
 }
 
-/// Plays arbitrary bytes. They are cut at each `0xfe 0xfd`, and the first byte of a piece says what happens with the
-/// rest: one of three clients sends it, also after `opening` on a new connection; or time passes; or a leader changes.
+/// Runs a fuzz input. The input is split at each `0xfe 0xfd`. A chunk's first byte selects one of three clients and an
+/// optional action: advance time, fail over, disconnect, or reconnect and send `opening`. The client then sends the
+/// rest of the chunk.
 pub fn play(load: Load, opening: fn(u8) -> Vec<u8>, mut input: &[u8]) {
     let mut rig = Rig::new(load);
     let mut clients = [(); 3].map(|()| rig.connect());
