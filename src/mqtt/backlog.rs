@@ -1,16 +1,16 @@
-//! The subscriptions of a session that may have messages, ordered by the log position of the next one.
+//! A session's subscriptions that may have pending messages, ordered by the log position of their next message.
 
 use std::collections::VecDeque;
 
-/// The position of a subscription whose next message was not read yet. It comes before all others.
+/// Placeholder position for a subscription whose next message has not been read yet. It sorts first.
 const UNREAD: i64 = i64::MIN;
 
-/// Positions with their subscriptions. Each subscription is listed once.
+/// Sorted pairs of log position and subscription id. Each subscription is listed once.
 #[derive(Default)]
 pub struct Backlog(VecDeque<(i64, u64)>);
 
 impl Backlog {
-    /// All of these subscriptions.
+    /// Creates a backlog that lists all given subscriptions as unread.
     pub fn of(subscriptions: impl Iterator<Item = u64>) -> Backlog {
         Backlog(subscriptions.map(|id| (UNREAD, id)).collect())
     }
@@ -20,7 +20,7 @@ impl Backlog {
         self.add_at(UNREAD, subscription);
     }
 
-    /// Notes where its next message lies, unless it is listed.
+    /// Adds a subscription with the log position of its next message, unless it is already listed.
     pub fn add_at(&mut self, position: i64, subscription: u64) {
         if self.0.iter().all(|(_, listed)| *listed != subscription) {
             self.0.insert(
@@ -30,12 +30,12 @@ impl Backlog {
         }
     }
 
-    /// Takes the subscription that has the next turn.
+    /// Removes and returns the next subscription to serve.
     pub fn take(&mut self) -> Option<u64> {
         self.0.pop_front().map(|(_, subscription)| subscription)
     }
 
-    /// No listed subscription has a message before this position.
+    /// Returns a lower bound on the log position of the listed subscriptions' pending messages.
     pub fn first_position(&self) -> Option<i64> {
         self.0.front().map(|(position, _)| *position)
     }

@@ -1,6 +1,7 @@
-//! Reads and writes packets. The other modules know only those of version 5; this one translates for 3.1 and 3.1.1.
+//! Encodes and decodes packets. Other modules see only MQTT 5 packets; this module converts to and from 3.1 and 3.1.1.
 //!
-//! Invariant: a packet's length is checked before its bytes are awaited, and the library sees only whole packets.
+//! Invariant: a packet's length is validated before its body is buffered, and the codec library sees only complete
+//! packets.
 
 use bytes::BytesMut;
 use raftmq_base::contained::contained;
@@ -12,11 +13,11 @@ use tokio_util::codec::{Decoder as _, Encoder as _};
 use crate::normalize::{normalize, surplus_bytes};
 use crate::subscribe::SHARED_PREFIX;
 
-/// The largest packet but for PUBLISH, and the room of a PUBLISH beside its payload.
+/// Maximum size of a packet, not counting the payload of a PUBLISH.
 pub const CONTROL_BYTES_MAX: usize = 128 << 10;
 pub const CONNECT: u8 = 0x10;
 pub const PUBLISH: u8 = 0x30;
-/// The bit of the protocol level with which a bridge of mosquitto asks for No Local and Retain As Published.
+/// The protocol level bit with which a mosquitto bridge requests No Local and Retain As Published.
 pub const BRIDGE: u8 = 0x80;
 
 /// The version that a connection speaks.
@@ -27,12 +28,12 @@ pub enum Version {
     Five,
 }
 
-/// Why a connection is ended.
+/// An error that closes a connection.
 #[derive(Debug)]
 pub struct Fault {
     pub reason: Reason,
     pub text: String,
-    /// The reason for the CONNACK, if the fault lies in a CONNECT and the client is to be told.
+    /// The CONNACK reason code, if the error is in a CONNECT and should be reported to the client.
     pub refusal: Option<v5::ConnectAckReason>,
 }
 
@@ -42,7 +43,7 @@ impl Fault {
     }
 }
 
-/// The length of the first packet and of its fixed header; none if too few bytes have come to tell.
+/// Returns the lengths of the first packet and of its fixed header; `None` if the header is incomplete.
 fn lengths(input: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
     let mut remaining = 0;
     for (at, byte) in input.iter().skip(1).take(4).enumerate() {
@@ -109,7 +110,7 @@ pub fn decode(
     Err(Fault { reason: Reason::MalformedPacket, text: error.to_string(), refusal })
 }
 
-/// Whether a name has U+0000, which the standard forbids. Programs in C would cut the name there.
+/// Whether a name contains U+0000, which the standard forbids. C programs would truncate the name there.
 fn has_null(packet: &Packet) -> bool {
     match packet {
         Packet::Connect(connect) => {
@@ -127,7 +128,8 @@ fn has_null(packet: &Packet) -> bool {
     }
 }
 
-/// Appends a packet, unless the version lacks it. False, and nothing is appended, if it has more than `bytes_max`.
+/// Appends an encoded packet, or nothing if the version has no such packet. Returns false and appends nothing if it
+/// exceeds `bytes_max`.
 pub fn encode(packet: Packet, version: Version, bytes_max: usize, output: &mut BytesMut) -> bool {
     let before = output.len();
     let encoded = match version {
@@ -152,7 +154,7 @@ pub fn qos(level: u32) -> QoS {
     }
 }
 
-/// A client's packet in the form of version 5.
+/// Converts a client's MQTT 3 packet to MQTT 5.
 fn raised(packet: v3::Packet, is_bridge: bool) -> Option<Packet> {
     let ack = |packet_id| v5::PublishAck { packet_id, ..v5::PublishAck::default() };
     let ack2 = |packet_id| v5::PublishAck2 { packet_id, ..v5::PublishAck2::default() };
@@ -215,7 +217,7 @@ fn raised_connect(connect: v3::Connect) -> v5::Connect {
     }
 }
 
-/// A server's packet in the form of 3.1.1, which has no DISCONNECT from a server.
+/// Converts a server packet to MQTT 3.1.1. Returns `None` for DISCONNECT, which 3.1.1 servers do not send.
 fn lowered(packet: Packet) -> Option<v3::Packet> {
     Some(match packet {
         Packet::ConnectAck(ack) => {

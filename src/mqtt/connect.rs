@@ -1,7 +1,7 @@
-//! Begins and ends connections.
+//! Handles CONNECT, DISCONNECT and session takeover.
 //!
-//! Invariant: a session has one connection at most, and only its user takes that over. A user with the same rights
-//! may resume an absent session. A refused CONNECT changes nothing.
+//! Invariant: a session has at most one connection, and only the session's user can take it over. A user with the same
+//! permissions may resume an offline session. A rejected CONNECT changes nothing.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -22,35 +22,35 @@ use crate::publish::{RECEIVE_MAX, is_served, target_of};
 use crate::rows::{Message, SessionRow};
 use crate::session::Session;
 
-/// The most messages in flight to one client.
+/// Maximum number of messages in flight to one client.
 const WINDOW_MAX: usize = 256;
-/// The most topic aliases of one connection, in each direction.
+/// Maximum number of topic aliases per connection, in each direction.
 pub const ALIASES_MAX: u16 = 64;
-/// The longest client id.
+/// Maximum length of a client id.
 const CLIENT_ID_BYTES_MAX: usize = 1_024;
 
-/// What lasts as long as a connection.
+/// Per-connection state.
 pub struct Connection {
-    /// Known from its first packet on.
+    /// The protocol version, set by the first packet.
     pub version: Option<Version>,
-    /// Set when its CONNECT is accepted.
+    /// The session id, set when the CONNECT is accepted.
     pub session: Option<u64>,
     pub opened_ms: i64,
-    /// The step with its CONNACK.
+    /// The step (write batch) that sends this connection's CONNACK.
     pub accepted_in: u64,
-    /// The last step in which it has published; zero if it has caught up since.
+    /// The last step in which this connection published; zero if its deliveries have caught up with that step.
     pub published_in: u64,
-    /// A packet that is handled after a step or a tick.
+    /// A packet deferred until a step is applied or the next tick.
     pub waiting: Option<Box<Packet>>,
     pub keep_alive_s: u16,
-    /// The most messages in flight to it.
+    /// Maximum number of messages in flight to this client.
     pub window: usize,
     packet_bytes_max: usize,
     /// Whether acknowledgements may have reason strings.
     pub takes_reasons: bool,
-    /// The topics that the client has given aliases.
+    /// Topic aliases assigned by the client.
     pub aliases: BTreeMap<u16, String>,
-    /// The topics that the server has given aliases, from 1 on.
+    /// Topic aliases assigned by the server. Index 0 is alias 1.
     own_aliases: Vec<String>,
     own_aliases_max: usize,
 }
@@ -74,7 +74,7 @@ impl Connection {
         }
     }
 
-    /// Sends a packet. False if it is larger than the client takes.
+    /// Sends a packet. Returns false if it exceeds the client's maximum packet size.
     pub fn send(&self, context: &mut Context, id: ConnectionId, packet: Packet) -> bool {
         let (Some(version), mut is_sent) = (self.version, false) else { return false };
         context.connections.write(id, |output| {
@@ -83,7 +83,7 @@ impl Connection {
         is_sent
     }
 
-    /// As [`Connection::send`]. The first topics get aliases, as far as the client takes them.
+    /// As [`Connection::send`], for a PUBLISH. Assigns topic aliases until the client's alias limit is reached.
     pub fn deliver(
         &mut self,
         context: &mut Context,
@@ -91,7 +91,7 @@ impl Connection {
         mut publish: Publish,
     ) -> bool {
         let known = self.own_aliases.iter().position(|topic| **topic == *publish.topic);
-        // An alias takes three bytes, so it could make a message larger than the client takes.
+        // Use no aliases if the client limits the packet size: an alias adds three bytes, which could exceed the limit.
         let has_room =
             self.own_aliases.len() < self.own_aliases_max && self.packet_bytes_max == usize::MAX;
         let at = known.or(has_room.then_some(self.own_aliases.len()));
@@ -105,7 +105,7 @@ impl Connection {
         self.send(context, id, Packet::Publish(Box::new(publish)))
     }
 
-    /// A reason string, unless it could make a packet larger than the client takes.
+    /// Returns `text` as a reason string, unless the packet could then exceed the client's maximum size.
     pub fn reason<'a>(&self, text: &'a str) -> Option<&'a str> {
         (text.len() + 16 <= self.packet_bytes_max).then_some(text)
     }
@@ -162,7 +162,7 @@ impl Mqtt {
         self.send(context, id, Packet::ConnectAck(Box::new(ack)));
     }
 
-    /// The user and the session that a CONNECT asks for.
+    /// Validates and authenticates a CONNECT. Returns the user and the requested session.
     fn admit(
         &self,
         context: &mut Context,
@@ -185,7 +185,7 @@ impl Mqtt {
         let mut client_id = connect.client_id.to_string();
         let mut user = User { client_id: client_id.clone(), ..self.sign_in(context, id, connect)? };
         let known = self.by_client_id.get(&client_id).map(|id| &self.sessions[id]);
-        // The sessions of a deleted user, and those from a time without accounts, are anybody's.
+        // Anyone may take over a session whose user was deleted, or that was created while authentication was off.
         let is_of_another = |session: &Session| {
             let (host, owner) = (&context.host, &session.row.user);
             *owner != user.name
@@ -202,7 +202,8 @@ impl Mqtt {
         if let Some(will) = &will {
             check_will(context, &user, will)?;
         }
-        // A client that stores nothing can always connect, also to delete retained messages.
+        // The state quota does not apply to a client that persists nothing, so it can always connect, e.g. to delete
+        // retained messages.
         let needs_row = will.is_some() || connect.session_expiry_interval_secs > 0;
         let had_will = |session: &Session| {
             session.row.will.as_ref().map(|it| &it.topic) == will.as_ref().map(|it| &it.topic)
@@ -263,11 +264,11 @@ impl Mqtt {
         };
         let Err(reason) = context.host.check(&user, Right::SignIn) else { return Ok(user) };
         context.host.note_denied(&user, &reason);
-        // The text does not tell which users exist.
+        // The error text must not reveal which users exist.
         Err((Refused::BadUserNameOrPassword, "the user name or the password is wrong".to_owned()))
     }
 
-    /// Ends the connection that a client id has. Returns its session, if that goes on.
+    /// Closes any existing connection with this client id. Returns the session id if the session is resumed.
     fn take_over(&mut self, context: &mut Context, client_id: &str, is_clean: bool) -> Option<u64> {
         let id = *self.by_client_id.get(client_id)?;
         if let Some(connection) = self.sessions[&id].connection {
@@ -277,7 +278,7 @@ impl Mqtt {
         let (session, now_ms) = (&self.sessions[&id], context.host.now_ms());
         let (row, away_ms) = (&session.row, now_ms - session.row.left_ms.unwrap_or(now_ms));
         let is_over = |seconds: u32| seconds != u32::MAX && away_ms >= i64::from(seconds) * 1_000;
-        // A client that has only lost its leader has not died.
+        // A client that was disconnected only by a failover does not trigger its will or session expiry.
         let is_spared = session.spared_until_ms.is_some();
         let ends = is_clean || !session.is_lasting() || (is_over(row.expiry_s) && !is_spared);
         if !is_spared && (ends || is_over(row.will_delay_s)) && !self.publish_will(context, id) {
@@ -310,7 +311,7 @@ impl Mqtt {
         Ok(())
     }
 
-    /// Ends a connection, and tells its client why as far as its version can.
+    /// Closes a connection, sending the reason if the client's protocol version supports that.
     pub(crate) fn fail(&mut self, context: &mut Context, id: ConnectionId, fault: &Fault) {
         let Some(connection) = self.connections.get(&id) else { return };
         tracing::debug!(peer = ?context.connections.peer(id), ?fault, "an MQTT connection is ended");
@@ -330,7 +331,7 @@ impl Mqtt {
         self.close(context, id);
     }
 
-    /// Ends a connection. The will and the end of its session follow when they are due.
+    /// Closes a connection, and schedules its will message and session expiry.
     pub(crate) fn close(&mut self, context: &mut Context, id: ConnectionId) {
         context.connections.close(id);
         let Some(id) = self.connections.remove(&id).and_then(|it| it.session) else { return };
@@ -339,7 +340,8 @@ impl Mqtt {
         (session.connection, session.row.left_ms, session.unsent) = (None, Some(now_ms), 0);
         session.user.password = None;
         session.save(context, id);
-        // The other members of a shared subscription need not wait for this one.
+        // Requeue at-least-once deliveries of shared subscriptions, so that other subscribers need not wait for this
+        // client.
         let flights = std::mem::take(&mut session.flights).into_iter();
         let returned: std::collections::VecDeque<_>;
         (returned, session.flights) =

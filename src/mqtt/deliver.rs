@@ -1,8 +1,8 @@
-//! Delivers messages, and takes their acknowledgements.
+//! Delivers messages to MQTT sessions, and handles their acks.
 //!
-//! Invariant: a subscription gets its retained messages first, and then those of its feed. A session gets the
-//! messages of all its feeds in the order of the log. A message is passed over only if it has expired, if retention has
-//! removed it, or if the client may not or cannot take it.
+//! Invariant: a subscription gets its retained messages first, then the messages of its feed (the queue for its topic
+//! filter). A session gets the messages of all its feeds in log order. A message is skipped only if it has expired,
+//! retention has removed it, or the client is not authorized or unable to receive it.
 
 use std::num::NonZeroU16;
 
@@ -14,14 +14,15 @@ use crate::rows::{Flight, Message, SubscriptionRow};
 use crate::session::PIECE_BYTES;
 use crate::{Mqtt, Work};
 
-/// The most messages that a subscription gets in one turn.
+/// Maximum number of messages delivered to a subscription per scheduling turn.
 const TURN_MAX: usize = 64;
-/// The same while other subscriptions of its session have messages, which may come first.
+/// The smaller per-turn limit used while the session's other subscriptions have messages, which may be earlier in the
+/// log.
 const MERGED_TURN_MAX: usize = 4;
-/// The lowest reason code that says that a packet has failed.
+/// The lowest MQTT reason code that indicates a failure.
 const FAILURE: u8 = 0x80;
 
-/// How far feeds are read.
+/// The end offset up to which subscription queues are read.
 #[derive(Clone, Copy)]
 pub enum Horizon {
     /// See [`crate::session::Feed::announced_end`].
@@ -29,13 +30,13 @@ pub enum Horizon {
     Applied,
 }
 
-/// What a turn has left.
+/// What remains to deliver after a subscription's turn.
 enum Left {
     Nothing,
     More,
-    /// Messages from this position on, which wait for older ones of other subscriptions.
+    /// Messages from this log position on, which must wait for earlier messages of other subscriptions.
     From(i64),
-    /// Messages that cannot be read or checked at the moment.
+    /// Messages that cannot be read or authorized right now.
     Later,
 }
 
@@ -56,8 +57,8 @@ impl Mqtt {
                 .is_some_and(|it| context.connections.has_room_for(it, bytes))
     }
 
-    /// Whether a session may get a message. None if its account is gone: then its connection is about to end, and the
-    /// message waits.
+    /// Whether a session is authorized to receive a message. Returns `None` if its credentials are no longer valid: the
+    /// connection is about to close, and the message is kept.
     fn may_get(&self, context: &Context, id: u64, right: Right<'_>) -> Option<bool> {
         let user = &self.sessions[&id].user;
         match context.host.check(user, right) {
@@ -66,8 +67,8 @@ impl Mqtt {
         }
     }
 
-    /// Delivers what a client's earlier packets have led to, as far as the step and the client have room. False if
-    /// that has to wait for a step.
+    /// Delivers the messages that result from a client's earlier packets, as far as the step's budget and the client's
+    /// window allow. Returns false if an earlier step must be applied first.
     pub(crate) fn catch_up(&mut self, context: &mut Context, connection: ConnectionId) -> bool {
         let client = self.connections.get_mut(&connection).expect("it is being read");
         let Some(id) = client.session else { return true };
@@ -89,8 +90,8 @@ impl Mqtt {
         true
     }
 
-    /// Gives a session one turn: what was sent before comes again, or one subscription gets messages. Returns whether
-    /// another turn may follow at once.
+    /// Runs one scheduling turn for a session: resends an unacked packet, or delivers messages for one subscription.
+    /// Returns whether another turn may follow immediately.
     pub(crate) fn serve_session(
         &mut self,
         context: &mut Context,
@@ -128,7 +129,7 @@ impl Mqtt {
         !matches!(left, Left::Later)
     }
 
-    /// Repeats the oldest packet that an earlier connection has not acknowledged.
+    /// Resends the oldest packet left unacked by an earlier connection.
     fn send_again(&mut self, context: &mut Context, id: u64) -> Left {
         let session = &self.sessions[&id];
         let flight = session.flights[session.flights.len() - session.unsent].clone();
@@ -150,7 +151,8 @@ impl Mqtt {
             packet.is_some_and(|it| self.connections[&connection].send(context, connection, it));
         self.changing(context, id).unsent -= 1;
         if !is_sent && flight.qos == 2 {
-            // The client may have the message, and would take the next one with this packet id for a repetition.
+            // Send PUBREL anyway: the client may have the message, and would treat the next one with this packet id as
+            // a duplicate.
             self.take_receipt(
                 context,
                 (connection, id),
@@ -165,7 +167,8 @@ impl Mqtt {
         Left::More
     }
 
-    /// The message of a flight, if the session can still get it. The outer none says that it cannot be read now.
+    /// Loads an in-flight message for resending. Returns `None` if it is temporarily unavailable, and `Some(None)` if
+    /// it is gone or the session may no longer receive it.
     fn message_of(
         &self,
         context: &mut Context,
@@ -195,7 +198,7 @@ impl Mqtt {
     fn send_retained(&mut self, context: &mut Context, id: u64, subscription: u64) -> Left {
         let row = &self.sessions[&id].subscriptions[&subscription];
         let after = row.retained_after.as_deref().unwrap_or_default();
-        // Later values come from the feed, in their order.
+        // Send only messages retained before the SUBSCRIBE. Later ones are delivered in order as normal messages.
         let step = self.sessions[&id].subscribed_in.get(&subscription).copied().unwrap_or(1);
         let found = self.retained.find(&self.feeds[&row.feed].filter, after, step);
         context.weigh((1 + found.searched) * PIECE_BYTES);
@@ -269,7 +272,7 @@ impl Mqtt {
         if end > next && end < until { Left::More } else { Left::Nothing }
     }
 
-    /// A subscription that has to be saved with this step.
+    /// Returns a subscription for modification, and marks it to be saved in this step.
     fn move_on(
         &mut self,
         context: &mut Context,
@@ -304,7 +307,7 @@ impl Mqtt {
         }
         let packet = message.packet(&flight, false, now_ms);
         let client = self.connections.get_mut(&connection).expect("a session names an open one");
-        // The standard has a message discarded that is larger than its client takes.
+        // The standard requires discarding a message that exceeds the client's maximum packet size.
         let is_in_flight = client.deliver(context, connection, packet) && flight.qos > 0;
         if is_in_flight {
             context.weigh(PIECE_BYTES + flight.retained_topic.len());
@@ -316,7 +319,7 @@ impl Mqtt {
         is_in_flight
     }
 
-    /// Hands the next messages of a shared subscription to its members in turn.
+    /// Delivers the next messages of a shared subscription to its subscribers, round-robin.
     pub(crate) fn serve_share(&mut self, context: &mut Context, id: u64) {
         let Some(share) = self.shares.get(&id) else { return };
         let rooms = share.members.iter().map(|(session, _)| self.free_room(context, *session));
@@ -338,13 +341,13 @@ impl Mqtt {
         }
     }
 
-    /// The room of a session for a message that it has not had.
+    /// Returns how many new messages a session may receive: none until its resends are done.
     fn free_room(&self, context: &mut Context, id: u64) -> usize {
         if self.sessions[&id].unsent == 0 { self.room(context, id) } else { 0 }
     }
 
-    /// Gives a message to the next member that has room and the right. It is passed over if no member has the right.
-    /// False if it has to wait.
+    /// Delivers a message to the shared subscription's next subscriber with capacity and permission. Skips the message
+    /// if no subscriber has permission. Returns false if it must wait.
     fn hand_out(&mut self, context: &mut Context, id: u64, stored: &Stored) -> bool {
         let share = &self.shares[&id];
         let may = |context: &Context, session: u64| {
@@ -374,12 +377,13 @@ impl Mqtt {
         true
     }
 
-    /// The place of a flight that was sent on this or an earlier connection.
+    /// Returns the index of the in-flight message with this packet id, sent on this or an earlier connection.
     fn find_flight(&self, id: u64, packet_id: NonZeroU16) -> Option<usize> {
         self.sessions[&id].flights.iter().position(|flight| flight.id() == Some(packet_id))
     }
 
-    /// Whether a packet names a message in flight that awaits another kind. It must not settle that message.
+    /// Whether an ack is of the wrong type for the in-flight message that it names. Such an ack must not settle the
+    /// message.
     pub(crate) fn is_wrong_acknowledgement(&self, id: u64, packet: &Packet) -> bool {
         let flight =
             |packet_id| Some(&self.sessions[&id].flights[self.find_flight(id, packet_id)?]);
@@ -391,7 +395,7 @@ impl Mqtt {
         }
     }
 
-    /// Takes a PUBACK or a PUBCOMP.
+    /// Handles a PUBACK or PUBCOMP.
     pub(crate) fn complete(&mut self, context: &mut Context, id: u64, packet_id: NonZeroU16) {
         let Some(at) = self.find_flight(id, packet_id) else { return };
         let session = self.changing(context, id);
@@ -406,7 +410,7 @@ impl Mqtt {
         self.wake(id);
     }
 
-    /// Takes a PUBREC.
+    /// Handles a PUBREC.
     pub(crate) fn take_receipt(
         &mut self,
         context: &mut Context,

@@ -1,10 +1,10 @@
 //! MQTT 3.1.1 and 5, as a [`Protocol`] of the gateway.
 //!
-//! Each distinct filter has a light queue, its *feed*. A route leads matching messages there, so a message is stored
-//! once however many clients subscribe. A subscription is an offset in its feed.
+//! Each distinct topic filter has a light queue, called its *feed*. Matching messages are routed to the feed, so a
+//! message is stored once however many clients subscribe. A subscription is an offset in its feed.
 //!
-//! Invariant: a packet id is stored in the same step as the message, or the move of an offset, that it belongs to. So
-//! a client that resumes its session under any leader gets and stores a message with QoS 2 once.
+//! Invariant: a packet id is persisted atomically with the message or offset advance that it belongs to. Messages with
+//! QoS 2 are therefore stored and delivered exactly once, even if the client resumes its session under another leader.
 //!
 //! This crate is internal to raftmq: any release may change it.
 
@@ -51,39 +51,39 @@ use self::session::{Feed, Session, Share};
 pub use self::load::load;
 pub use self::rows::{RETAINED, SESSIONS};
 
-/// How long a new connection may take for its CONNECT.
+/// Timeout for a new connection to send its CONNECT.
 const CONNECT_LIMIT_MS: i64 = 10_000;
-/// How long a CONNECT waits for the former connection of its client id to end by itself.
+/// How long a CONNECT waits for the previous connection with the same client id to close, before taking over.
 const TAKEOVER_WAIT_MS: i64 = 300;
-/// How long a CONNECT waits while the former connection has unread bytes.
+/// The longer takeover wait that applies while the previous connection has unprocessed input.
 const TAKEOVER_WAIT_UNREAD_MS: i64 = 3_000;
-/// How often connections are checked for silence.
+/// Interval between checks of connections for keep-alive timeouts.
 const SWEEP_PERIOD_MS: i64 = 500;
 
-/// What the configuration says of MQTT.
+/// The MQTT gateway's configuration.
 #[derive(Debug, Clone, Default)]
 pub struct Settings {
-    /// The account of clients that name none; empty if they are refused where accounts are needed.
+    /// The account for clients that send no user name. If empty, such clients are rejected when authentication is on.
     pub anonymous_user: String,
-    /// The longest keep-alive that a client of version 5 gets; zero for no limit.
+    /// Maximum keep-alive granted to an MQTT 5 client; zero for no limit.
     pub keep_alive_max_s: u16,
-    /// How long a lasting session of 3.1.1 outlasts its connection; zero for ever.
+    /// How long a persistent MQTT 3.1.1 session is kept after a disconnect; zero for forever.
     pub session_expiry_s: u32,
 }
 
-/// Something that may have messages to deliver.
+/// A session or shared subscription that may have messages to deliver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Work {
     Session(u64),
     Share(u64),
 }
 
-/// Work in the order of its arrival, each piece once.
+/// A FIFO run queue without duplicates.
 #[derive(Default)]
 struct Agenda {
     order: VecDeque<Work>,
     listed: BTreeSet<Work>,
-    /// Work that goes on at the next tick, because its messages cannot be read now.
+    /// Work deferred to the next tick, because its messages cannot be read now.
     later: BTreeSet<Work>,
 }
 
@@ -105,23 +105,25 @@ struct Mqtt {
     connections: BTreeMap<ConnectionId, Connection>,
     sessions: BTreeMap<u64, Session>,
     by_client_id: BTreeMap<String, u64>,
-    /// By the number of the light queue.
+    /// The queue of each topic filter, by light queue id.
     feeds: BTreeMap<u64, Feed>,
     by_filter: BTreeMap<String, u64>,
-    /// How many flights name each feed. They may have to read it after its last subscription has ended.
+    /// Number of in-flight messages per feed (topic filter queue). Resending them may read the feed after its last
+    /// subscription has ended.
     flights_by_feed: BTreeMap<u64, usize>,
-    /// The filters of the feeds, to bound how many of them one message matches.
+    /// All subscribed topic filters. Kept to limit how many one message can match.
     routes: Routes,
     shares: BTreeMap<u64, Share>,
     retained: Retained,
-    /// When the will of a session is due, or its end.
+    /// Deadline and id of each session with a pending will message or expiry.
     timers: BTreeSet<(i64, u64)>,
-    /// Feeds from an earlier term, each of which goes at that time unless it has got a subscriber.
+    /// A deadline, and the feeds (topic filter queues) loaded from an earlier term. Those without a subscriber are
+    /// deleted at the deadline.
     unconfirmed: (i64, Vec<u64>),
     agenda: Agenda,
-    /// What has moved in this step.
+    /// The sessions and shared subscriptions that changed in this step and must be saved.
     changed: BTreeSet<Work>,
-    /// Each session with a subscription that it has got in this step.
+    /// Session id and subscription id of each subscription created in this step.
     joined: Vec<(u64, u64)>,
     swept_ms: i64,
     accounts_version: u64,
@@ -169,13 +171,14 @@ impl Mqtt {
         Ok(())
     }
 
-    /// Whether a packet would overtake earlier ones.
+    /// Whether a packet must be deferred so that it does not overtake earlier packets.
     fn has_to_wait(&mut self, context: &mut Context, id: ConnectionId, packet: &Packet) -> bool {
         let connection = &self.connections[&id];
         match packet {
-            // A step's routes apply to all of its messages.
+            // A route change applies to all messages in the same write batch, so earlier publishes must be applied
+            // first.
             Packet::Subscribe(_) | Packet::Unsubscribe(_) => !self.catch_up(context, id),
-            // It would replace a value that the client's own subscription is still to get.
+            // This publish could replace a retained message that the client's new subscription has not received yet.
             Packet::Publish(publish) if publish.retain => {
                 let has_subscribed = connection.session.is_some_and(|it| {
                     self.sessions[&it]
@@ -185,7 +188,7 @@ impl Mqtt {
                 });
                 has_subscribed && !self.catch_up(context, id)
             }
-            // The former connection's last messages and its DISCONNECT may still be on their way, or unread.
+            // The previous connection's last messages and its DISCONNECT may still be in transit or unprocessed.
             Packet::Connect(connect) if connection.session.is_none() => {
                 let former = self
                     .by_client_id
@@ -212,7 +215,7 @@ impl Mqtt {
         }
     }
 
-    /// Ends the connections that are silent for too long, or whose accounts are gone.
+    /// Closes connections that have timed out or whose credentials are no longer valid.
     fn sweep(&mut self, context: &mut Context) {
         let version = context.host.accounts_version();
         let have_changed = std::mem::replace(&mut self.accounts_version, version) != version;

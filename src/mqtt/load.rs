@@ -1,6 +1,6 @@
-//! Makes the sessions again from the rows, when a member begins to lead.
+//! Rebuilds MQTT sessions from the replicated rows when a member becomes leader.
 //!
-//! Invariant: loading writes no row, so it cannot make a step too large.
+//! Invariant: loading writes no rows, so it cannot exceed the size limit of a write batch.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,10 +13,10 @@ use crate::rows::{self, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
 use crate::session::{Feed, GRACE_MS, Session, Share};
 use crate::{Agenda, Mqtt, Settings};
 
-/// The gateway for MQTT as its rows describe it.
+/// Builds the MQTT gateway from its persisted rows.
 ///
 /// # Errors
-/// When a row cannot be used.
+/// When a row is malformed or refers to a missing row.
 pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn Protocol>, BadRow> {
     let now_ms = host.now_ms();
     let mut mqtt = Mqtt {
@@ -100,11 +100,11 @@ impl Mqtt {
     fn load_progress(&mut self, rows: &Rows) -> Result<(), BadRow> {
         for (id, mut row) in rows.numbered(rows::PROGRESS, |row| ProgressRow::decode(row))? {
             let session = self.sessions.get_mut(&id).ok_or_else(|| bad(rows::PROGRESS, id))?;
-            // A session that no longer outlasts its connection has not stored its progress since.
+            // The progress row is stale if the session has since become non-persistent.
             if !session.is_lasting() {
                 continue;
             }
-            // The other members of a shared subscription get what an absent one had with QoS 1.
+            // Requeue an offline subscriber's shared deliveries with QoS 1 for the other subscribers.
             row.flights.retain(|flight| flight.share == 0 || flight.qos == 2);
             for flight in row.flights.iter().filter(|flight| !flight.is_released) {
                 if let Some(share) = self.shares.get_mut(&flight.share) {

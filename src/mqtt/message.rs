@@ -1,7 +1,8 @@
-//! An application message as a packet and as a record. The record has the tag and the properties of Apache's bridge.
+//! Converts application messages between MQTT packets and log records. Records use the same tag and properties as
+//! Apache's RocketMQ MQTT bridge.
 //!
-//! Invariant: a subscriber gets the properties of version 5 as they were published, in their order, but for
-//! characters at which it may end its connection.
+//! Invariant: a subscriber gets the MQTT 5 properties as published and in order, except for characters that could make
+//! it disconnect.
 
 use std::net::SocketAddr;
 use std::num::{NonZeroU16, NonZeroU32};
@@ -20,12 +21,12 @@ use rmqtt_codec::v5::{LastWill, PublishProperties};
 use crate::codec;
 use crate::rows::{Flight, Message, Properties};
 
-/// The tag of every message that a client of MQTT has published.
+/// The RocketMQ tag of every message published over MQTT.
 const TAG: &str = "MQTT_COMMON";
-/// Stands for an illegal character in a topic. With a blank, that could be the name of another topic.
+/// Replaces an illegal character in a topic. A space could turn the name into that of another topic.
 const UNKNOWN: &str = "\u{fffd}";
 
-/// A text without control characters and noncharacters (MQTT 5, 1.5.4). libmosquitto disconnects at those, so its
+/// Replaces control characters and noncharacters (MQTT 5, 1.5.4). libmosquitto disconnects when it receives one, so its
 /// session would never get past the message.
 fn legal<T: for<'a> From<&'a str>>(text: &str, replacement: &str) -> T {
     let is_illegal = |it: char| {
@@ -59,7 +60,7 @@ impl Properties {
 }
 
 impl Message {
-    /// The will of a client.
+    /// Builds a client's will message.
     pub fn of_will(will: LastWill, client_id: &str) -> Message {
         let properties = PublishProperties {
             correlation_data: will.correlation_data,
@@ -72,7 +73,7 @@ impl Message {
         };
         Message {
             topic: will.topic.to_string(),
-            // A copy, because a will stays for long, and must not keep the connection's buffer.
+            // Copy the payload, so that a long-lived will does not pin the connection's read buffer.
             payload: Bytes::copy_from_slice(&will.message),
             qos: u8::from(will.qos).into(),
             is_retained: will.retain,
@@ -82,7 +83,7 @@ impl Message {
         }
     }
 
-    /// The message in a record, whichever protocol has stored it.
+    /// Decodes a record, whichever protocol published it.
     pub fn of_record(stored: &Stored) -> Message {
         let own = stored.property(MQTT_PROPERTIES).and_then(|text| STANDARD.decode(text).ok());
         let properties = own.and_then(|bytes| Properties::decode(&bytes[..]).ok());
@@ -90,7 +91,7 @@ impl Message {
         Message {
             topic: stored.property(ORIGIN_TOPIC).unwrap_or_default().to_owned(),
             payload: stored.payload(),
-            // Without a quality of its own, a message gets that of the subscription.
+            // A message from another protocol has no QoS. Use the highest, so that the subscription's QoS applies.
             qos: stored.property(QOS).and_then(|text| text.parse().ok()).unwrap_or(2),
             is_retained: stored.property(RETAIN).is_some(),
             client_id: stored.property(CLIENT_ID).unwrap_or_default().to_owned(),
@@ -103,7 +104,7 @@ impl Message {
         }
     }
 
-    /// The record for the topic [`Message::stored_in`]; none if the properties are too long.
+    /// Builds the record to store in the topic [`Message::stored_in`]; `None` if the properties are too long.
     pub fn record(&self, born_host: SocketAddr) -> Option<Publication> {
         let mut own = BytesMut::with_capacity(256);
         append(&mut own, TAGS, TAG);
@@ -119,23 +120,23 @@ impl Message {
         Some(Publication { topic, spread, queues: Vec::new(), born_host, properties, body })
     }
 
-    /// Its names, for rights.
+    /// Returns the message's RocketMQ and MQTT topics, for permission checks.
     pub fn target(&self) -> Target<'_> {
         Target::of_mqtt(&self.stored_in, &self.topic)
     }
 
-    /// Whether its expiry interval is over.
+    /// Whether the message has expired.
     pub fn has_expired(&self, now_ms: i64) -> bool {
         self.expires_ms().is_some_and(|due_ms| due_ms <= now_ms)
     }
 
-    /// When that is, if it has one.
+    /// Returns when the message expires, if it has an expiry interval.
     pub fn expires_ms(&self) -> Option<i64> {
         (self.properties.expiry_s > 0)
             .then(|| self.stored_ms + i64::from(self.properties.expiry_s) * 1_000)
     }
 
-    /// The packet with which it is delivered. One that expires has the time that is left, at least a second.
+    /// Builds the PUBLISH packet for a delivery. Any expiry interval is set to the remaining time, at least one second.
     pub fn packet(&self, flight: &Flight, dup: bool, now_ms: i64) -> Publish {
         let own = &self.properties;
         let waited_s = u32::try_from((now_ms - self.stored_ms).max(0) / 1_000).unwrap_or(u32::MAX);
@@ -170,7 +171,7 @@ impl Message {
 }
 
 impl Flight {
-    /// Its packet id; none with QoS 0.
+    /// Returns the packet id; `None` for QoS 0.
     pub fn id(&self) -> Option<NonZeroU16> {
         NonZeroU16::new(u16::try_from(self.packet_id).ok()?)
     }

@@ -1,7 +1,7 @@
-//! Rewrites the legal packets that `rmqtt-codec` refuses into their nearest equals, and finds a malformed CONNECT that
-//! the library accepts.
+//! Works around `rmqtt-codec`: rewrites legal packets that it rejects into their closest equivalents, and detects a
+//! malformed CONNECT that it accepts.
 //!
-//! Invariant: no length changes, and whatever else is malformed is left for the library to refuse.
+//! Invariant: rewriting never changes a length, and other malformed input is left for the library to reject.
 
 use crate::codec::{BRIDGE, CONNECT, PUBLISH, Version};
 
@@ -13,7 +13,7 @@ const WILL: u8 = 0x04;
 const PASSWORD: u8 = 0x40;
 const USER_NAME: u8 = 0x80;
 
-/// The rest of a packet.
+/// A cursor over the unparsed rest of a packet.
 struct Fields<'a>(&'a mut [u8]);
 
 impl<'a> Fields<'a> {
@@ -36,7 +36,7 @@ impl<'a> Fields<'a> {
             .map(Fields)
     }
 
-    /// Makes a Message Expiry Interval of zero one second, among the properties of a message or a will.
+    /// Changes a Message Expiry Interval of zero to one second, in the properties of a message or will.
     fn raise_expiry(mut self) -> Option<()> {
         loop {
             // The identifiers are those of MQTT 5, 2.2.2.2.
@@ -57,7 +57,8 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The bytes of a CONNECT's body behind the fields that its flags announce; none if a field is incomplete.
+/// Returns the number of trailing bytes in a CONNECT after the fields that its flags announce; `None` if a field is
+/// incomplete.
 pub fn surplus_bytes(body: &mut [u8], version: Version) -> Option<usize> {
     let mut fields = Fields(body);
     fields.text()?;
@@ -78,7 +79,7 @@ pub fn surplus_bytes(body: &mut [u8], version: Version) -> Option<usize> {
     Some(fields.0.len())
 }
 
-/// See the module. The result says only whether the packet was read as far as it matters.
+/// Rewrites a packet in place so that the codec library accepts it. `None` means only that parsing stopped early.
 pub fn normalize(packet: &mut [u8], header_bytes: usize, version: Version) -> Option<()> {
     let mut fields = Fields(packet);
     let first = fields.take(header_bytes)?.first_mut()?;
@@ -87,13 +88,13 @@ pub fn normalize(packet: &mut [u8], header_bytes: usize, version: Version) -> Op
             fields.text()?;
             *fields.byte()? &= !BRIDGE;
         }
-        // Only in 3.1 does a repeated PUBREL have that flag.
+        // Only MQTT 3.1 sets the DUP flag on a resent PUBREL.
         Version::Three(level) if level & !BRIDGE == 3 && *first == PUBREL | DUP => *first = PUBREL,
         Version::Five if *first == CONNECT => {
             fields.text()?;
             let [_level, flags, _, _] = fields.take(4)? else { return None };
             fields.properties()?;
-            // An id that the server assigns has no session yet.
+            // A server-assigned client id has no session yet, so setting Clean Start changes nothing.
             if fields.text()?.is_empty() {
                 *flags |= CLEAN_START;
             }

@@ -1,4 +1,4 @@
-//! Operators' changes: they delete sessions and retained messages.
+//! Admin operations: delete sessions and retained messages.
 
 use prost::Message as _;
 use raftmq_gateway::{Context, Order};

@@ -1,7 +1,7 @@
-//! Takes the messages that clients publish.
+//! Handles the messages that clients publish.
 //!
-//! Invariant: a message is acknowledged only by the step that stores it. A client of 3.1.1 cannot be told of a refusal,
-//! so its connection ends.
+//! Invariant: a message is acked only by the step (atomic write batch) that stores it. MQTT 3.1.1 has no negative ack,
+//! so a rejected publish closes the connection.
 
 use std::num::NonZeroU16;
 
@@ -20,10 +20,11 @@ use crate::codec::{Fault, Version};
 use crate::connect::ALIASES_MAX;
 use crate::rows::{self, Message};
 
-/// The most messages with QoS 2 that a client of version 5 may leave unreleased.
+/// Maximum number of messages with QoS 2 from an MQTT 5 client that may await their PUBREL.
 pub const RECEIVE_MAX: u16 = 1_024;
 
-/// First levels to which other brokers give a meaning. As ordinary topics they would fail silently.
+/// Top-level topic names with a special meaning in other brokers. They are rejected, because as ordinary topics they
+/// would fail silently.
 const UNSERVED: [&str; 9] = [
     "$SYS",
     "$CONTROL",
@@ -35,15 +36,15 @@ const UNSERVED: [&str; 9] = [
     "$oshare",
     "$events",
 ];
-/// Where bridges publish their own state.
+/// The topic prefix under which bridges publish their connection state.
 const BRIDGE_STATES: &str = "$SYS/broker/connection/";
 
-/// Whether a topic or filter asks for nothing that is missing here.
+/// Whether a topic or filter is supported, that is, has no special prefix that raftmq does not implement.
 pub fn is_served(name: &str) -> bool {
     !UNSERVED.contains(&gateway::first_level(name)) || name.starts_with(BRIDGE_STATES)
 }
 
-/// An MQTT topic or filter, with the RocketMQ topic that stores its messages.
+/// Pairs an MQTT topic or filter with the RocketMQ topic that stores its messages.
 pub fn target_of<'a>(host: &dyn Host, topic: &'a str) -> Target<'a> {
     let stored_in = Some(gateway::first_level(topic)).filter(|first| host.is_topic(first));
     Target::of_mqtt(stored_in.unwrap_or(MQTT_TOPIC), topic)
@@ -116,7 +117,7 @@ impl Mqtt {
         Ok(())
     }
 
-    /// The topic that a packet names, itself or by an alias.
+    /// Returns the topic of a PUBLISH, resolving or registering its topic alias.
     fn topic_of(&mut self, id: ConnectionId, publish: &Publish) -> Result<String, Fault> {
         let properties = publish.properties.as_ref();
         if properties.is_some_and(|it| !it.subscription_ids.is_empty()) {
@@ -147,7 +148,8 @@ impl Mqtt {
         }
     }
 
-    /// Stores a message, and retains it if it asks for that. A will has had its room in the state all along.
+    /// Stores a message, and retains it if its retain flag is set. A will is exempt from the state quota, because its
+    /// session already counted towards it.
     pub(crate) fn publish(
         &mut self,
         context: &mut Context,
@@ -186,7 +188,7 @@ impl Mqtt {
             context.remove(key);
             return Ok(());
         }
-        // The step has it twice.
+        // A retained message is written twice in one batch: as a record and as a row.
         let bytes_max = context.limits.work_bytes_max / 2;
         if weight > bytes_max {
             return Err(Refusal::Invalid(format!(
@@ -204,7 +206,7 @@ impl Mqtt {
         Ok(())
     }
 
-    /// Takes a PUBREL: the packet id is free for another message.
+    /// Handles a PUBREL, which frees the packet id for reuse.
     pub(crate) fn release(
         &mut self,
         context: &mut Context,

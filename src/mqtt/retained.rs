@@ -1,6 +1,6 @@
-//! The retained messages, in the order of their topics.
+//! The retained messages, sorted by topic.
 //!
-//! Invariant: a search seeks past the topics that a level of its filter rules out, and is bounded for each turn.
+//! Invariant: a search seeks past topic ranges that its filter cannot match, and does bounded work per call.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -10,36 +10,36 @@ use prost::Message as _;
 
 use crate::rows::Message;
 
-/// The most messages that one turn finds.
+/// Maximum number of matches per search call.
 const FOUND_MAX: usize = 64;
-/// The most topics that one turn looks at.
+/// Maximum number of topics scanned per search call.
 const SEARCHED_MAX: usize = 1_024;
 
-/// See the module.
+/// The retained messages, indexed by topic and expiry time.
 #[derive(Default)]
 pub struct Retained {
-    /// Each row with the step that has set it; zero for an earlier term.
+    /// Each encoded message with the number of the step that wrote it; zero if written in an earlier term.
     by_topic: BTreeMap<String, (Bytes, u64)>,
-    /// The topics of those that expire, by that time.
+    /// The topics of the messages that expire, ordered by expiry time.
     expiring: BTreeSet<(i64, String)>,
 }
 
-/// The result of one turn of a search.
+/// One page of search results.
 #[derive(Default)]
 pub struct Found {
     pub rows: Vec<Bytes>,
-    /// The topic behind which the search goes on; none at its end.
+    /// The topic after which the search resumes; `None` if it is complete.
     pub reached: Option<String>,
-    /// How many topics were looked at.
+    /// Number of topics scanned.
     pub searched: usize,
 }
 
-/// What a topic says of the next match.
+/// The result of comparing a topic with a filter, which determines where the scan continues.
 enum Verdict {
     Match,
-    /// Any later topic may match.
+    /// No match; continue with the next topic.
     Next,
-    /// No topic before this text matches.
+    /// No match; seek to this key, because no topic before it can match.
     Seek(String),
     End,
 }
@@ -48,7 +48,7 @@ fn compare(filter: &str, topic: &str) -> Verdict {
     if filter.starts_with(['+', '#']) && topic.starts_with('$') {
         return Verdict::Seek("%".to_owned());
     }
-    // `0` is the character behind the slash.
+    // `0` follows `/` in ASCII, so seeking to it skips the whole subtree.
     let behind = |parent: &str| {
         parent.strip_suffix('/').map_or(Verdict::End, |it| Verdict::Seek(format!("{it}0")))
     };
@@ -101,7 +101,8 @@ impl Retained {
         Some(topic)
     }
 
-    /// The next messages behind a topic that match a filter, and were retained before a step.
+    /// Returns the next page of messages after topic `after` that match `filter` and were retained before step
+    /// `before_step`.
     pub fn find(&self, filter: &str, after: &str, before_step: u64) -> Found {
         let from = |first: Bound<&str>| self.by_topic.range::<str, _>((first, Bound::Unbounded));
         let (mut candidates, mut found) = (from(Bound::Excluded(after)), Found::default());
@@ -134,7 +135,7 @@ mod tests {
         retained
     }
 
-    /// All names of up to three of these levels.
+    /// Returns all topic names with up to three levels taken from `levels`.
     fn names(levels: &[&str]) -> BTreeSet<String> {
         let longer = |names: &Vec<String>| {
             Some(

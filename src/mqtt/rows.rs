@@ -1,4 +1,5 @@
-//! The rows of MQTT. Feeds have the rows of queues and routes; see [`raftmq_protocol::gateway`].
+//! The rows that MQTT persists in the gateway's replicated table. Each topic filter also has a queue row and a route
+//! row; see [`raftmq_protocol::gateway`].
 //!
 //! Invariant: these are stored formats. A field keeps its number and its meaning.
 
@@ -15,7 +16,7 @@ pub const SHARES: &str = "g/";
 /// `k/TOPIC`: the [`Message`] that is retained.
 pub const RETAINED: &str = "k/";
 
-/// A session that outlasts its connection or has a will.
+/// A stored session. Only persistent sessions and sessions with a will message are stored.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SessionRow {
     #[prost(string, tag = "1")]
@@ -23,45 +24,45 @@ pub struct SessionRow {
     /// The user to whom the session belongs.
     #[prost(string, tag = "2")]
     pub user: String,
-    /// The address of its last connection.
+    /// The client address of the session's last connection.
     #[prost(string, tag = "3")]
     pub address: String,
-    /// For how long it outlasts its connection; `u32::MAX` for ever.
+    /// How long the session is kept after a disconnect; `u32::MAX` for forever.
     #[prost(uint32, tag = "4")]
     pub expiry_s: u32,
     #[prost(message, optional, boxed, tag = "5")]
     pub will: Option<Box<Message>>,
     #[prost(uint32, tag = "6")]
     pub will_delay_s: u32,
-    /// When its connection ended; none while it has one.
+    /// When the client disconnected; `None` while it is connected.
     #[prost(int64, optional, tag = "7")]
     pub left_ms: Option<i64>,
 }
 
-/// The unfinished exchanges of a session.
+/// A session's unfinished ack handshakes, in both directions.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ProgressRow {
-    /// The messages to the client, in the order in which they were sent.
+    /// Unacked messages to the client, in send order.
     #[prost(message, repeated, tag = "1")]
     pub flights: Vec<Flight>,
     #[prost(uint32, tag = "2")]
     pub last_packet_id: u32,
-    /// The packet ids of the client's messages with QoS 2 that are stored and not released.
+    /// Packet ids of the client's messages with QoS 2 that are stored and await PUBREL.
     #[prost(uint32, repeated, tag = "3")]
     pub received: Vec<u32>,
 }
 
-/// A message to a client that is not acknowledged.
+/// An in-flight message: sent to a client, and not fully acked.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Flight {
     #[prost(uint32, tag = "1")]
     pub packet_id: u32,
     #[prost(uint32, tag = "2")]
     pub qos: u32,
-    /// The client has it, and only PUBCOMP is missing.
+    /// PUBREL was sent, and only the client's PUBCOMP is outstanding.
     #[prost(bool, tag = "3")]
     pub is_released: bool,
-    /// The feed that has it; zero for a retained message.
+    /// The feed (topic filter queue) that holds the message; zero for a retained message.
     #[prost(uint64, tag = "4")]
     pub feed: u64,
     #[prost(int64, tag = "5")]
@@ -71,10 +72,10 @@ pub struct Flight {
     pub retained_topic: String,
     #[prost(bool, tag = "7")]
     pub keeps_retain: bool,
-    /// The subscription identifier of version 5; zero for none.
+    /// The MQTT 5 subscription identifier; zero for none.
     #[prost(uint32, tag = "8")]
     pub identifier: u32,
-    /// The shared subscription that has handed it out; zero for none.
+    /// The shared subscription that delivered the message; zero for none.
     #[prost(uint64, tag = "9")]
     pub share: u64,
 }
@@ -86,7 +87,7 @@ pub struct SubscriptionRow {
     pub session: u64,
     #[prost(uint64, tag = "2")]
     pub feed: u64,
-    /// The shared subscription of which it is a member; zero for none.
+    /// The shared subscription that this subscription belongs to; zero for none.
     #[prost(uint64, tag = "3")]
     pub share: u64,
     #[prost(uint32, tag = "4")]
@@ -97,10 +98,10 @@ pub struct SubscriptionRow {
     pub keeps_retain: bool,
     #[prost(uint32, tag = "7")]
     pub identifier: u32,
-    /// The offset of its next message in the feed.
+    /// Offset of the next message to deliver from the topic filter's queue.
     #[prost(int64, tag = "8")]
     pub next: i64,
-    /// Set while it gets the retained messages: those behind this topic are still to come.
+    /// Set while retained messages are being sent. Those with topics after this one are still pending.
     #[prost(string, optional, tag = "9")]
     pub retained_after: Option<String>,
 }
@@ -128,19 +129,19 @@ pub struct Message {
     pub qos: u32,
     #[prost(bool, tag = "4")]
     pub is_retained: bool,
-    /// The client id of its publisher.
+    /// The publisher's client id.
     #[prost(string, tag = "5")]
     pub client_id: String,
     #[prost(message, required, tag = "6")]
     pub properties: Properties,
     #[prost(int64, tag = "7")]
     pub stored_ms: i64,
-    /// The RocketMQ topic that has it, by which rights are checked.
+    /// The RocketMQ topic that stores the message, used for permission checks.
     #[prost(string, tag = "8")]
     pub stored_in: String,
 }
 
-/// The properties of version 5 that a server passes on.
+/// The MQTT 5 properties that a server forwards to subscribers.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Properties {
     /// The user properties: a name, its value, the next name, and so on.

@@ -1,9 +1,9 @@
-//! Sessions, feeds and shared subscriptions, and how they end.
+//! The state and cleanup of sessions, feeds (one queue per topic filter) and shared subscriptions.
 //!
-//! A session that ends with its connection is not stored, but for its will. So it costs no row when it gets messages.
+//! A non-persistent session is not stored, except for its will message, so delivering to it writes no rows.
 //!
-//! Invariant: a feed has a subscriber or a shared subscription, and a shared subscription has a member. Only those of
-//! an earlier term may have none for a while.
+//! Invariant: every feed has a subscriber or a shared subscription, and every shared subscription has a subscriber.
+//! Those loaded from an earlier term are exempt for a grace period.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,19 +15,20 @@ use crate::backlog::Backlog;
 use crate::rows::{self, Flight, ProgressRow, SessionRow, ShareRow, SubscriptionRow};
 use crate::{Mqtt, Work};
 
-/// How long the clients of a former leader have to come back before their wills are published.
+/// Grace period after a failover for clients to reconnect before their will messages are published.
 pub const GRACE_MS: i64 = 30_000;
-/// The pause before a will is tried again that the broker could not take.
+/// Retry delay for a will message that the broker temporarily rejected.
 const WILL_RETRY_MS: i64 = 1_000;
-/// About how many bytes a flight, or the row of a subscription, takes.
+/// Approximate stored size of an in-flight message's state, or of a subscription row.
 pub const PIECE_BYTES: usize = 32;
 
-/// The light queue of a filter.
+/// The light queue that holds the messages matching one topic filter.
 pub struct Feed {
     pub filter: String,
-    /// Its end at the last arrival. A later message could overtake one of another feed that is not announced yet.
+    /// The end offset from the last arrival notification. Reading past it could overtake an earlier message in another
+    /// feed whose notification is still pending.
     pub announced_end: i64,
-    /// Each session with its subscription. Members of shared subscriptions are not among them.
+    /// Pairs of session id and subscription id, excluding shared subscriptions.
     pub subscribers: BTreeSet<(u64, u64)>,
     /// The shared subscriptions, by group.
     pub shares: BTreeMap<String, u64>,
@@ -38,7 +39,7 @@ pub struct Share {
     pub group: String,
     pub feed: u64,
     pub deliveries: Deliveries,
-    /// Each session with its subscription. The first one has the next turn.
+    /// Pairs of session id and subscription id, in round-robin order. The first is served next.
     pub members: VecDeque<(u64, u64)>,
 }
 
@@ -56,20 +57,22 @@ pub struct Session {
     pub connection: Option<ConnectionId>,
     pub subscriptions: BTreeMap<u64, SubscriptionRow>,
     pub flights: VecDeque<Flight>,
-    /// So many of the last flights were sent only on an earlier connection.
+    /// Number of entries at the end of `flights` that still have to be resent on the current connection.
     pub unsent: usize,
     pub last_packet_id: u32,
     pub received: BTreeSet<u32>,
     pub backlog: Backlog,
-    /// The subscriptions that have moved in this step.
+    /// The subscriptions that changed in this step and must be saved.
     pub moved: BTreeSet<u64>,
-    /// For subscriptions that get retained messages, the step of their SUBSCRIBE if it was in this term.
+    /// For each subscription still receiving retained messages, the step that handled its SUBSCRIBE, if that was in
+    /// this term.
     pub subscribed_in: BTreeMap<u64, u64>,
-    /// Set if its connection was one to a former leader: nothing is due before this time.
+    /// Set if the client was connected to the previous leader. Its will message and session expiry are postponed until
+    /// this time.
     pub spared_until_ms: Option<i64>,
-    /// Its time among the timers.
+    /// This session's deadline in `Mqtt::timers`.
     pub timer_ms: Option<i64>,
-    /// Whether the log may have rows of it.
+    /// Whether the session may have persisted rows.
     pub is_stored: bool,
 }
 
@@ -96,7 +99,7 @@ impl Session {
         }
     }
 
-    /// Whether it outlasts its connection.
+    /// Whether the session persists after a disconnect.
     pub fn is_lasting(&self) -> bool {
         self.row.expiry_s > 0
     }
@@ -123,7 +126,7 @@ impl Session {
         context.put(format!("{}{id}", rows::PROGRESS), row.encode_to_vec());
     }
 
-    /// When its will is due and when it ends; none while it has a connection.
+    /// Returns when the will message is due and when the session expires; `None` while connected.
     fn deadlines_ms(&self) -> Option<(i64, i64)> {
         let left_ms = self.row.left_ms?;
         let after = |seconds: u32| match seconds {
@@ -135,7 +138,7 @@ impl Session {
 }
 
 impl Mqtt {
-    /// A session that has to be saved with this step.
+    /// Returns a session for modification, and marks it to be saved in this step.
     pub(crate) fn changing(&mut self, context: &mut Context, id: u64) -> &mut Session {
         let session = self.sessions.get_mut(&id).expect("only known sessions are named");
         if self.changed.insert(Work::Session(id)) && session.is_lasting() {
@@ -146,7 +149,8 @@ impl Mqtt {
         session
     }
 
-    /// A shared subscription that has to be saved with this step, and may have work.
+    /// Returns a shared subscription for modification. Marks it to be saved in this step, and schedules it for
+    /// delivery.
     pub(crate) fn changing_share(&mut self, context: &mut Context, id: u64) -> Option<&mut Share> {
         let share = self.shares.get_mut(&id)?;
         if self.changed.insert(Work::Share(id)) {
@@ -156,7 +160,7 @@ impl Mqtt {
         Some(share)
     }
 
-    /// Has a session served, and the shared subscriptions of which it is a member.
+    /// Schedules delivery for a session and its shared subscriptions.
     pub(crate) fn wake(&mut self, id: u64) {
         let Some(session) = self.sessions.get(&id) else { return };
         self.agenda.add(Work::Session(id));
@@ -164,7 +168,7 @@ impl Mqtt {
         shares.for_each(|share| self.agenda.add(Work::Share(share)));
     }
 
-    /// Sets a session's timer to its next deadline, but not before a time.
+    /// Sets a session's timer to its next deadline. A will message is not scheduled before `earliest_ms`.
     pub(crate) fn schedule(&mut self, id: u64, earliest_ms: i64) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let next = |(will_ms, end_ms): (i64, i64)| match session.row.will {
@@ -178,7 +182,7 @@ impl Mqtt {
         self.timers.extend(next_ms.map(|next_ms| (next_ms, id)));
     }
 
-    /// Publishes the wills that are due, and removes the sessions, retained messages and feeds that have ended.
+    /// Publishes will messages that are due, and removes expired sessions, expired retained messages and unused feeds.
     pub(crate) fn expire(&mut self, context: &mut Context) {
         let now_ms = context.host.now_ms();
         while !context.is_full()
@@ -209,7 +213,7 @@ impl Mqtt {
         }
     }
 
-    /// Publishes the will of a session, if it has one. False if the broker takes no message at the moment.
+    /// Publishes a session's will message, if any. Returns false if the broker is temporarily rejecting publishes.
     pub(crate) fn publish_will(&mut self, context: &mut Context, id: u64) -> bool {
         let session = &self.sessions[&id];
         let Some(will) = session.row.will.clone() else { return true };
@@ -231,7 +235,7 @@ impl Mqtt {
         }
         let Some(session) = self.sessions.remove(&id) else { return };
         assert!(session.connection.is_none(), "a connection ends before its session");
-        // The standard forbids to give a message with QoS 2 to a second member.
+        // The standard forbids redelivering a shared message with QoS 2 to another subscriber.
         for flight in session.flights.iter().filter(|flight| !flight.is_released) {
             if let Some(share) = self.changing_share(context, flight.share) {
                 share.deliveries.settle(flight.offset);
@@ -276,7 +280,7 @@ impl Mqtt {
         context.remove(format!("{}{id}", rows::SHARES));
     }
 
-    /// Notes that a session no longer has a flight.
+    /// Drops an in-flight message's reference to its feed, and frees the feed's queue if nothing else uses it.
     pub(crate) fn end_flight(&mut self, context: &mut Context, flight: &Flight) {
         if let Some(count @ 2..) = self.flights_by_feed.get_mut(&flight.feed) {
             *count -= 1;

@@ -1,7 +1,7 @@
 //! Adds and removes subscriptions.
 //!
-//! Invariant: the step that answers a SUBSCRIBE has the route of its filter, so the subscription gets every message
-//! that is stored after its SUBACK.
+//! Invariant: the filter's route is committed before the SUBACK is sent, so the subscription gets every message stored
+//! after its SUBACK.
 
 use std::collections::VecDeque;
 
@@ -20,13 +20,13 @@ use crate::rows::SubscriptionRow;
 use crate::session::{PIECE_BYTES, Share};
 use crate::{Mqtt, Work};
 
-/// The most subscriptions of one session.
+/// Maximum number of subscriptions per session.
 const SUBSCRIPTIONS_MAX: usize = 1_000;
-/// The most levels of a filter.
+/// Maximum number of levels in a topic filter.
 const LEVELS_MAX: usize = 128;
 pub const SHARED_PREFIX: &str = "$share/";
 
-/// The group, if the subscription is shared, and the filter. None if the text is neither.
+/// Parses a subscription into its share group, if any, and its topic filter. Returns `None` if it is invalid.
 pub fn parts(text: &str) -> Option<(Option<&str>, &str)> {
     let (group, filter) = match text.strip_prefix(SHARED_PREFIX) {
         Some(rest) => rest.split_once('/').map(|(group, filter)| (Some(group), filter))?,
@@ -110,7 +110,8 @@ impl Mqtt {
         own.find(|(_, it)| (it.feed, it.share) == (feed, share)).map(|(id, _)| *id)
     }
 
-    /// A filter that begins with a wildcard needs no right. Each message is checked when it is delivered.
+    /// Checks a subscription's permissions and quotas. A filter that starts with a wildcard needs no topic permission,
+    /// because each message is authorized on delivery.
     fn check_subscription(
         &self,
         context: &mut Context,
@@ -169,7 +170,8 @@ impl Mqtt {
         self.agenda.add(if share > 0 { Work::Share(share) } else { Work::Session(session) });
     }
 
-    /// Moves this step's new subscriptions behind the messages of the last step, which was in flight when they came.
+    /// Advances this step's new subscriptions past the messages of the previous step, which was still in flight when
+    /// they were created.
     pub(crate) fn place_joined(&mut self, context: &Context) {
         for (session, id) in std::mem::take(&mut self.joined) {
             if let Some(row) =
@@ -180,7 +182,7 @@ impl Mqtt {
         }
     }
 
-    /// Gives a session a subscription that begins at the end of its feed.
+    /// Adds a subscription to a session, starting at the end of the topic filter's queue.
     fn join(
         &mut self,
         context: &mut Context,

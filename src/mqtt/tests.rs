@@ -1,4 +1,4 @@
-//! Clients against a machine whose leader changes, whose messages go, and whose broker refuses.
+//! Tests MQTT clients against the gateway under leader changes, retention and broker rejections.
 
 mod fairness;
 mod packets;
@@ -13,7 +13,7 @@ use crate::session::GRACE_MS;
 use crate::{Settings, TAKEOVER_WAIT_MS, load};
 
 const NOT_AUTHORIZED: u8 = 0x87;
-/// The place of the flags in a short CONNECT.
+/// Byte offset of the flags in a short CONNECT.
 const FLAGS_AT: usize = 9;
 
 struct Broker(Rig);

@@ -1,4 +1,4 @@
-//! One client's load, or what it has left behind, does not stop the others.
+//! Tests that one client's load or leftover state does not block other clients.
 
 use super::*;
 

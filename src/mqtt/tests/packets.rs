@@ -1,4 +1,4 @@
-//! Packets and texts that are unusual, and that real clients send.
+//! Tests unusual packets and strings that real clients send.
 
 use super::*;
 
