@@ -1,6 +1,7 @@
 //! Reads the arguments of declarations, bindings and consumers.
 //!
-//! Invariant: an argument has its effect, or is refused. Only a name that does not begin with `x-` may be a mere label.
+//! Invariant: every argument either takes effect or is rejected. Unknown arguments are ignored only if their name does
+//! not begin with `x-`.
 
 use amq_protocol::types::{AMQPValue, FieldTable};
 use raftmq_gateway::Host;
@@ -8,13 +9,13 @@ use raftmq_gateway::Host;
 use crate::error::{Error, PRECONDITION_FAILED};
 use crate::rows::Rules;
 
-/// The longest time in an argument: ten years, as in RabbitMQ.
+/// Maximum duration in an argument: ten years, as in RabbitMQ.
 pub const TIME_MS_MAX: i64 = 315_360_000_000;
-/// The arguments that a leader of 0b3e144 would not obey.
+/// Queue arguments that a leader running build 0b3e144 would not enforce.
 const EXTENSIONS: [&str; 4] =
     ["x-max-priority", "x-max-length-bytes", "x-delivery-limit", "x-consumer-timeout"];
 
-/// The text of a value, if it is one.
+/// Returns the value as a string, if it is one.
 pub fn text(value: &AMQPValue) -> Option<&str> {
     match value {
         AMQPValue::ShortString(text) => Some(text.as_str()),
@@ -23,7 +24,7 @@ pub fn text(value: &AMQPValue) -> Option<&str> {
     }
 }
 
-/// The number in a value of any integer type.
+/// Returns a value of any integer type as `i64`.
 pub fn integer(value: &AMQPValue) -> Option<i64> {
     Some(match *value {
         AMQPValue::ShortShortInt(number) => number.into(),
@@ -37,7 +38,7 @@ pub fn integer(value: &AMQPValue) -> Option<i64> {
     })
 }
 
-/// Calls `take` with each argument. It returns none for a wrong value, and false for a name that it does not know.
+/// Calls `take` with each argument. `take` returns `None` for an invalid value and `false` for an unknown name.
 fn each(
     table: &FieldTable,
     mut take: impl FnMut(&str, &AMQPValue) -> Option<bool>,
@@ -59,7 +60,7 @@ fn name(value: &AMQPValue) -> Option<String> {
     text(value).filter(|text| text.len() <= u8::MAX.into()).map(str::to_owned)
 }
 
-/// The rules of a queue.
+/// Parses the arguments of a queue declaration.
 pub fn of_queue(table: &FieldTable, host: &dyn Host) -> Result<Rules, Error> {
     if let Some(name) =
         EXTENSIONS.iter().find(|it| table.contains_key(it)).filter(|_| !host.has_extensions())
@@ -79,12 +80,12 @@ pub fn of_queue(table: &FieldTable, host: &dyn Host) -> Result<Rules, Error> {
             "x-max-length" => rules.length_max = Some(integer(value)?.try_into().ok()?),
             "x-max-length-bytes" => rules.bytes_max = Some(integer(value)?.try_into().ok()?),
             "x-max-priority" => rules.priority_max = u8::try_from(integer(value)?).ok()?.into(),
-            // RabbitMQ takes -1 for no limit.
+            // In RabbitMQ, -1 means no limit.
             "x-delivery-limit" => rules.delivery_limit = integer(value)?.try_into().ok(),
             "x-consumer-timeout" => rules.consumer_timeout_ms = Some(time_ms(1)?),
             "x-overflow" => rules.refuses_overflow = one_of(&["drop-head", "reject-publish"])? == 1,
             "x-single-active-consumer" => rules.has_single_consumer = value.as_bool()?,
-            // Every queue is replicated, lies on disk, and is led by the group's leader.
+            // Validated but ignored: every queue is replicated, stored on disk, and served by the group's leader.
             "x-queue-type" => _ = one_of(&["classic", "quorum"])?,
             "x-queue-mode" => _ = one_of(&["default", "lazy"])?,
             "x-queue-leader-locator" | "x-queue-master-locator" => _ = text(value)?,
@@ -92,7 +93,7 @@ pub fn of_queue(table: &FieldTable, host: &dyn Host) -> Result<Rules, Error> {
             "x-queue-version" | "x-quorum-initial-group-size" => {
                 _ = integer(value).filter(|it| *it > 0)?
             }
-            // A dead letter is stored exactly once.
+            // Either strategy is satisfied, because a dead letter is stored exactly once.
             "x-dead-letter-strategy" => _ = one_of(&["at-most-once", "at-least-once"])?,
             _ => return Some(false),
         }
@@ -111,7 +112,7 @@ pub fn counts_deliveries(table: &FieldTable, host: &dyn Host) -> bool {
     (is_quorum || table.contains_key("x-delivery-limit")) && host.has_extensions()
 }
 
-/// The alternate exchange of an exchange.
+/// Parses the arguments of an exchange declaration, and returns its alternate exchange.
 pub fn of_exchange(table: &FieldTable) -> Result<Option<String>, Error> {
     let mut alternate = None;
     each(table, |argument, value| {
@@ -135,7 +136,7 @@ pub fn check_binding(table: &FieldTable, kind: &str) -> Result<(), Error> {
     })
 }
 
-/// The priority of a consumer.
+/// Parses the arguments of `basic.consume`, and returns the consumer's priority.
 pub fn of_consumer(table: &FieldTable) -> Result<i64, Error> {
     let mut priority = 0;
     each(table, |argument, value| match argument {
@@ -143,14 +144,14 @@ pub fn of_consumer(table: &FieldTable) -> Result<i64, Error> {
             priority = integer(value)?;
             Some(true)
         }
-        // A failover ends the connection, so a consumer always learns of it.
+        // A failover closes the connection, so a consumer always notices a failover.
         "x-cancel-on-ha-failover" => value.as_bool().map(|_| true),
         _ => Some(false),
     })?;
     Ok(priority)
 }
 
-/// Whether one header is enough for a binding, and whether those that begin with `x-` count.
+/// Parses a binding's `x-match`. Returns whether one matching header suffices, and whether `x-` headers are compared.
 fn matching(binding: &FieldTable) -> (bool, bool) {
     let how = binding.inner().get("x-match").and_then(text).unwrap_or("all");
     (how.starts_with("any"), how.ends_with("-with-x"))

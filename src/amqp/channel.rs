@@ -1,7 +1,7 @@
-//! Channels: finds the operation for each frame, and opens and closes them.
+//! Opens and closes AMQP channels, and dispatches their frames to handlers.
 //!
-//! Invariant: a method that looks at a queue sees the messages that its connection has published before, and
-//! none that the queue's limits take out.
+//! Invariant: a method that reads a queue sees all messages published earlier on its connection, and none that the
+//! queue's TTL or length limit evicts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,35 +19,35 @@ use crate::prefetch::Resize;
 use crate::publish::{Incoming, Transaction};
 use crate::{Amqp, Place};
 
-/// When a method is carried out.
+/// Whether an AMQP method was executed or deferred.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Done {
     Now,
-    /// After a step was applied. The connection waits meanwhile.
+    /// Deferred until a step (a batch of gateway writes) is applied. The connection is paused until then.
     Later,
 }
 
 #[derive(Default)]
 pub struct Channel {
-    /// The server has closed it, and waits for the client's answer.
+    /// The server has closed the channel, and waits for the client's `close-ok`.
     is_closing: bool,
     /// How many messages were published since confirms were selected.
     pub confirmed: Option<u64>,
     pub transaction: Option<Transaction>,
     /// The message whose frames are arriving.
     pub incoming: Option<Incoming>,
-    /// The most unacknowledged messages of each consumer that begins from now on; zero for no limit.
+    /// Maximum unacked messages per consumer, for consumers started from now on; zero for no limit.
     pub consumer_prefetch: usize,
-    /// The same for the channel as a whole.
+    /// Maximum unacked messages on the whole channel; zero for no limit.
     pub prefetch: usize,
     pub resize: Resize,
-    /// By tag.
+    /// Consumer ids by consumer tag.
     pub consumers: BTreeMap<String, u64>,
     pub unacked: BTreeMap<u64, Unacked>,
     pub last_delivery_tag: u64,
-    /// The queue that an empty name stands for.
+    /// The last queue declared on this channel. An empty queue name refers to it.
     pub last_queue: String,
-    /// Its last queue for direct reply-to, which may be gone.
+    /// The channel's most recent direct reply-to queue, which may have been deleted.
     pub reply_queue: Option<u64>,
 }
 
@@ -90,7 +90,8 @@ impl Amqp {
             }
             (Frame::Method(method), _) => &**method,
         };
-        // With confirms it gets a nack instead, so that its connection can still acknowledge and make room.
+        // On a full disk, a publisher in confirm mode gets a nack instead of being paused, so that its connection can
+        // still ack deliveries and free space.
         if matches!(method, AMQPClass::Basic(basic::AMQPMethod::Publish(_)))
             && self.update_blocked(context, place.connection)
             && self.channel(place).confirmed.is_none()
@@ -130,7 +131,7 @@ impl Amqp {
         Ok(Done::Now)
     }
 
-    /// The queues whose earlier messages a method must not overtake.
+    /// Returns the queues whose earlier publishes must be applied before this method runs.
     fn queues_seen_by(&self, place: Place, method: &AMQPClass) -> Option<BTreeSet<u64>> {
         use basic::AMQPMethod as Method;
         let connection = &self.connections[&place.connection];
@@ -155,7 +156,8 @@ impl Amqp {
             }
             AMQPClass::Basic(Method::Nack(it)) if it.requeue => delivered(&it.delivery_tag),
             AMQPClass::Basic(Method::Reject(it)) if it.requeue => delivered(&it.delivery_tag),
-            // Elsewhere it changes no result, and consumers that publish would wait a step for each message.
+            // Acks wait only on queues with a length limit or priorities. On other queues the order changes no result,
+            // and a consumer that also publishes would wait for a commit per message.
             AMQPClass::Basic(
                 Method::Ack(basic::Ack { delivery_tag, .. })
                 | Method::Nack(basic::Nack { delivery_tag, .. })
@@ -180,7 +182,8 @@ impl Amqp {
         Some([id?].into())
     }
 
-    /// Brings the queues up to date at which a method looks. False if the method has to wait for a step.
+    /// Brings the queues that a method reads up to date. Returns false if the method must wait for a step to be
+    /// applied.
     fn prepare_queues(&mut self, context: &mut Context, place: Place, method: &AMQPClass) -> bool {
         self.queues_seen_by(place, method).into_iter().flatten().all(|id| {
             let Some(queue) = self.queues.get(&id).filter(|it| it.row.tombstone.is_none()) else {
@@ -190,7 +193,7 @@ impl Amqp {
                 queue.filled_in.min(self.connections[&place.connection].published_in),
                 context.host.now_ms(),
             );
-            // A queue that cannot be read can still be deleted.
+            // Ignore read failures, so that an unreadable queue can still be deleted.
             context.is_applied(step)
                 && (self.apply_limits(context, id, now_ms).is_ok() || !context.is_full())
         })
@@ -215,7 +218,7 @@ impl Amqp {
                 connection.channels.insert(place.channel, Channel::default());
                 Method::OpenOk(channel::OpenOk {})
             }
-            // Both sides have closed the channel at once, and the server's close is still answered.
+            // Both sides closed the channel simultaneously. Keep it until the client replies to the server's close.
             (Method::Close(_), Some(true)) => Method::CloseOk(channel::CloseOk {}),
             (Method::Close(_), Some(false)) => {
                 self.release_channel(context, place);
@@ -234,7 +237,7 @@ impl Amqp {
             (Method::Flow(flow), _) if flow.active => {
                 Method::FlowOk(channel::FlowOk { active: true })
             }
-            // As in RabbitMQ: a prefetch count holds deliveries back.
+            // Unsupported, as in RabbitMQ: clients throttle deliveries with a prefetch count instead.
             (Method::Flow(_), _) => return Err(NOT_IMPLEMENTED.because("active=false")),
             _ => return Err(unexpected()),
         };
@@ -269,7 +272,7 @@ impl Amqp {
             }
             Method::Consume(consume) => return self.consume(context, place, consume),
             Method::Cancel(cancel) => return Ok(self.cancel(context, place, cancel)),
-            // Some clients answer the server's cancel.
+            // Some clients reply to a server-initiated cancel.
             Method::CancelOk(_) => {}
             Method::Qos(qos) => {
                 self.set_prefetch(context, place, qos);
@@ -406,7 +409,7 @@ impl Amqp {
         }
     }
 
-    /// Tells a client why its channel ends.
+    /// Closes a channel, and sends the error to the client.
     pub(crate) fn close_channel(
         &mut self,
         context: &mut Context,
@@ -422,7 +425,7 @@ impl Amqp {
         frames::send(context, place, AMQPClass::Channel(channel::AMQPMethod::Close(close)));
     }
 
-    /// Ends the consumers of a channel, and returns its deliveries.
+    /// Removes a channel's consumers, and requeues its unacked deliveries.
     pub(crate) fn release_channel(&mut self, context: &mut Context, place: Place) {
         self.roll_back(place);
         self.take_incoming(place);
@@ -433,7 +436,7 @@ impl Amqp {
         consumers.into_values().for_each(|consumer| self.remove_consumer(context, consumer));
     }
 
-    /// Has the queues served from which a channel consumes.
+    /// Schedules delivery for all queues that a channel consumes from.
     pub(crate) fn wake_channel(&mut self, place: Place) {
         for consumer in Vec::from_iter(self.channel(place).consumers.values().copied()) {
             self.wake(self.consumers[&consumer].queue);

@@ -1,6 +1,7 @@
-//! Connections: the handshake, the frames of channel 0, heartbeats, and the end.
+//! AMQP connections: the handshake, frames on channel 0, heartbeats, and closing.
 //!
-//! Invariant: when a connection begins to close, its deliveries are returned and its exclusive queues are deleted.
+//! Invariant: when a connection starts closing, its unacked deliveries are requeued and its exclusive queues are
+//! deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +23,9 @@ use crate::{Amqp, Place, arguments};
 
 const PROTOCOL_HEADER: &[u8; 8] = b"AMQP\x00\x00\x09\x01";
 const CHANNELS_MAX: u16 = 2_047;
-/// The heartbeat that is offered.
+/// The heartbeat interval proposed to clients.
 const HEARTBEAT_S: u16 = 60;
-/// How long the handshake may take, and the answer to a close.
+/// Timeout for the handshake, and for the reply to `connection.close`.
 const PATIENCE_MS: i64 = 10_000;
 const CAPABILITIES: [&str; 7] = [
     "publisher_confirms",
@@ -36,7 +37,7 @@ const CAPABILITIES: [&str; 7] = [
     "connection.blocked",
 ];
 
-/// What the server waits for.
+/// The connection's state, named after what the server expects next from the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     ProtocolHeader,
@@ -44,36 +45,36 @@ pub enum Stage {
     TuneOk,
     Open,
     Anything,
-    /// Or the end of the socket, if the client has closed.
+    /// Waiting for `close-ok`, or for the socket to close if the client initiated the close.
     CloseOk,
 }
 
 pub struct Connection {
     pub stage: Stage,
-    /// When the handshake began, or the close.
+    /// When the opening or closing handshake began.
     since_ms: i64,
     pub user: User,
-    /// What the client calls the connection.
+    /// The client-provided connection name.
     pub name: String,
     pub virtual_host: String,
     pub frame_bytes_max: usize,
     pub channels_max: u16,
     heartbeat_s: u16,
-    /// Whether the client understands that the server cancels a consumer.
+    /// Whether the client supports server-initiated consumer cancellation.
     pub takes_cancels: bool,
-    /// Whether it understands `connection.blocked`, and whether it has got that.
+    /// Whether the client supports `connection.blocked`, and whether it is currently blocked.
     takes_blocked: bool,
     is_blocked: bool,
     pub channels: BTreeMap<u16, Channel>,
-    /// Its exclusive queues.
+    /// The exclusive queues owned by this connection.
     pub queues: BTreeSet<u64>,
-    /// The last step to which it has added a message.
+    /// The last step (write batch) that contains a message published on this connection.
     pub published_in: u64,
-    /// A method that is carried out when a step is applied, with its channel.
+    /// A method deferred until pending writes are applied, with its channel number.
     waiting: Option<(u16, Box<AMQPClass>)>,
-    /// The bytes of unfinished messages and transactions.
+    /// Bytes buffered for partly received messages and uncommitted transactions.
     pub held_bytes: usize,
-    /// No deadline of its channels is earlier.
+    /// A lower bound on the deadlines of this connection's channels.
     pub due_ms: i64,
 }
 
@@ -125,7 +126,7 @@ impl Connection {
         }
         if let Err(reason) = context.host.check(&self.user, Right::SignIn) {
             context.host.note_denied(&self.user, &reason);
-            // The text does not tell which users exist.
+            // The error text must not reveal which users exist.
             return Err(ACCESS_REFUSED.because("the user name or the password is wrong"));
         }
         self.stage = Stage::TuneOk;
@@ -155,7 +156,7 @@ impl Connection {
     }
 }
 
-/// The user name and the password in a client's response, or the user of its certificate.
+/// Returns the user name and password from a client's SASL response, or the user named by its certificate.
 fn credentials(start: &StartOk, identity: Option<&str>) -> Option<(String, Option<Bytes>)> {
     let response = start.response.as_bytes();
     match start.mechanism.as_str() {
@@ -167,7 +168,7 @@ fn credentials(start: &StartOk, identity: Option<&str>) -> Option<(String, Optio
                 Some(Bytes::copy_from_slice(parts.next()?)),
             ))
         }
-        // A field table without its length.
+        // The response is a field table without the length prefix.
         "AMQPLAIN" => {
             let length = u32::try_from(response.len()).ok()?.to_be_bytes();
             let table = frames::decode_table(&[&length, response].concat())?;
@@ -233,7 +234,7 @@ impl Amqp {
             Ok(Some(decoded)) => decoded,
             Ok(None) => return Reading::Incomplete(connection.held_bytes),
             Err(error) => {
-                // The next frame cannot be found, so no answer is awaited.
+                // Framing is lost, so do not wait for the client's `close-ok`.
                 self.close_connection(context, id, &error, (0, 0));
                 self.end_connection(context, id);
                 return Reading::Handled;
@@ -242,7 +243,7 @@ impl Amqp {
         let place = Place { connection: id, channel };
         let cause = match &frame {
             Frame::Method(method) => (method.get_amqp_class_id(), method.get_amqp_method_id()),
-            // Content follows basic.publish.
+            // Errors in content frames are attributed to `basic.publish`.
             _ => (60, 40),
         };
         match (self.handle(context, place, &frame), frame) {
@@ -343,7 +344,7 @@ impl Amqp {
         Ok(())
     }
 
-    /// Tells a publisher when the disk has become full, or has room again. Returns whether it is blocked.
+    /// Notifies a publisher when the disk fills up or has free space again. Returns whether the connection is blocked.
     pub(crate) fn update_blocked(&mut self, context: &mut Context, id: ConnectionId) -> bool {
         let connection = self.connection(id);
         let is_blocked = connection.takes_blocked && context.host.is_disk_full();
@@ -365,7 +366,7 @@ impl Amqp {
         }
     }
 
-    /// Tells a client why its connection ends, and waits for its answer.
+    /// Sends `connection.close` with the error, and starts waiting for the client's reply.
     fn close_connection(
         &mut self,
         context: &mut Context,
@@ -396,7 +397,7 @@ impl Amqp {
         queues.into_iter().for_each(|queue| self.remove_queue(context, queue));
     }
 
-    /// Sends heartbeats, and ends the connections that are silent for too long or whose accounts are gone.
+    /// Sends heartbeats, and closes connections that have timed out or whose credentials are no longer valid.
     pub(crate) fn sweep(&mut self, context: &mut Context) {
         let version = context.host.accounts_version();
         let have_changed = std::mem::replace(&mut self.accounts_version, version) != version;

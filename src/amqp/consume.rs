@@ -1,6 +1,6 @@
-//! Consumers, and what they say of their deliveries.
+//! Consumers, and their acks, nacks and rejects.
 //!
-//! Invariant: a delivery that is not settled is listed in exactly one channel, or in that channel's transaction.
+//! Invariant: an unacked delivery is tracked by exactly one channel, or by that channel's transaction.
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
@@ -15,7 +15,7 @@ use crate::replies::REPLY_TO;
 use crate::rows::Death;
 use crate::{Amqp, Place, arguments};
 
-/// The most consumers of one channel.
+/// Maximum number of consumers per channel.
 const CONSUMERS_MAX: usize = 1_000;
 
 pub struct Consumer {
@@ -25,23 +25,23 @@ pub struct Consumer {
     pub no_ack: bool,
     is_exclusive: bool,
     priority: i64,
-    /// The most unacknowledged messages; zero for no limit.
+    /// Maximum number of unacked messages; zero for no limit.
     pub prefetch: usize,
     pub unacked: usize,
 }
 
-/// A delivery that is not settled.
+/// A delivery that the client has not yet acked or rejected.
 #[derive(Debug, Clone, Copy)]
 pub struct Unacked {
     pub queue: u64,
     pub message: MessageId,
-    /// When its channel is closed for `x-consumer-timeout`, on the clock of the connections.
+    /// The `x-consumer-timeout` deadline, at which the channel is closed. Measured by `Connections::elapsed_ms`.
     pub due_ms: i64,
-    /// Zero if it answered a get.
+    /// The consumer's id; zero if delivered by `basic.get`.
     pub consumer: u64,
 }
 
-/// What a client does with a delivery.
+/// How a client settles a delivery: ack, requeue or reject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Settling {
     Accept,
@@ -56,7 +56,7 @@ impl Amqp {
         place: Place,
         consume: &basic::Consume,
     ) -> Result<Option<Method>, Error> {
-        // `no_local` has no effect in RabbitMQ either, and some clients set it.
+        // `no_local` is ignored, as in RabbitMQ, because some clients set it.
         let priority = arguments::of_consumer(&consume.arguments)?;
         let id = match consume.queue.as_str() {
             REPLY_TO => self.create_reply_queue(context, place, consume)?,
@@ -74,7 +74,8 @@ impl Amqp {
         }
         let number = self.last_consumer + 1;
         let tag = match consume.consumer_tag.as_str() {
-            // A client that recovers its consumers brings the tags of an earlier leader.
+            // Generated tags must be unique across leaders: a reconnecting client reuses the tags that an earlier
+            // leader gave it.
             "" => format!("amq.ctag-{}", context.new_id()),
             given => given.to_owned(),
         };
@@ -114,7 +115,8 @@ impl Amqp {
         Ok((!consume.nowait).then_some(Method::ConsumeOk(basic::ConsumeOk { consumer_tag })))
     }
 
-    /// Puts a consumer behind those of its queue with at least its priority. A single active consumer stays first.
+    /// Inserts a consumer into its queue's rotation, after all consumers of equal or higher priority. A single active
+    /// consumer stays first.
     pub(crate) fn line_up(&mut self, id: u64, consumer: u64) {
         let (queue, priority) = (
             self.queues.get_mut(&id).expect("a consumer has its queue"),
@@ -140,7 +142,7 @@ impl Amqp {
         })
     }
 
-    /// Ends a consumer whose queue is gone.
+    /// Cancels a consumer whose queue was deleted.
     pub(crate) fn cancel_by_server(&mut self, context: &mut Context, id: u64) {
         let Some(Consumer { place, tag, .. }) = self.consumers.remove(&id) else { return };
         self.channel(place).consumers.remove(&tag);
@@ -150,7 +152,7 @@ impl Amqp {
         }
     }
 
-    /// Ends a consumer that its channel no longer lists.
+    /// Removes a consumer. The caller has already removed it from its channel.
     pub(crate) fn remove_consumer(&mut self, context: &mut Context, id: u64) {
         let Some(Consumer { queue: number, .. }) = self.consumers.remove(&id) else { return };
         let Some(queue) = self.queues.get_mut(&number) else { return };
@@ -162,7 +164,7 @@ impl Amqp {
         self.wake(number);
     }
 
-    /// Takes an ack, a nack or a reject, for one delivery tag or all up to it.
+    /// Handles an ack, nack or reject, for one delivery tag or for all tags up to it.
     pub(crate) fn acknowledge(
         &mut self,
         context: &mut Context,
@@ -190,7 +192,7 @@ impl Amqp {
         Ok(())
     }
 
-    /// Ends a delivery that its channel no longer lists.
+    /// Acks, requeues or rejects a delivery. The caller has already removed it from its channel.
     pub(crate) fn settle(
         &mut self,
         context: &mut Context,
@@ -228,7 +230,8 @@ impl Amqp {
         }
     }
 
-    /// Resizes consumers and closes channels with timed-out deliveries, for one connection, and sets its next deadline.
+    /// Handles one connection's expired deadlines: applies pending prefetch changes, and closes channels whose
+    /// deliveries have timed out. Then sets the next deadline.
     pub(crate) fn meet_deadlines(&mut self, context: &mut Context, connection: ConnectionId) {
         let (now_ms, mut next_ms) = (context.connections.elapsed_ms(), i64::MAX);
         for channel in Vec::from_iter(self.connection(connection).channels.keys().copied()) {

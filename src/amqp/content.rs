@@ -1,4 +1,4 @@
-//! A message of AMQP as a record.
+//! Converts between AMQP messages and log records.
 //!
 //! Invariant: a consumer gets the content header byte for byte as it was published, unless the server has to change it.
 
@@ -21,18 +21,19 @@ use raftmq_protocol::properties::{RETRY_TOPIC, append};
 use crate::arguments::{self, TIME_MS_MAX};
 use crate::frames;
 
-/// The longest properties of a published message in a group without long headers. The rest of a record's room is for
-/// the headers of dead letters.
+/// Maximum size of a published message's properties while the group's feature level lacks long headers. The rest of a
+/// record's property space is reserved for dead-letter headers.
 pub const HEADER_BYTES_MAX: usize = 8 << 10;
-/// The longest properties that fit those of a record, in base64 and beside three names of AMQP.
+/// Maximum size of a content header that fits in a record's properties, base64-encoded and next to three AMQP names.
 const STORED_HEADER_BYTES_MAX: usize = 11_000;
-/// With a number, this stands for a longer header: so many bytes at the beginning of the record's body.
+/// Marks a header too long for the record's properties: `body:N` means that the header is the first N bytes of the
+/// record's body.
 const IN_BODY: &str = "body:";
 /// A header without properties.
 const EMPTY_HEADER: [u8; 2] = [0; 2];
 const PERSISTENT: u8 = 2;
 
-/// A message.
+/// An AMQP message.
 #[derive(Debug, Clone)]
 pub struct Content {
     pub exchange: String,
@@ -44,7 +45,8 @@ pub struct Content {
 }
 
 impl Content {
-    /// The message in a record. One of another protocol came through `amq.topic`, and has its properties as headers.
+    /// Decodes a stored record. A message from another protocol appears as published to `amq.topic`, with its
+    /// properties as headers.
     pub fn of_record(stored: &Stored) -> Content {
         let text = |name| stored.property(name).unwrap_or_default().to_owned();
         if let Some((header, body)) = header_and_body(stored)
@@ -70,17 +72,17 @@ impl Content {
         }
     }
 
-    /// A header by its name.
+    /// Returns the header with this name.
     pub fn header_named(&self, name: &str) -> Option<&AMQPValue> {
         self.properties.headers().as_ref()?.inner().get(name)
     }
 
-    /// Sets the header that says how often it was delivered before.
+    /// Sets `x-delivery-count`, the number of earlier deliveries.
     pub fn set_delivery_count(&mut self, count: u32) {
         let mut headers = self.properties.headers().clone().unwrap_or_default();
         headers.insert(frames::short("x-delivery-count"), i64::from(count).into());
         self.properties = rebuilt(&self.properties, headers, true);
-        // A client ends its connection at a longer frame.
+        // Keep the old header if the new one exceeds the frame size, which would make the client disconnect.
         if let Some(header) =
             frames::header(&self.properties).filter(|it| it.len() <= frames::PROPERTIES_BYTES_MAX)
         {
@@ -88,7 +90,7 @@ impl Content {
         }
     }
 
-    /// The time to live that it names. The error says that it is no such time.
+    /// Returns the TTL from the `expiration` property, or an error if that is not a valid TTL.
     pub fn expiration_ms(&self) -> Result<Option<i64>, ()> {
         let parse = |text: &ShortString| {
             text.as_str().parse().ok().filter(|it| (0..=TIME_MS_MAX).contains(it))
@@ -96,9 +98,9 @@ impl Content {
         self.properties.expiration().as_ref().map(|text| parse(text).ok_or(())).transpose()
     }
 
-    /// The records that bring it into these queues. The first one is stored in `topic`. Further ones are needed for
-    /// many queues, and are copies. Only copies have a long header, so that other protocols get the body as it was
-    /// sent. None if its names cannot be stored.
+    /// Builds the records that enqueue this message in `queues`. The first record is stored in the message's topic. If
+    /// one record cannot list all queues, internal copies follow. Only copies carry a long header in their body, so
+    /// other protocols see the body unchanged. Returns `None` if the exchange name or routing key cannot be stored.
     pub fn records(&self, route: &Route<'_>, queues: &[u64]) -> Option<Vec<Publication>> {
         let is_long = self.header.len() > stored_header_bytes_max(&route.first);
         let without_queues =
@@ -145,7 +147,7 @@ impl Content {
     }
 }
 
-/// The longest header that fits the properties of a record with these names.
+/// Returns the maximum size of a content header that fits in a record's properties next to this target's names.
 pub fn stored_header_bytes_max(first: &Target<'_>) -> usize {
     let topic_bytes = first.mqtt_topic.as_ref().map_or(0, |it| it.len());
     STORED_HEADER_BYTES_MAX.saturating_sub(topic_bytes.saturating_sub(u8::MAX.into()))
@@ -156,7 +158,7 @@ pub fn body_bytes(stored: &Stored) -> u64 {
     header_and_body(stored).map_or_else(|| stored.payload(), |(_, body)| body).len() as u64
 }
 
-/// None for a record of another protocol.
+/// Returns a record's AMQP content header and body; `None` if it was published through another protocol.
 fn header_and_body(stored: &Stored) -> Option<(Bytes, Bytes)> {
     let text = stored.property(AMQP_HEADER)?;
     let Some(digits) = text.strip_prefix(IN_BODY) else {
@@ -168,14 +170,14 @@ fn header_and_body(stored: &Stored) -> Option<(Bytes, Bytes)> {
 
 /// Where a message is stored.
 pub struct Route<'a> {
-    /// The names under which it was first published.
+    /// The topic and exchange of the original publish.
     pub first: Target<'a>,
-    /// Whether its topic has it already.
+    /// Whether the original is already stored in its topic, so that only internal copies are written.
     pub is_copy: bool,
     pub born_host: SocketAddr,
 }
 
-/// The same properties with other headers, and without an expiration unless it is kept.
+/// Copies properties, replacing the headers. Drops `expiration` unless `keeps_expiration` is set.
 pub fn rebuilt(
     given: &AMQPProperties,
     headers: FieldTable,

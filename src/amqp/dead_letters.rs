@@ -1,7 +1,7 @@
-//! Messages that expire, are rejected, or leave a queue that is too long. They go to the queue's dead letter exchange.
+//! Dead-lettering: routes messages that expire, are rejected, or overflow a queue to its dead-letter exchange.
 //!
-//! Invariant: a message leaves its queue by the step that stores its dead letter. While that cannot be stored, the
-//! message stays open, and holds up only the dead letters that have the same obstacle.
+//! Invariant: a message is removed from its queue in the same step (atomic write batch) that stores its dead letter.
+//! Until then the message stays unacked, and delays only dead letters that are blocked for the same reason.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::{Amqp, arguments, publish};
 const DEATHS: &str = "x-death";
 
 impl Death {
-    /// RabbitMQ's word.
+    /// Returns the reason as RabbitMQ spells it in `x-death`.
     fn reason(self) -> &'static str {
         match self {
             Death::Rejected => "rejected",
@@ -29,16 +29,17 @@ impl Death {
     }
 }
 
-/// Why a dead letter is not stored yet. They are tried in this order, so those that have waited for a queue come first.
+/// Why a dead letter is still pending. Retries follow the order of the variants, so dead letters that waited for a full
+/// queue go first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Obstacle {
-    /// This target refuses messages at its length limit.
+    /// This target queue is at its length limit and rejects publishes.
     Full(u64),
-    /// It was not tried yet, it cannot be read, or the group takes no messages.
+    /// Not attempted yet, or the message is unreadable, or the group is not accepting messages.
     Broker,
-    /// Its records do not fit a step.
+    /// The dead letter's records exceed the size limit of a write batch.
     Size,
-    /// The user who has declared its queue may not publish with its keys.
+    /// The user who declared the queue lacks permission to publish with the message's routing keys.
     Denied,
 }
 
@@ -52,13 +53,14 @@ fn field<'a>(death: &'a Table, name: &str) -> Option<&'a str> {
     death.get(name).and_then(arguments::text)
 }
 
-/// The keys with which a message was published, but for those in BCC.
+/// Returns the routing keys that a message was published with, except those in BCC.
 fn routing_keys(content: &Content) -> Vec<String> {
     [vec![content.routing_key.clone()], publish::keys_in(content, "CC").unwrap_or_default()]
         .concat()
 }
 
-/// The message's deaths with this one, the newest first. Those in the same queue for the same reason are counted.
+/// Returns the message's `x-death` entries including this event, newest first. A repeat for the same queue and reason
+/// increments that entry's count.
 fn deaths(content: &Content, queue: &str, reason: &str, now_ms: i64) -> Vec<Table> {
     let earlier = content.header_named(DEATHS).and_then(AMQPValue::as_array).into_iter().flatten();
     let mut deaths =
@@ -88,8 +90,8 @@ fn deaths(content: &Content, queue: &str, reason: &str, now_ms: i64) -> Vec<Tabl
     deaths
 }
 
-/// Gives a message the headers of a dead letter. The older half of the deaths is left out until they have room.
-/// Without `short_bytes_max` the newest death always stays, also beyond `frame_max`, as in RabbitMQ.
+/// Adds the dead-letter headers to a message. Drops the older half of the `x-death` entries until the header fits.
+/// Without `short_bytes_max` the newest entry is always kept, even beyond `frame_max`, as in RabbitMQ.
 fn mark(
     content: &mut Content,
     mut deaths: Vec<Table>,
@@ -122,7 +124,7 @@ fn mark(
 }
 
 impl Amqp {
-    /// Takes the first waiting message out of a queue. It stays open while its dead letter cannot be stored.
+    /// Dead-letters the message at the head of a queue. The message stays unacked until its dead letter can be stored.
     pub(crate) fn bury_first(
         &mut self,
         context: &mut Context,
@@ -139,7 +141,7 @@ impl Amqp {
         }
     }
 
-    /// Stores the dead letters that a queue owes. Fails if some are left.
+    /// Stores a queue's pending dead letters. Fails if some remain.
     pub(crate) fn store_owed(&mut self, context: &mut Context, id: u64) -> Result<(), Stuck> {
         for obstacle in Vec::from_iter(self.queues[&id].owed.keys().copied()) {
             while !context.is_full()
@@ -224,7 +226,7 @@ impl Amqp {
             return Err(Obstacle::Denied);
         }
         let mut queues = self.route(host, exchange, &keys, content.properties.headers().as_ref());
-        // A message that went round without any consumer's rejection would go round for ever.
+        // Break dead-letter cycles: a cycle that involves no rejection by a consumer would repeat forever.
         let by_consumers = [Death::Rejected, Death::DeliveryLimit].map(|it| Some(it.reason()));
         let unattended =
             deaths.iter().take_while(|it| !by_consumers.contains(&field(it, "reason")));

@@ -1,4 +1,4 @@
-//! Declares, binds, purges and deletes.
+//! The declare, bind, purge and delete methods for exchanges and queues.
 //!
 //! Invariant: a method that is refused changes nothing.
 
@@ -20,9 +20,9 @@ use crate::rows::{self, BindingRow, Declarer, ExchangeRow, QueueRow, Rules};
 use crate::topology::Exchange;
 use crate::{Amqp, Place, arguments};
 
-/// The most bindings of a group. One step can then remove them all.
+/// Maximum number of bindings per group, so that one write batch can remove them all.
 const BINDINGS_MAX: usize = 100_000;
-/// The longest arguments of a binding.
+/// Maximum encoded size of a binding's arguments.
 const ARGUMENTS_BYTES_MAX: usize = 8 << 10;
 const RESERVED_PREFIX: &str = "amq.";
 
@@ -30,7 +30,7 @@ fn may_grow(context: &Context) -> Result<(), Error> {
     context.host.may_grow().map_err(|reason| PRECONDITION_FAILED.because(reason))
 }
 
-/// Checks the name of what is to be created.
+/// Validates the name of a new exchange or queue.
 fn check_new_name(what: &str, name: &str) -> Result<(), Error> {
     if name.starts_with(RESERVED_PREFIX) {
         return Err(ACCESS_REFUSED
@@ -48,13 +48,14 @@ fn not_on_default() -> Error {
     ACCESS_REFUSED.because("operation not permitted on the default exchange")
 }
 
-/// Refuses a declaration that differs from the first one. Each pair is a name and whether the two agree in it.
+/// Rejects a redeclaration that differs from the original. Each pair is an attribute's name and whether that attribute
+/// matches.
 fn check_same(what: &str, name: &str, parts: &[(&str, bool)]) -> Result<(), Error> {
     let Some((part, _)) = parts.iter().find(|(_, is_same)| !is_same) else { return Ok(()) };
     Err(PRECONDITION_FAILED.because(format!("inequivalent arg '{part}' for {what} '{name}'")))
 }
 
-/// A count as a method has it.
+/// Converts a count to the `u32` of AMQP methods, saturating.
 pub fn counted(count: u64) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
@@ -68,7 +69,7 @@ impl Amqp {
         })
     }
 
-    /// The queue that a method names, if its channel may use it.
+    /// Looks up a queue by name, and checks that the channel may access it.
     pub(crate) fn queue(
         &mut self,
         context: &mut Context,
@@ -113,7 +114,7 @@ impl Amqp {
         if declare.passive {
             return self.exchange(place, name).map(drop);
         }
-        // Publishers and consumers both declare the exchanges that they use.
+        // Either permission suffices, because both publishers and consumers declare the exchanges that they use.
         if context
             .host
             .check(&connection.user, Right::Consume(&connection.target(context, name, "")))
@@ -255,7 +256,7 @@ impl Amqp {
         )
     }
 
-    /// Completes the row of a queue that is declared again.
+    /// Updates a redeclared queue's stored definition: delivery counting and the declaring user.
     fn update_queue(&mut self, context: &mut Context, place: Place, id: u64, table: &FieldTable) {
         let mut row = self.queues[&id].row.clone();
         row.counts_deliveries |= arguments::counts_deliveries(table, &*context.host);
@@ -271,7 +272,7 @@ impl Amqp {
         }
     }
 
-    /// A queue without a name gets `prefix` and its number.
+    /// Creates a queue. An empty name is replaced by `prefix` followed by the queue's id.
     pub(crate) fn create_queue(
         &mut self,
         context: &mut Context,
@@ -283,7 +284,7 @@ impl Amqp {
         check_new_name("queue", given)?;
         let rules = arguments::of_queue(&declare.arguments, &*context.host)?;
         let declarer = self.require_dead_letters(context, place, &rules)?;
-        // Nobody else can use a private queue whose name the server chooses, so it needs no right.
+        // A server-named exclusive queue needs no permission, because nobody else can use it.
         if !given.is_empty() || !declare.exclusive {
             let name = if given.is_empty() { prefix } else { given };
             require(context, &connection.user, Right::Queue(&connection.virtual_host, name))?;
@@ -355,13 +356,14 @@ impl Amqp {
                 PRECONDITION_FAILED.because(format!("queue '{}' not empty", queue.row.name))
             );
         }
-        // Before its consumers are cancelled: kombu raises a cancel out of the call that waits for this answer.
+        // Reply before cancelling the consumers: kombu raises an exception if a cancel arrives while it waits for this
+        // reply.
         answer(context, waiting);
         self.remove_queue(context, id);
         Ok(())
     }
 
-    /// A binding to a queue, without its arguments, if the channel may change the queue.
+    /// Builds a binding to a queue, without arguments. Fails unless the channel may modify the queue.
     pub(crate) fn binding_to_queue(
         &mut self,
         context: &mut Context,
@@ -380,7 +382,7 @@ impl Amqp {
         Ok(BindingRow { virtual_host, source, key, queue, ..BindingRow::default() })
     }
 
-    /// A binding to an exchange, without its arguments, if the channel may send to that exchange.
+    /// Builds a binding to an exchange, without arguments. Fails unless the channel may publish to that exchange.
     pub(crate) fn binding_to_exchange(
         &self,
         context: &Context,

@@ -1,7 +1,8 @@
-//! Deletes queues: on request, at their expiry, and with their last consumer or their connection.
+//! Deletes queues: on request, on expiry, when the last consumer leaves (auto-delete), or when the owning connection
+//! closes (exclusive).
 //!
-//! Invariant: the name is free at once. The rows stay, with a tombstone, until the dead letters are stored of all
-//! messages that were rejected, expired or beyond the length limit at that moment.
+//! Invariant: the name can be reused immediately. The queue's rows remain, with a tombstone, until every message that
+//! was rejected, expired or over the length limit at deletion has been dead-lettered.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use crate::lane::MessageId;
 use crate::queue::Queue;
 use crate::rows::{self, Death, Owed, Tombstone};
 
-/// With its number, the name of a deleted queue.
+/// A tombstoned queue is renamed to this prefix followed by its id.
 pub const DELETED_PREFIX: &str = "amq.deleted-";
 
 impl Queue {
@@ -28,7 +29,8 @@ impl Queue {
         Tombstone { name: self.row.name.clone(), deleted_ms: now_ms, owed }
     }
 
-    /// Takes over the dead letters of a deleted queue from a former leader. No consumer could reject them again.
+    /// Restores a deleted queue's pending dead letters from its tombstone after a failover. The queue has no consumers
+    /// that could reject those messages again.
     pub fn load_owed(&mut self) {
         for owed in self.row.tombstone.clone().into_iter().flat_map(|it| it.owed) {
             let Owed { lane, offset, .. } = owed;

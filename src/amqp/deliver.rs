@@ -1,6 +1,8 @@
-//! Serves a queue: its first message expires, goes to a consumer, or leaves a queue that is too long.
+//! Dispatches from the head of a queue: each message is expired, delivered to a consumer, or evicted by the length
+//! limit.
 //!
-//! Invariant: a message is open in the log before a client has it. So every later delivery is marked as redelivered.
+//! Invariant: the log records a message as unacked before a client receives it, so every later delivery is marked as
+//! redelivered.
 
 use amq_protocol::protocol::AMQPClass;
 use amq_protocol::protocol::basic::{self, AMQPMethod as Method};
@@ -16,22 +18,22 @@ use crate::lane::{Lane, MessageId};
 use crate::rows::Death;
 use crate::{Amqp, Place};
 
-/// The most messages of one queue in one turn.
+/// Maximum number of messages dispatched from one queue per scheduling turn.
 pub const TURN_MAX: usize = 64;
-/// The most turns that consumers get before a method looks at their queue. A backlog must not starve the method.
+/// Maximum number of delivery turns run before a method reads the queue, so that a backlog cannot starve the method.
 const CATCH_UP_TURNS: usize = 16;
-/// The credit of a consumer without a prefetch count: the messages of two full steps.
+/// The credit of a consumer without a prefetch count: enough messages for two full write batches.
 const CREDIT_MAX: usize = 1_024;
-/// The pause before a queue goes on whose message could not be read, or stored as a dead letter.
+/// Retry delay for a queue whose message could not be read or dead-lettered.
 pub const RETRY_MS: i64 = 200;
 /// Class and method of basic.consume.
 const CONSUME: (u16, u16) = (60, 20);
 
-/// The queue cannot go on at the moment.
+/// The queue cannot make progress right now.
 pub struct Stuck;
 
 impl Amqp {
-    /// Gives a queue one turn.
+    /// Runs one scheduling turn for a queue: expiry, dead letters and deliveries.
     pub(crate) fn serve(&mut self, context: &mut Context, id: u64) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         queue.is_on_agenda = false;
@@ -55,15 +57,15 @@ impl Amqp {
         self.set_timer(id, next_ms.into_iter().chain(ends_ms).filter(|it| *it < i64::MAX).min());
     }
 
-    /// Takes out the messages that have expired by a time, and those beyond the length limit. Fails if some may be
-    /// left. Consumers get their share first, so the queue may be gone afterwards.
+    /// Evicts messages that have expired by `now_ms` or exceed the length limit. Fails if some may remain. Delivers to
+    /// consumers first, which can cause the queue to be deleted.
     pub(crate) fn apply_limits(
         &mut self,
         context: &mut Context,
         id: u64,
         now_ms: i64,
     ) -> Result<(), Stuck> {
-        // Those that are owed are older. The ones that have to wait hold nothing up.
+        // Pending dead letters are older, so they go first. Those that are still blocked do not delay eviction.
         let _ = self.store_owed(context, id);
         for turn in 0.. {
             let Some(queue) = self.queues.get(&id) else { break };
@@ -81,7 +83,7 @@ impl Amqp {
         Ok(())
     }
 
-    /// Returns whether it has read any message.
+    /// Delivers, expires or evicts the next messages of a queue. Returns whether any message was read.
     fn hand_out(&mut self, context: &mut Context, id: u64, now_ms: i64) -> Result<bool, Stuck> {
         if context.is_full() {
             self.wake(id);
@@ -112,7 +114,8 @@ impl Amqp {
         };
         let messages = self.look(context, (id, lane), count)?;
         for (number, stored) in messages.iter().enumerate() {
-            // Reading a large message may fill the step by itself, and would do so at each turn.
+            // Always handle the first message: reading a large one can use up the step's budget, and would do so on
+            // every turn.
             if number > 0 && context.is_full() {
                 break;
             }
@@ -146,7 +149,7 @@ impl Amqp {
         Ok(!messages.is_empty())
     }
 
-    /// The next messages of a lane.
+    /// Peeks at the next messages of one priority lane.
     fn look(
         &mut self,
         context: &mut Context,
@@ -188,7 +191,8 @@ impl Amqp {
         })
     }
 
-    /// The place in the queue's list of the next consumer that has room for so many bytes, and for how many messages.
+    /// Finds the next consumer with credit and with buffer space for `bytes`. Returns its index in the queue's list,
+    /// and its credit in messages.
     fn next_consumer(
         &self,
         context: &mut Context,
@@ -202,7 +206,8 @@ impl Amqp {
         })
     }
 
-    /// False if the consumer has lost its right. Its channel is then closed, and the queue may have changed or gone.
+    /// Delivers a message to a consumer. Returns false if the consumer has lost its permission. Its channel is then
+    /// closed, and the queue may have been changed or deleted.
     fn deliver_to(
         &mut self,
         context: &mut Context,
@@ -239,7 +244,7 @@ impl Amqp {
         true
     }
 
-    /// Takes the first message of a queue for a channel. Returns its delivery tag, and whether it was delivered before.
+    /// Records the delivery of a queue's head message on a channel. Returns the delivery tag and the redelivered flag.
     fn hand_over(
         &mut self,
         context: &mut Context,

@@ -1,5 +1,4 @@
-//! The errors with which a channel or a connection is closed. Their texts begin as RabbitMQ's do, because some clients
-//! look at them.
+//! Errors that close a channel or connection. Their texts start like RabbitMQ's, because some clients parse them.
 
 use raftmq_gateway::{Context, Refusal, Right, User};
 
@@ -27,7 +26,7 @@ impl Code {
     }
 }
 
-/// Why a method is not carried out.
+/// Why an AMQP method failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error {
     pub code: Code,
@@ -35,7 +34,7 @@ pub struct Error {
 }
 
 impl Error {
-    /// Whether it closes the whole connection, and not only a channel.
+    /// Whether the error closes the whole connection, not just a channel.
     pub fn is_hard(&self) -> bool {
         self.code.0 >= 500 || self.code == CONNECTION_FORCED
     }
@@ -51,7 +50,7 @@ impl From<Refusal> for Error {
     }
 }
 
-/// Checks a right.
+/// Checks a permission. A denial is reported to the broker and returned as `ACCESS_REFUSED`.
 pub fn require(context: &Context, user: &User, right: Right<'_>) -> Result<(), Error> {
     context.host.check(user, right).map_err(|reason| {
         context.host.note_denied(user, &reason);

@@ -1,6 +1,8 @@
-//! Reads and writes frames. Methods and properties are the library's; bodies and headers pass through as bytes.
+//! Encodes and decodes frames. The codec library handles methods and properties; bodies and content headers pass
+//! through as bytes.
 //!
-//! Invariant: a frame's length is checked before its bytes are awaited, and the library sees only whole frames.
+//! Invariant: a frame's length is validated before its payload is buffered, and the codec library sees only complete
+//! frames.
 
 use amq_protocol::frame::{AMQPFrame, WriteContext, gen_frame, parse_frame};
 use amq_protocol::protocol::AMQPClass;
@@ -15,11 +17,11 @@ use raftmq_gateway::Context;
 use crate::Place;
 use crate::error::{Error, FRAME_ERROR, NOT_IMPLEMENTED};
 
-/// The largest frame that is offered, as RabbitMQ does.
+/// The `frame_max` proposed to clients, the same as RabbitMQ's.
 pub const FRAME_BYTES_MAX: usize = 128 << 10;
-/// The longest properties in a content header of that size.
+/// Maximum size of the properties in a content header frame of `FRAME_BYTES_MAX`.
 pub const PROPERTIES_BYTES_MAX: usize = FRAME_BYTES_MAX - 20;
-/// The smallest that a client may choose.
+/// The smallest `frame_max` that a client may negotiate.
 pub const FRAME_BYTES_MIN: usize = 4 << 10;
 pub const HEARTBEAT: [u8; 8] = [8, 0, 0, 0, 0, 0, 0, END];
 const HEAD_BYTES: usize = 7;
@@ -30,7 +32,7 @@ const BASIC_QOS: [u8; 4] = [0, 60, 0, 10];
 /// A frame from a client.
 pub enum Frame {
     Method(Box<AMQPClass>),
-    /// The size of the body, and the properties as they came.
+    /// A content header: the body size and the raw properties.
     Header(u64, Bytes),
     Body(Bytes),
     Heartbeat,
@@ -42,7 +44,7 @@ pub fn decode(input: &mut BytesMut, bytes_max: usize) -> Result<Option<(u16, Fra
         return Ok(None);
     };
     let bytes = HEAD_BYTES + u32::from_be_bytes([a, b, c, d]) as usize + 1;
-    // Some clients do not count a frame's own bytes, and RabbitMQ lets them.
+    // Some clients do not count the framing overhead towards `frame_max`, and RabbitMQ tolerates that.
     if bytes > bytes_max + HEAD_BYTES + 1 {
         return Err(
             FRAME_ERROR.because(format!("a frame has {bytes} bytes, and frame_max is {bytes_max}"))
@@ -56,7 +58,7 @@ pub fn decode(input: &mut BytesMut, bytes_max: usize) -> Result<Option<(u16, Fra
     let malformed = || FRAME_ERROR.because(format!("a frame of type {kind} is malformed"));
     let frame = match (kind, payload.first_chunk::<12>()) {
         _ if whole[bytes - 1] != END => return Err(malformed()),
-        // The library skips this field.
+        // Check `prefetch_size` here, because the codec library skips that field.
         (1, _)
             if payload.starts_with(&BASIC_QOS)
                 && payload.get(4..8).is_some_and(|it| it != [0; 4]) =>
@@ -77,7 +79,7 @@ pub fn decode(input: &mut BytesMut, bytes_max: usize) -> Result<Option<(u16, Fra
     Ok(Some((channel, frame)))
 }
 
-/// A text as far as it fits a short string.
+/// Truncates text to fit an AMQP short string.
 pub fn short(text: &str) -> ShortString {
     ShortString::truncated(text)
 }
@@ -88,7 +90,7 @@ pub fn send(context: &mut Context, place: Place, method: AMQPClass) {
     context.connections.write(place.connection, |output| output.extend_from_slice(&bytes));
 }
 
-/// The frame of a method.
+/// Encodes a method frame.
 pub fn encode(channel: u16, method: AMQPClass) -> Vec<u8> {
     let frame = AMQPFrame::Method(channel, method);
     let written = gen_frame(&frame)(WriteContext::from(Vec::with_capacity(64)));
@@ -116,23 +118,23 @@ pub fn send_content(
     });
 }
 
-/// The properties in a content header; none if they are malformed.
+/// Decodes the properties of a content header; `None` if they are malformed.
 pub fn properties(header: &[u8]) -> Option<AMQPProperties> {
     let (rest, properties) = contained(|| parse_properties(header).ok()).ok()??;
     rest.is_empty().then_some(properties)
 }
 
-/// Properties as a content header has them; none if their tables are nested too deeply.
+/// Encodes properties for a content header; `None` if their tables are nested too deeply.
 pub fn header(properties: &AMQPProperties) -> Option<Bytes> {
     Some(gen_properties(properties)(WriteContext::from(Vec::new())).ok()?.write.into())
 }
 
-/// A table in its encoded form, in which equal tables have equal bytes.
+/// Encodes a field table canonically: equal tables yield equal bytes.
 pub fn encode_table(table: &FieldTable) -> Option<Vec<u8>> {
     Some(gen_field_table(table)(WriteContext::from(Vec::new())).ok()?.write)
 }
 
-/// What [`encode_table`] wrote.
+/// Decodes the output of [`encode_table`].
 pub fn decode_table(bytes: &[u8]) -> Option<FieldTable> {
     contained(|| parse_field_table(bytes).ok()).ok()?.map(|(_, table)| table)
 }

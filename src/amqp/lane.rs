@@ -1,6 +1,8 @@
-//! The messages of one priority in a queue. A *lane* is a light queue, whose number is the queue's plus the priority.
+//! A *lane* holds the messages of one priority in a queue. It is a light queue whose id is the queue's id plus the
+//! priority.
 //!
-//! Invariant: the counters change only together with the deliveries, and are stored by the same step.
+//! Invariant: the redelivery and byte counters change only together with the delivery state, and are persisted
+//! atomically with it.
 
 use std::collections::BTreeMap;
 
@@ -15,37 +17,37 @@ use crate::rows::{self, CountersRow, QueueRow};
 /// An upper bound for the bytes that a delivery count takes in a row.
 const COUNT_BYTES: usize = 16;
 
-/// A message in a queue.
+/// Identifies a message within a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MessageId {
     pub lane: u64,
     pub offset: i64,
 }
 
-/// See the module.
+/// The messages of one priority in a queue, with their delivery state.
 pub struct Lane {
     pub id: u64,
     deliveries: Deliveries,
-    /// Where it ends with the messages that are not applied yet, if the queue has a length limit.
+    /// The end offset including publishes that are not applied yet. Tracked only if the queue has a length limit.
     expected_end: i64,
-    /// The offset of the first waiting message and when that expires, if it was read.
+    /// The offset and expiry time of the first ready message, once it has been read.
     head: Option<(i64, i64)>,
-    /// How often each open message was redelivered, if the queue counts that.
+    /// Redelivery count of each unacked message, if the queue counts deliveries.
     redeliveries: BTreeMap<i64, u32>,
     /// Set if the queue has a limit in bytes.
     sizes: Option<Box<Sizes>>,
     pub is_changed: bool,
 }
 
-/// The bytes of the bodies.
+/// Tracks message body sizes for `x-max-length-bytes`.
 #[derive(Default)]
 struct Sizes {
-    /// Messages from this offset on were not read yet.
+    /// The sizes of messages from this offset on are not counted yet.
     counted_until: i64,
     waiting_bytes: u64,
-    /// Of the messages that this gateway has published and not counted.
+    /// Bytes published through this gateway but not counted yet.
     expected_bytes: u64,
-    /// By offset.
+    /// Body sizes of the messages in flight, by offset.
     in_flight: BTreeMap<i64, u64>,
 }
 
@@ -95,7 +97,7 @@ impl Lane {
         }
     }
 
-    /// About how many bytes its rows have.
+    /// Returns the approximate size of the lane's persisted state, in bytes.
     pub fn weight(&self) -> usize {
         self.deliveries.weight() + COUNT_BYTES * self.redeliveries.len()
     }
@@ -112,19 +114,19 @@ impl Lane {
         self.deliveries.in_flight()
     }
 
-    /// Notes a message of the step under construction.
+    /// Accounts for a message that is published in the current step and not yet applied.
     pub fn expect(&mut self, host: &dyn Host, body_bytes: u64) {
         self.expected_end = host.end(self.id).max(self.expected_end) + 1;
         self.sizes.iter_mut().for_each(|sizes| sizes.expected_bytes += body_bytes);
     }
 
-    /// The waiting messages and their bytes, with the expected ones.
+    /// Returns the number and total size of ready messages, including publishes that are not applied yet.
     pub fn expected(&self, host: &dyn Host) -> (u64, u64) {
         let bytes = self.sizes.as_ref().map_or(0, |it| it.waiting_bytes + it.expected_bytes);
         (self.deliveries.waiting(host.end(self.id).max(self.expected_end)), bytes)
     }
 
-    /// Whether all expected messages have arrived.
+    /// Whether all pending publishes to this lane have been applied.
     pub fn is_applied(&self, host: &dyn Host) -> bool {
         self.expected_end <= host.end(self.id)
     }
@@ -133,7 +135,8 @@ impl Lane {
         self.sizes.as_ref().is_some_and(|it| it.counted_until < host.end(self.id))
     }
 
-    /// Reads the sizes of the next new messages. Other protocols add messages too, so publishes alone do not tell.
+    /// Reads the next uncounted messages, and adds up their sizes. Counting AMQP publishes is not enough, because other
+    /// protocols enqueue messages too.
     pub fn count_sizes(&mut self, context: &mut Context) -> Result<(), Stuck> {
         let Some(sizes) = &mut self.sizes else { return Ok(()) };
         let (first, messages) =
@@ -148,7 +151,7 @@ impl Lane {
         Ok(())
     }
 
-    /// When the first waiting message expires, if it was read.
+    /// Returns the expiry time of the first ready message, if it has been read.
     pub fn head_expires_ms(&self) -> Option<i64> {
         self.head
             .filter(|(offset, _)| *offset == self.deliveries.head())
@@ -159,7 +162,7 @@ impl Lane {
         self.head = Some((self.deliveries.head(), expires_ms));
     }
 
-    /// The next messages, and whether removed ones were passed over; see [`Deliveries::look`].
+    /// Returns the next messages, and whether messages no longer in the log were skipped; see [`Deliveries::look`].
     pub fn look(
         &mut self,
         context: &mut Context,
@@ -176,7 +179,7 @@ impl Lane {
         (messages.ok_or(Stuck), has_moved)
     }
 
-    /// Takes the message at the head. Returns how often it was delivered before; at most once unless `is_counted`.
+    /// Marks the head message as in flight. Returns its number of earlier deliveries, capped at 1 unless `is_counted`.
     pub fn take(&mut self, stored: &Stored, is_counted: bool) -> u32 {
         let is_again = self.deliveries.take(stored.offset);
         if let Some(sizes) = &mut self.sizes {
@@ -215,20 +218,21 @@ impl Lane {
         self.sizes.iter_mut().for_each(|sizes| _ = sizes.in_flight.remove(&offset));
     }
 
-    /// For a deletion: settles the messages in flight, but for those that never return because they are dead letters.
+    /// On queue deletion, discards the messages in flight, except those waiting to be dead-lettered.
     pub fn abandon_in_flight(&mut self, is_owed: impl Fn(i64) -> bool) {
         self.deliveries.settle_in_flight(|offset| !is_owed(offset));
         self.sizes.iter_mut().for_each(|sizes| sizes.in_flight.clear());
         self.is_changed = true;
     }
 
-    /// Keeps a message of an earlier term in flight. False if it is settled.
+    /// Marks a message left unacked in an earlier term as in flight, so that it is not redelivered. Returns false if it
+    /// is already settled.
     pub fn keep(&mut self, offset: i64) -> bool {
         self.deliveries.keep(offset);
         self.deliveries.has_unsettled(offset..=offset)
     }
 
-    /// Settles all waiting messages, and returns their number.
+    /// Discards all ready messages, and returns their number.
     pub fn purge(&mut self, host: &dyn Host) -> u64 {
         let end = host.end(self.id);
         let count = self.deliveries.waiting(end);
@@ -249,7 +253,8 @@ impl Lane {
         self.reset_size_if_empty();
     }
 
-    /// The size of a message that is purged, or lost with the archive, is not known.
+    /// Resets the byte count once the lane is empty, because the sizes of messages that were purged or lost from the
+    /// archive are unknown.
     fn reset_size_if_empty(&mut self) {
         if let Some(sizes) =
             self.sizes.as_mut().filter(|it| self.deliveries.waiting(it.counted_until) == 0)

@@ -1,10 +1,10 @@
 //! AMQP 0-9-1 with RabbitMQ's extensions, as a [`Protocol`] of the gateway.
 //!
-//! Each priority of a queue is a light queue, so a message is stored once however many queues get it. Exchanges,
-//! queues and bindings are rows.
+//! Each priority of a queue is a light queue, so a message is stored once however many queues receive it. Exchanges,
+//! queues and bindings are rows in the gateway's replicated key-value table.
 //!
-//! Invariant: a message leaves its queue only by an acknowledgement, a rejection, a purge, or a limit that the queue
-//! was declared with. Its dead letter is stored by the same step.
+//! Invariant: a message leaves its queue only through an ack, a reject, a purge, or a limit that the queue was declared
+//! with. Its dead letter is stored atomically with the removal.
 //!
 //! This crate is internal to raftmq: any release may change it.
 
@@ -54,17 +54,17 @@ use self::topology::VirtualHost;
 
 pub use self::load::load;
 
-/// How often connections are checked for silence.
+/// Interval between checks of connections for heartbeats and timeouts.
 const SWEEP_PERIOD_MS: i64 = 200;
 
-/// What the configuration says of AMQP.
+/// The AMQP gateway's configuration.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// The virtual hosts that clients may open.
     pub virtual_hosts: Vec<String>,
 }
 
-/// A channel of a connection.
+/// Identifies a channel by its connection and channel number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Place {
     connection: ConnectionId,
@@ -76,18 +76,19 @@ struct Amqp {
     settings: Settings,
     connections: BTreeMap<ConnectionId, Connection>,
     hosts: BTreeMap<String, VirtualHost>,
-    /// By the number of the light queue.
+    /// Queues by light queue id.
     queues: BTreeMap<u64, Queue>,
     bindings: BTreeMap<u64, BindingRow>,
-    /// The bindings through which other protocols reach queues, to bound how many of them one message matches.
+    /// The bindings that route other protocols' messages to queues. Kept to limit how many queues one message can
+    /// match.
     crossing: Routes,
     consumers: BTreeMap<u64, Consumer>,
     last_consumer: u64,
-    /// The queues that may have work, in the order of their turns.
+    /// The run queue: queues that may have work, in scheduling order.
     agenda: VecDeque<u64>,
-    /// When the first message of a queue expires, or the queue itself, or when it is read again.
+    /// Wake-up time and id of each queue that waits for its head message's expiry, its own expiry, or a retry.
     timers: BTreeSet<(i64, u64)>,
-    /// The queues that have moved in this step.
+    /// The queues whose delivery state changed in this step and must be saved.
     changed: BTreeSet<u64>,
     swept_ms: i64,
     accounts_version: u64,

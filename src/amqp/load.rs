@@ -1,6 +1,6 @@
-//! Makes exchanges, queues and bindings again from the rows, when a member begins to lead.
+//! Rebuilds exchanges, queues and bindings from the replicated rows when a member becomes leader.
 //!
-//! Invariant: loading writes no row, so it cannot make a step too large.
+//! Invariant: loading writes no rows, so it cannot exceed the size limit of a write batch.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ use crate::rows::{self, BindingRow, CountersRow, ExchangeRow, QueueRow};
 use crate::topology::Exchange;
 use crate::{Amqp, Settings};
 
-/// How long the consumers of a former leader have to come back, before a queue goes that is deleted with its last one.
+/// Grace period after a failover for consumers to reconnect before their auto-delete queue is deleted.
 const GRACE_MS: i64 = 30_000;
 
-/// The gateway for AMQP as its rows describe it.
+/// Builds the AMQP gateway from its persisted rows.
 ///
 /// # Errors
-/// When a row cannot be used.
+/// When a row is malformed or refers to a missing row.
 pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn Protocol>, BadRow> {
     let (connections, hosts, queues, bindings, consumers, agenda, timers, changed) =
         Default::default();
@@ -59,7 +59,7 @@ pub fn load(rows: &Rows, host: &dyn Host, settings: Settings) -> Result<Box<dyn 
         let mut queue = Queue::new(row, lanes, now_ms);
         queue.load_owed();
         if queue.row.is_exclusive {
-            // Its connection has ended.
+            // The owning connection ended with the previous leader, so the queue expires immediately.
             queue.ends_ms = Some(i64::MIN);
         } else if was_consumed {
             queue.ends_ms = Some(queue.ends_ms.unwrap_or(i64::MAX).min(now_ms + GRACE_MS));

@@ -1,6 +1,6 @@
-//! Operators' changes: they purge and delete queues, and import definitions.
+//! Admin operations: purge queues, delete queues, and import definitions.
 //!
-//! Invariant: a definition passes the same checks as a client's declaration, but for rights.
+//! Invariant: an imported definition is validated like a client's declaration, except that permissions are not checked.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ impl Amqp {
                 self.find_queue(name).map(|id| self.purge_all(context, id))
             }
             Operation::DeleteQueue(name) => self.find_queue(name).map(|id| {
-                // A deleted queue is listed only for the dead letters that it owes.
+                // A tombstoned queue remains only for its pending dead letters, so deleting it again drops them.
                 if self.queues[&id].row.tombstone.is_some() {
                     return self.purge_all(context, id);
                 }
@@ -89,7 +89,7 @@ impl Amqp {
         owed.len() as u64 + queue.purge(&*context.host)
     }
 
-    /// Declares on a connection without a socket.
+    /// Declares one definition through a temporary connection that has no socket.
     fn declare_as_operator(
         &mut self,
         context: &mut Context,

@@ -1,25 +1,25 @@
-//! `basic.qos` without `global` has two meanings. By the standard it holds for the channel's running consumers too, and
-//! Celery relies on that with every server but RabbitMQ. In RabbitMQ it holds only for later consumers, and
+//! `basic.qos` without `global` has two meanings. In the standard it also applies to the channel's existing consumers,
+//! and Celery relies on that with every server but RabbitMQ. In RabbitMQ it applies only to later consumers, and
 //! applications set it before each `basic.consume`.
 //!
-//! So running consumers get the new count unless a `basic.consume` follows at once.
+//! To support both, existing consumers get the new prefetch count unless a `basic.consume` follows immediately.
 
 use amq_protocol::protocol::basic;
 use raftmq_gateway::Context;
 
 use crate::{Amqp, Place};
 
-/// How long that `basic.consume` may take.
+/// How long after `basic.qos` to wait for a `basic.consume` before updating existing consumers.
 const CONSUME_WAIT_MS: i64 = 1_000;
 
-/// What has followed a channel's last `basic.consume`.
+/// The state of prefetch changes since a channel's last `basic.consume`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Resize {
     #[default]
     None,
-    /// One count, which its consumers get at this time.
+    /// One `basic.qos` was received. Existing consumers get its count at this deadline.
     Due(i64),
-    /// Counts that its consumers get at once.
+    /// Further prefetch counts apply to existing consumers immediately.
     Direct,
 }
 

@@ -1,7 +1,7 @@
-//! Takes the messages that clients publish, alone or in transactions.
+//! Handles published messages, inside and outside transactions.
 //!
-//! Invariant: a message is confirmed only by the step that stores it, and one step holds all of a transaction. A
-//! message that cannot be stored is answered with a nack, or closes its channel or connection.
+//! Invariant: a message is confirmed only by the step (atomic write batch) that stores it, and a transaction never
+//! spans steps. A message that cannot be stored gets a nack, or closes its channel or connection.
 
 use std::collections::BTreeMap;
 
@@ -23,46 +23,46 @@ use crate::topology::SHARED_HOST;
 use crate::{Amqp, Place, arguments};
 
 const NO_ROUTE: u16 = 312;
-/// The most messages of a transaction.
+/// Maximum number of messages per transaction.
 const TRANSACTION_MESSAGES_MAX: usize = 10_000;
 
 /// A message whose frames are arriving.
 pub struct Incoming {
     publish: basic::Publish,
-    /// The size of its body, and its properties in both forms.
+    /// The content header, once received: body size, decoded properties and encoded properties.
     header: Option<(usize, AMQPProperties, Bytes)>,
     body: BytesMut,
 }
 
-/// A message that has passed its checks.
+/// A published message that has passed validation.
 pub struct Checked {
     content: Content,
     is_mandatory: bool,
-    /// The keys by which it is routed beside its routing key.
+    /// Additional routing keys from the CC and BCC headers.
     more_keys: Vec<String>,
-    /// The RocketMQ topic that stores it.
+    /// The RocketMQ topic that stores the message.
     topic: String,
 }
 
-/// What a channel has done since its last commit.
+/// The publishes and acks that a channel has buffered since its last commit.
 #[derive(Default)]
 pub struct Transaction {
     messages: Vec<Checked>,
-    /// By delivery tag.
+    /// Buffered acks, nacks and rejects, by delivery tag.
     pub settled: BTreeMap<u64, (Unacked, Settling)>,
     bytes: usize,
 }
 
-/// Where a message goes.
+/// The result of routing a message.
 struct Routed {
     records: Vec<Publication>,
-    /// It is given back to its publisher.
+    /// The message is mandatory and unroutable, so it is returned to the publisher.
     is_returned: bool,
-    /// A queue that is full has refused it.
+    /// At least one target queue was full and rejected the message.
     is_refused: bool,
 }
 
-/// The keys in a header of RabbitMQ's sender-selected distribution.
+/// Returns the routing keys in a CC or BCC header (RabbitMQ's sender-selected distribution).
 pub fn keys_in(content: &Content, header: &str) -> Result<Vec<String>, Error> {
     match content.header_named(header) {
         None => Ok(Vec::new()),
@@ -146,7 +146,7 @@ impl Amqp {
         Some(incoming)
     }
 
-    /// Publishes the message whose last frame has come. `whole` is its body, if one frame had all of it.
+    /// Publishes a message after its last frame has arrived. `whole` is the body if it arrived in a single frame.
     fn finish(&mut self, context: &mut Context, place: Place, whole: Bytes) -> Result<(), Error> {
         let Some(Incoming { publish, header: Some((_, properties, header)), body }) =
             self.take_incoming(place)
@@ -212,7 +212,7 @@ impl Amqp {
                 PRECONDITION_FAILED.because("invalid expiration: give milliseconds as digits")
             );
         }
-        // These two separate the properties of a record.
+        // U+0001 and U+0002 are the separators in a record's properties.
         if content.routing_key.contains(['\u{1}', '\u{2}']) {
             return Err(
                 PRECONDITION_FAILED.because("a routing key has no character U+0001 or U+0002")
@@ -231,7 +231,8 @@ impl Amqp {
         let more_keys = [keys_in(&content, "CC")?, keys_in(&content, "BCC")?].concat();
         let topic =
             connection.target(context, &content.exchange, &content.routing_key).topic.to_owned();
-        // Otherwise the right to one topic would reach the queues of another.
+        // All keys must map to the same topic, or permission on one topic would allow publishing to another topic's
+        // queues.
         if more_keys
             .iter()
             .any(|key| connection.target(context, &content.exchange, key).topic != topic)
@@ -275,7 +276,7 @@ impl Amqp {
         let mqtt_topic = (source == (SHARED_HOST, SHARED_EXCHANGE))
             .then(|| gateway::translated(&content.routing_key));
         let mqtt_topic = mqtt_topic.filter(|topic| gateway::is_topic_name(topic));
-        // Clients of the other protocols may read what no queue gets.
+        // Store a message that matches no queue if MQTT or RocketMQ clients could consume it.
         let is_read_elsewhere =
             found == 0 && !is_returned && (mqtt_topic.is_some() || topic != gateway::AMQP_TOPIC);
         let name = gateway::amqp_name(&content.exchange, &content.routing_key);
@@ -298,7 +299,8 @@ impl Amqp {
         })
     }
 
-    /// Whether a queue takes another message. Those that consumers are about to get do not count for its length.
+    /// Whether a queue can accept another message. Messages covered by consumer credit do not count towards the length
+    /// limit.
     pub(crate) fn has_room_in(&self, context: &Context, id: u64, body_bytes: usize) -> bool {
         let (lanes, rules) = (&self.queues[&id].lanes, &self.queues[&id].row.rules);
         if !rules.refuses_overflow {
@@ -311,16 +313,16 @@ impl Amqp {
             .credits(id)
             .filter(|(connection, _)| !context.connections.is_congested(*connection));
         let left = count.saturating_sub(ready.map(|(_, credit)| credit as u64).sum());
-        // Those that consumers take are assumed to be of average size.
+        // Assume that the messages covered by consumer credit are of average size.
         !rules.is_exceeded(left, bytes - bytes / count * (count - left))
     }
 
-    /// The lane that a message enters in each of its queues.
+    /// Returns the priority lane that a message enters in each of its queues.
     pub(crate) fn lanes_for(&self, queues: &[u64], content: &Content) -> Vec<u64> {
         queues.iter().map(|id| self.queues[id].lane_for(*content.properties.priority())).collect()
     }
 
-    /// Adds the records of a message to the step.
+    /// Adds a message's records to the current step (write batch).
     pub(crate) fn enqueue(
         &mut self,
         context: &mut Context,
@@ -335,7 +337,7 @@ impl Amqp {
                 if queue.row.rules.has_length_limit() {
                     queue.lane(lane).expect(&*context.host, content.body.len() as u64);
                 }
-                // A new lane needs its row, or retention would not keep the message.
+                // Persist a new lane's row now, or retention would not keep the message.
                 if queue.lane(lane).is_changed {
                     self.changing(context, id);
                 }
@@ -375,7 +377,7 @@ impl Amqp {
         place: Place,
         mut checked: Checked,
     ) -> Result<(), Error> {
-        // A copy, because a transaction may stay for long, and must not keep the connection's buffers.
+        // Copy the body, so that a long-running transaction does not pin the connection's read buffers.
         checked.content.body = Bytes::copy_from_slice(&checked.content.body);
         let bytes =
             checked.content.body.len() + checked.content.header.len() + size_of::<Checked>();
@@ -415,7 +417,8 @@ impl Amqp {
         Ok(())
     }
 
-    /// Drops the messages of a channel's transaction. What it has acknowledged is unacknowledged again.
+    /// Rolls back a channel's transaction: drops its publishes, and marks the deliveries that it acked as unacked
+    /// again.
     pub(crate) fn roll_back(&mut self, place: Place) {
         let settled = self.take_transaction(place).settled.into_iter();
         self.channel(place).unacked.extend(settled.map(|(tag, (unacked, _))| (tag, unacked)));

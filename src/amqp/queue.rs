@@ -1,6 +1,6 @@
-//! A queue in memory.
+//! The in-memory state of an AMQP queue.
 //!
-//! Invariant: its lanes are ordered by priority, and that of priority zero always exists.
+//! Invariant: a queue's lanes (one per priority) are sorted by priority, and the lane for priority zero always exists.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,16 +15,17 @@ use crate::rows::{self, Death, QueueRow, Rules};
 pub struct Queue {
     pub row: QueueRow,
     pub lanes: Vec<Lane>,
-    /// The connection of an exclusive queue.
+    /// The connection that owns the queue, if it is exclusive.
     pub owner: Option<ConnectionId>,
     pub bindings: BTreeSet<u64>,
-    /// The first one with room has the next turn.
+    /// Consumers in round-robin order. The first one with capacity gets the next message.
     pub consumers: VecDeque<u64>,
-    /// Open messages whose dead letters are not stored yet, in the order of their deaths. A new leader requeues them.
+    /// Unacked messages waiting to be dead-lettered, grouped by what blocks them, oldest first. A new leader requeues
+    /// them.
     pub owed: BTreeMap<Obstacle, VecDeque<(MessageId, Death)>>,
-    /// When it is deleted unless it has a consumer or is used again.
+    /// When the queue expires, unless it has a consumer or is used again.
     pub ends_ms: Option<i64>,
-    /// The last step that has added a message to it.
+    /// The last step (write batch) that added a message to this queue.
     pub filled_in: u64,
     pub timer_ms: Option<i64>,
     pub is_on_agenda: bool,
@@ -35,7 +36,7 @@ impl Rules {
         self.length_max.is_some() || self.bytes_max.is_some()
     }
 
-    /// Whether so many waiting messages with so many bytes are too many.
+    /// Whether `count` ready messages with a total size of `bytes` exceed the length limit.
     pub fn is_exceeded(&self, count: u64, bytes: u64) -> bool {
         count > 0
             && (self.length_max.is_some_and(|max| count > max)
@@ -69,17 +70,17 @@ impl Queue {
         context.put(format!("{}{id}", rows::QUEUES), self.row.encode_to_vec());
     }
 
-    /// Its name for rights.
+    /// Returns the resource that permission checks use for this queue.
     pub fn resource(&self) -> AmqpResource<'_> {
         AmqpResource::Queue(&self.row.virtual_host, &self.row.name)
     }
 
-    /// The number of the lane for a message's priority.
+    /// Returns the id of the lane for a message's priority.
     pub fn lane_for(&self, priority: Option<u8>) -> u64 {
         self.lanes[0].id + u64::from(self.row.rules.priority_max.min(priority.map_or(0, u32::from)))
     }
 
-    /// A lane. It is added if it has had no message yet.
+    /// Returns a priority lane, creating it on first use.
     pub fn lane(&mut self, id: u64) -> &mut Lane {
         let at = self.lanes.binary_search_by_key(&id, |lane| lane.id).unwrap_or_else(|at| {
             self.lanes.insert(at, Lane::new(id, &self.row));
@@ -88,14 +89,14 @@ impl Queue {
         &mut self.lanes[at]
     }
 
-    /// A lane that is saved with its queue's next change.
+    /// Returns a lane and marks it dirty, so that it is saved with the queue's next change.
     pub fn changing_lane(&mut self, id: u64) -> &mut Lane {
         let lane = self.lane(id);
         lane.is_changed = true;
         lane
     }
 
-    /// The lane of the next message, if one waits.
+    /// Returns the highest-priority lane that has a ready message.
     pub fn front(&self, host: &dyn Host) -> Option<&Lane> {
         self.lanes.iter().rfind(|lane| lane.waiting(host) > 0)
     }
@@ -108,7 +109,7 @@ impl Queue {
         self.lanes.iter().map(Lane::in_flight).sum()
     }
 
-    /// Whether the next message has to leave for a length limit.
+    /// Whether the head message must be evicted to satisfy a length limit.
     pub fn overflows(&self, host: &dyn Host) -> bool {
         let rules = &self.row.rules;
         rules.has_length_limit()
@@ -117,17 +118,17 @@ impl Queue {
                 .is_exceeded(self.waiting(host), self.lanes.iter().map(Lane::waiting_bytes).sum())
     }
 
-    /// Settles all waiting messages, and returns their number.
+    /// Discards all ready messages, and returns their number.
     pub fn purge(&mut self, host: &dyn Host) -> u64 {
         self.lanes.iter_mut().map(|lane| lane.purge(host)).sum()
     }
 
-    /// Notes that an open message has to become a dead letter.
+    /// Queues an unacked message for dead-lettering.
     pub fn owe(&mut self, obstacle: Obstacle, message: MessageId, death: Death) {
         self.owed.entry(obstacle).or_default().push_back((message, death));
     }
 
-    /// Notes that it is used, so that it does not expire yet.
+    /// Marks the queue as used, which restarts its `x-expires` timer.
     pub fn touch(&mut self, now_ms: i64) {
         self.ends_ms = self.row.rules.expires_ms.map(|expires_ms| now_ms + expires_ms);
     }

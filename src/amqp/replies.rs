@@ -1,7 +1,7 @@
 //! RabbitMQ's direct reply-to. A channel that consumes from its pseudo-queue gets a private queue, and the channel's
 //! requests carry that queue's name.
 //!
-//! Invariant: the queue ends with its consumer, and no other connection reads it.
+//! Invariant: a reply queue is deleted with its consumer, and no other connection can read it.
 
 use amq_protocol::protocol::{basic, queue};
 use raftmq_gateway::Context;
@@ -40,7 +40,8 @@ impl Amqp {
         Ok(id)
     }
 
-    /// Answers a declaration that asks whether the pseudo-queue exists, or whether a requester still waits.
+    /// Handles a `queue.declare` that only probes whether the pseudo-queue exists, or whether a requester is still
+    /// waiting.
     pub(crate) fn probe_replies(&self, place: Place, name: &str) -> Option<queue::DeclareOk> {
         let host = &self.hosts[&self.connections[&place.connection].virtual_host];
         let exists = name.strip_prefix(REPLY_TO)?.is_empty() || host.queues.contains_key(name);

@@ -1,7 +1,8 @@
-//! The names under which rights are checked, and the rights of messages that the broker forwards.
+//! Maps exchanges and routing keys to the resources used for authorization, and authorizes messages that the broker
+//! forwards.
 //!
-//! Invariant: a dead letter exchange, an alternate exchange or a binding leads a message only to where the user who
-//! has declared it may publish. If that depends on the routing key, each message is checked.
+//! Invariant: a dead-letter exchange, alternate exchange or binding forwards a message only to targets that the
+//! declaring user may publish to. If that depends on the routing key, each message is authorized individually.
 
 use raftmq_gateway::{Context, Host, Right, User};
 use raftmq_protocol::gateway::{
@@ -13,7 +14,7 @@ use crate::error::{Error, require};
 use crate::rows::Declarer;
 use crate::topology::SHARED_HOST;
 
-/// Where a message goes that is published with a key to an exchange of a virtual host.
+/// Resolves a virtual host, exchange and routing key to the publish target.
 pub fn target_of<'a>(
     host: &dyn Host,
     (virtual_host, exchange): (&'a str, &'a str),
@@ -33,7 +34,7 @@ pub fn target_of<'a>(
     }
 }
 
-/// Whether the right to publish to an exchange depends on the routing key.
+/// Whether permission to publish to an exchange depends on the routing key.
 fn depends_on_key(exchange: &str) -> bool {
     exchange.is_empty() || exchange == SHARED_EXCHANGE
 }
@@ -47,8 +48,8 @@ impl Connection {
         require(context, &self.user, Right::Send(&self.target(context, exchange, key)))
     }
 
-    /// Checks the right to have messages forwarded to an exchange, under this key or their own ones. Returns whose
-    /// rights each message needs later.
+    /// Checks that the user may set up forwarding to an exchange, with `key` or else with each message's own keys.
+    /// Returns the user to authorize each message against later, if that is needed.
     pub fn require_forward(
         &self,
         context: &Context,
@@ -56,14 +57,14 @@ impl Connection {
         key: Option<&str>,
     ) -> Result<Option<Declarer>, Error> {
         let is_open = key.is_none() && depends_on_key(exchange);
-        // A leader of 0b3e144 would not check the messages.
+        // Without extensions, always check now: a leader running build 0b3e144 would not check each message.
         if !is_open || !context.host.has_extensions() {
             self.require_send(context, exchange, key.unwrap_or_default())?;
         }
         Ok(self.declarer_for(exchange).filter(|_| is_open))
     }
 
-    /// This user, if messages that are forwarded to an exchange have to be checked one by one.
+    /// Returns this connection's user, if messages forwarded to `exchange` must be authorized individually.
     pub fn declarer_for(&self, exchange: &str) -> Option<Declarer> {
         let User { name, address, .. } = &self.user;
         (depends_on_key(exchange) && !name.is_empty())
@@ -72,13 +73,13 @@ impl Connection {
 }
 
 impl Declarer {
-    /// Whether the next user who declares the same takes over from this one.
+    /// Whether a redeclaration replaces the recorded declaring user, because there is none or the account was deleted.
     pub fn is_replaced(known: Option<&Declarer>, host: &dyn Host) -> bool {
         host.has_accounts() && known.is_none_or(|it| !host.has_account(&it.user))
     }
 
-    /// Whether a message with these keys may be forwarded to an exchange. What a deleted user has declared still
-    /// reaches the default topics, so that the replacement of a secret stops no retries.
+    /// Whether a message with these keys may be forwarded to an exchange. If the declaring user was deleted, forwarding
+    /// to the default topics is still allowed, so that rotating credentials does not break retry queues.
     pub fn may_forward(&self, host: &dyn Host, exchange: (&str, &str), keys: &[&str]) -> bool {
         let (user, is_deleted) =
             (User::vouched(&self.user, &self.address), Declarer::is_replaced(Some(self), host));

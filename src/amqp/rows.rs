@@ -1,5 +1,6 @@
-//! The rows of AMQP. A lane also has the row of its light queue, with its [`raftmq_gateway::Deliveries`]. A binding
-//! that other protocols can follow also has the row of a route; see [`raftmq_protocol::gateway`].
+//! The rows that AMQP persists in the gateway's replicated table. Each priority lane also has a light queue row with
+//! its [`raftmq_gateway::Deliveries`]. A binding that applies to other protocols' messages also has a route row; see
+//! [`raftmq_protocol::gateway`].
 //!
 //! Invariant: these are stored formats. A field keeps its number and its meaning.
 
@@ -30,14 +31,15 @@ pub struct ExchangeRow {
     pub is_auto_delete: bool,
     #[prost(bool, tag = "6")]
     pub is_internal: bool,
-    /// The exchange that gets what this one cannot route.
+    /// The alternate exchange, which receives the messages that this exchange cannot route.
     #[prost(string, optional, tag = "7")]
     pub alternate: Option<String>,
     #[prost(message, optional, tag = "8")]
     pub declarer: Option<Declarer>,
 }
 
-/// The user with whose rights messages are forwarded under their own keys; see [`crate::rights`].
+/// The user whose permissions authorize messages that are forwarded with their original routing keys; see
+/// [`crate::rights`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Declarer {
     #[prost(string, tag = "1")]
@@ -46,7 +48,7 @@ pub struct Declarer {
     pub address: String,
 }
 
-/// A queue.
+/// The persisted definition of a queue.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct QueueRow {
     #[prost(string, tag = "1")]
@@ -61,11 +63,11 @@ pub struct QueueRow {
     pub is_auto_delete: bool,
     #[prost(message, required, tag = "6")]
     pub rules: Rules,
-    /// Whether it has had a consumer. Noted only if it is deleted with its last one.
+    /// Whether the queue has ever had a consumer. Recorded only for auto-delete queues.
     #[prost(bool, tag = "7")]
     pub was_consumed: bool,
-    /// Set if it is deleted, and may still owe dead letters. The row is then exclusive and has a reserved name, so
-    /// that a leader of 0b3e144 removes it and does not take it for a queue of the former name.
+    /// Set if the queue is deleted but may still have pending dead letters. The row is then marked exclusive and has a
+    /// reserved name, so that a leader running build 0b3e144 removes it instead of reviving the queue.
     #[prost(message, optional, tag = "8")]
     pub tombstone: Option<Tombstone>,
     #[prost(message, optional, tag = "9")]
@@ -75,7 +77,7 @@ pub struct QueueRow {
     pub counts_deliveries: bool,
 }
 
-/// What the dead letters of a deleted queue need.
+/// The state needed to finish dead-lettering after a queue is deleted.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Tombstone {
     /// The name with which the queue was declared.
@@ -83,12 +85,12 @@ pub struct Tombstone {
     pub name: String,
     #[prost(int64, tag = "2")]
     pub deleted_ms: i64,
-    /// The dead letters that it owed then.
+    /// The dead letters that were pending at deletion.
     #[prost(message, repeated, tag = "6")]
     pub owed: Vec<Owed>,
 }
 
-/// A message that has to become a dead letter.
+/// A message waiting to be dead-lettered.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Owed {
     #[prost(uint64, tag = "1")]
@@ -99,7 +101,7 @@ pub struct Owed {
     pub death: i32,
 }
 
-/// Why a message leaves its queue.
+/// Why a message is dead-lettered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 pub enum Death {
     Rejected = 0,
@@ -108,15 +110,15 @@ pub enum Death {
     DeliveryLimit = 3,
 }
 
-/// What a lane counts beside its deliveries.
+/// A lane's persisted redelivery counts and byte count.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct CountersRow {
-    /// By the offset of each open message that was redelivered.
+    /// Redelivery count of each unacked message that was redelivered, by offset.
     #[prost(btree_map = "int64, uint32", tag = "1")]
     pub redeliveries: BTreeMap<i64, u32>,
     #[prost(int64, tag = "2")]
     pub counted_until: i64,
-    /// The bytes of the bodies below that offset.
+    /// Total body size of the unsettled messages below `counted_until`.
     #[prost(uint64, tag = "3")]
     pub unsettled_bytes: u64,
 }
@@ -130,23 +132,23 @@ pub struct Rules {
     pub dead_letter_key: Option<String>,
     #[prost(int64, optional, tag = "3")]
     pub message_ttl_ms: Option<i64>,
-    /// The queue is deleted when it was not used for so long.
+    /// `x-expires`: the queue is deleted after being unused for this long.
     #[prost(int64, optional, tag = "4")]
     pub expires_ms: Option<i64>,
     #[prost(uint64, optional, tag = "5")]
     pub length_max: Option<u64>,
-    /// At that length, new messages are refused. Otherwise the oldest ones leave.
+    /// If set, publishes are rejected at the length limit. Otherwise the oldest messages are evicted.
     #[prost(bool, tag = "6")]
     pub refuses_overflow: bool,
     #[prost(bool, tag = "7")]
     pub has_single_consumer: bool,
-    /// The queue owns so many numbers behind its own, for its lanes.
+    /// The highest priority. The queue reserves this many ids after its own for its priority lanes.
     #[prost(uint32, tag = "8")]
     pub priority_max: u32,
-    /// The length limit in bytes of waiting bodies.
+    /// Limit on the total body size of ready messages.
     #[prost(uint64, optional, tag = "9")]
     pub bytes_max: Option<u64>,
-    /// How often a message may be requeued.
+    /// How many times a message may be requeued.
     #[prost(uint32, optional, tag = "10")]
     pub delivery_limit: Option<u32>,
     /// How long a delivery may stay unacknowledged.
@@ -154,7 +156,7 @@ pub struct Rules {
     pub consumer_timeout_ms: Option<i64>,
 }
 
-/// A binding.
+/// The persisted definition of a binding.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BindingRow {
     #[prost(string, tag = "1")]
@@ -163,12 +165,12 @@ pub struct BindingRow {
     pub source: String,
     #[prost(string, tag = "3")]
     pub key: String,
-    /// The queue to which it leads; zero if it leads to an exchange.
+    /// The destination queue's id; zero if the destination is an exchange.
     #[prost(uint64, tag = "4")]
     pub queue: u64,
     #[prost(string, tag = "5")]
     pub exchange: String,
-    /// Its arguments, as a field table of AMQP.
+    /// The binding's arguments, as an encoded AMQP field table.
     #[prost(bytes = "vec", tag = "6")]
     pub arguments: Vec<u8>,
     #[prost(message, optional, tag = "7")]

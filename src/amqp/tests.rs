@@ -1,4 +1,4 @@
-//! Clients against a machine whose leader changes, whose messages expire, and whose broker refuses.
+//! Tests AMQP clients against the gateway under leader changes, message expiry and broker rejections.
 
 mod arguments;
 mod dead_letters;
@@ -49,7 +49,7 @@ impl Broker {
         client
     }
 
-    /// What a new connection gets for these frames.
+    /// Sends these frames on a new connection, and returns the responses.
     fn ask(&mut self, frames: &[Vec<u8>]) -> Vec<Event> {
         let client = self.connect_as("");
         self.say(client, frames)
@@ -78,7 +78,7 @@ impl Broker {
     }
 }
 
-/// A redelivered one ends with `+`.
+/// Returns the bodies of the deliveries, with `+` appended to redelivered ones.
 fn bodies(events: &[Event]) -> Vec<String> {
     let body = |event: &Event| match event {
         Event::Delivery(it) => {

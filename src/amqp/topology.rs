@@ -1,6 +1,6 @@
-//! Exchanges, queues and bindings, and the way of a message through them.
+//! Exchanges, queues and bindings, and message routing through them.
 //!
-//! Invariant: every binding has its source and its destination. Each of the two lists it.
+//! Invariant: every binding's source and destination exist, and both list the binding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,16 +45,16 @@ impl VirtualHost {
 }
 
 pub struct Exchange {
-    /// The number of its row; zero if it has none.
+    /// The id of the exchange's row; zero for built-in exchanges, which are not stored.
     pub id: u64,
     pub row: ExchangeRow,
-    /// The bindings that begin here, by their keys.
+    /// Outgoing bindings, by binding key.
     pub bindings: BTreeMap<String, BTreeSet<u64>>,
-    /// The same as patterns, in a topic exchange.
+    /// Outgoing bindings indexed by wildcard pattern. Topic exchanges only.
     patterns: Routes,
-    /// The arguments of each, in a headers exchange.
+    /// The arguments of each outgoing binding. Headers exchanges only.
     tables: BTreeMap<u64, FieldTable>,
-    /// The bindings that lead here.
+    /// Bindings whose destination is this exchange.
     pub incoming: BTreeSet<u64>,
 }
 
@@ -68,7 +68,7 @@ impl Exchange {
         context.put(format!("{}{}", rows::EXCHANGES, self.id), self.row.encode_to_vec());
     }
 
-    /// The bindings that a message follows.
+    /// Returns the bindings that match a message.
     fn follow(&self, keys: &[&str], headers: Option<&FieldTable>) -> BTreeSet<u64> {
         match &*self.row.kind {
             "direct" => {
@@ -89,7 +89,7 @@ impl Exchange {
 }
 
 impl BindingRow {
-    /// Whether messages of other protocols follow it.
+    /// Whether this binding also routes messages published through other protocols.
     pub fn is_shared(&self) -> bool {
         self.queue > 0 && self.source == SHARED_EXCHANGE && self.virtual_host == SHARED_HOST
     }
@@ -100,7 +100,7 @@ impl Amqp {
         self.hosts.entry(name.to_owned()).or_insert_with(|| VirtualHost::new(name))
     }
 
-    /// The queues that a message reaches from an exchange.
+    /// Routes a message from an exchange, and returns the destination queues.
     pub(crate) fn route(
         &self,
         broker: &dyn Host,
@@ -142,7 +142,7 @@ impl Amqp {
         (lane - id <= queue.row.rules.priority_max.into()).then_some(*id)
     }
 
-    /// Has a queue served.
+    /// Schedules a queue for delivery.
     pub(crate) fn wake(&mut self, id: u64) {
         if let Some(queue) = self.queues.get_mut(&id).filter(|queue| !queue.is_on_agenda) {
             queue.is_on_agenda = true;
@@ -150,7 +150,8 @@ impl Amqp {
         }
     }
 
-    /// A queue whose deliveries have to be saved with this step, and that may have work.
+    /// Returns a queue for modification. Marks it dirty, so that it is saved in this step, and schedules it for
+    /// delivery.
     pub(crate) fn changing(&mut self, context: &mut Context, id: u64) -> Option<&mut Queue> {
         self.wake(id);
         let queue = self.queues.get_mut(&id)?;
@@ -177,7 +178,7 @@ impl Amqp {
         self.wake(id);
     }
 
-    /// Adds a binding in memory. None if one of its ends is missing.
+    /// Adds a binding in memory. Returns `None` if its source or destination is missing.
     pub(crate) fn add_binding(&mut self, id: u64, row: BindingRow) -> Option<()> {
         let exchanges = &mut self.hosts.get_mut(&row.virtual_host)?.exchanges;
         match row.queue {
@@ -198,7 +199,7 @@ impl Amqp {
         Some(())
     }
 
-    /// The bindings with the source, the key and the destination of this one.
+    /// Returns the bindings with the same source, key and destination as `row`.
     pub(crate) fn bindings_like<'a>(
         &'a self,
         row: &'a BindingRow,
@@ -212,7 +213,7 @@ impl Amqp {
         from.zip(to).into_iter().flat_map(|(from, to)| from.intersection(to).copied())
     }
 
-    /// Removes bindings, and the exchanges that are deleted with their last one.
+    /// Removes bindings, and any auto-delete exchanges that lose their last binding.
     pub(crate) fn remove_bindings(&mut self, context: &mut Context, mut ids: Vec<u64>) {
         while let Some(id) = ids.pop() {
             let Some(row) = self.bindings.remove(&id) else { continue };

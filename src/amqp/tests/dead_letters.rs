@@ -85,7 +85,7 @@ fn a_queue_that_ends_in_any_way_first_stores_the_dead_letters_that_it_owes() {
         broker.publish("q", &Vec::from_iter(expired.iter().map(String::as_str)));
         let reading = if flags == AUTO_DELETE { amqp::consume("q") } else { amqp::get("q") };
         broker.say(client, &[amqp::prefetch(1), reading]);
-        // The broker stands still until both times have passed.
+        // Advance the clock past both deadlines without running the broker.
         broker.0.world.lock().now_ms += if way == "expiry" { 3_000 } else { 1_500 };
         broker.0.world.lock().is_full = fails_over;
         let end = match way {

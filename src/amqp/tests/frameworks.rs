@@ -1,4 +1,4 @@
-//! What clients and frameworks for RabbitMQ rely on.
+//! Tests behavior that RabbitMQ clients and frameworks rely on.
 
 use super::*;
 use crate::replies::REPLY_TO;

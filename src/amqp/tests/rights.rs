@@ -1,8 +1,8 @@
-//! Messages that the broker forwards for a user.
+//! Tests authorization of messages that the broker forwards on a user's behalf.
 
 use super::*;
 
-/// The queue `pay`, which `shop` may not reach.
+/// Returns a broker with a queue `pay` that the user `shop` may not access.
 fn guarded() -> Broker {
     let mut broker = Broker::new();
     broker.0.world.lock().denied.insert(("shop".to_owned(), "pay".to_owned()));
