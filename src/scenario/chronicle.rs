@@ -1,15 +1,15 @@
-//! What happened in a run, as its page shows it. Times count from the run's beginning.
+//! The recorded events of a scenario run, for its HTML report. Times are relative to the start of the run.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-/// Sends are counted in steps of this length.
+/// Width of the time buckets in which sends are counted.
 pub(crate) const STEP: Duration = Duration::from_millis(100);
-/// The label of the times in which a machine leads.
+/// Label of the intervals in which a machine is leader.
 pub(crate) const LEADS: &str = "leads";
 
-/// A time in which a machine led, or had a fault.
+/// An interval in which a machine was leader or had a fault.
 #[derive(Debug, Clone)]
 pub(crate) struct Span {
     pub machine: usize,
@@ -18,16 +18,16 @@ pub(crate) struct Span {
     pub until: Option<Duration>,
 }
 
-/// See the module.
+/// The record of a run: leadership and fault intervals, send counts, and an event log.
 #[derive(Debug, Clone, Default)]
 pub struct Chronicle {
     pub(crate) members: usize,
     pub(crate) spans: Vec<Span>,
     /// The spans that have not ended.
     open: BTreeMap<(usize, &'static str), usize>,
-    /// The sends that were acknowledged, and the others, in each step.
+    /// Counts of acknowledged and failed sends per time bucket.
     pub(crate) sends: Vec<[u32; 2]>,
-    /// The lines of the story.
+    /// The timestamped lines of the event log.
     pub story: Vec<(Duration, String)>,
     pub(crate) faults_left_out: usize,
     last_acknowledged: Option<Duration>,
@@ -35,17 +35,17 @@ pub struct Chronicle {
 }
 
 impl Chronicle {
-    /// For a group of so many members, and a name server.
+    /// Creates an empty record for a group with `members` members, plus a name server.
     pub fn new(members: usize) -> Chronicle {
         Chronicle { members, ..Chronicle::default() }
     }
 
-    /// The name of a member, or of the name server after them.
+    /// Returns a machine's display name. The name server is numbered after the members.
     pub fn name_of(&self, machine: usize) -> String {
         if machine < self.members { format!("n{machine}") } else { "name-server".to_owned() }
     }
 
-    /// Says whether something holds for a machine from now on. Returns whether it held before.
+    /// Opens or closes a machine's interval with this label. Returns whether it was open before.
     pub fn set(&mut self, machine: usize, label: &'static str, at: Duration, is_on: bool) -> bool {
         let open = self.open.get(&(machine, label)).copied();
         match open {
@@ -62,14 +62,14 @@ impl Chronicle {
         open.is_some()
     }
 
-    /// Says who leads from now on.
+    /// Records the leader from time `at` on.
     pub fn set_leader(&mut self, at: Duration, leader: Option<usize>) {
         for machine in 0..self.members {
             self.set(machine, LEADS, at, leader == Some(machine));
         }
     }
 
-    /// Counts a send that has returned. Sends are entered in the order of their times.
+    /// Counts a completed send. Calls must be in time order.
     pub fn count_send(&mut self, at: Duration, is_acknowledged: bool) {
         let step = (at.as_millis() / STEP.as_millis()) as usize;
         self.sends.resize(self.sends.len().max(step + 1), [0; 2]);
@@ -87,7 +87,7 @@ impl Chronicle {
         self.longest_pause.clone()
     }
 
-    /// The figures of the run, each with its name.
+    /// Returns the run's summary statistics as name-value pairs.
     pub fn figures(&self) -> Vec<(&'static str, String)> {
         let sum =
             |kind: usize| self.sends.iter().map(|it| u64::from(it[kind])).sum::<u64>().to_string();

@@ -1,14 +1,14 @@
 //! Random choices from a seed.
 //!
-//! Invariant: each part of a run has its own stream of choices. So the number of choices in one part does not
-//! change the others, and no choice depends on the order in which tasks run.
+//! Invariant: each component of a run has its own random stream. One component's use of randomness therefore does not
+//! affect the others, and no value depends on task scheduling.
 
 /// A stream of random choices (splitmix64).
 #[derive(Debug, Clone)]
 pub struct Dice(u64);
 
 impl Dice {
-    /// The stream for one part of a run.
+    /// Derives the random stream for one named component of a run.
     pub fn of(seed: u64, part: &str) -> Dice {
         let mut dice = Dice(seed);
         for byte in part.bytes() {
@@ -17,7 +17,7 @@ impl Dice {
         dice
     }
 
-    /// Any number.
+    /// Returns a random `u64`.
     pub fn roll(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -26,13 +26,13 @@ impl Dice {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number from `least` to `most`, inclusive.
+    /// Returns a random number from `least` to `most`, inclusive.
     pub fn between(&mut self, least: u64, most: u64) -> u64 {
         assert!(least <= most, "no number from {least} to {most}");
         least + self.roll() % (most - least + 1)
     }
 
-    /// An index into a list of this length.
+    /// Returns a random index into a list of this length.
     pub fn below(&mut self, length: usize) -> usize {
         assert!(length > 0, "nothing to choose from");
         (self.roll() % length as u64) as usize
@@ -43,12 +43,12 @@ impl Dice {
         self.roll().is_multiple_of(n)
     }
 
-    /// One of the choices.
+    /// Returns a random element.
     pub fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
         choices[self.below(choices.len())].clone()
     }
 
-    /// Some of the choices, each with a probability of one half, but at least one.
+    /// Returns a random nonempty subset. Each element is included with probability one half.
     pub fn some<T: Clone>(&mut self, choices: &[T]) -> Vec<T> {
         let mut some: Vec<T> = choices.iter().filter(|_| self.one_in(2)).cloned().collect();
         if some.is_empty() {

@@ -1,6 +1,6 @@
 //! Reads a scenario from TOML.
 //!
-//! Invariant: every refusal of a file's content names its line.
+//! Invariant: every error about a file's content includes the line number.
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
@@ -22,7 +22,7 @@ const FAULTS_MAX: usize = 10_000;
 
 type Text = Spanned<String>;
 type Number = Option<Spanned<u64>>;
-/// The bytes of the file that are wrong, and what to do.
+/// A validation error: its byte range in the file, and how to fix it.
 type Slip = (Range<usize>, String);
 
 #[derive(Deserialize)]
@@ -69,7 +69,7 @@ struct Expect {
 /// Reads a duration such as `1m 30s`.
 ///
 /// # Errors
-/// Says how to write one.
+/// When the duration is invalid. The message shows the expected format.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let parsed = humantime::parse_duration(text).ok().filter(|it| *it <= DURATION_MAX);
     parsed.ok_or_else(|| {
@@ -94,22 +94,22 @@ fn number(given: Number, allowed: RangeInclusive<u64>) -> Result<Option<u64>, Sl
     }
 }
 
-/// Finds the line in which some bytes of the text begin.
+/// Returns a function that maps a byte range of `text` to its starting line number.
 fn line_finder(text: &str) -> impl Fn(&Range<usize>) -> usize {
     let breaks = Vec::from_iter(text.match_indices('\n').map(|(at, _)| at));
     move |span| 1 + breaks.partition_point(|at| *at < span.start)
 }
 
-/// The text without the characters that a terminal would act on.
+/// Replaces control characters with spaces, so that the text is safe to print to a terminal.
 fn printable(text: &str) -> String {
     text.replace(char::is_control, " ")
 }
 
 impl Scenario {
-    /// Reads a file. The broker files that it names are found from its directory.
+    /// Reads a scenario file. Broker configuration paths in it are relative to its directory.
     ///
     /// # Errors
-    /// Names the file, the line, and what to do.
+    /// When the file is unreadable or invalid. The message gives the file, the line, and the fix.
     pub fn read(path: &Path) -> Result<Scenario, String> {
         let text = text_file::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
         Scenario::parse(&text, path)
@@ -128,16 +128,17 @@ impl Scenario {
         })
     }
 
-    /// The unknown keys of the broker files. A run without a mistyped setting would pass for a run with it.
+    /// Returns warnings about unknown keys in the broker configuration files. Without them, a run would appear to have
+    /// tested a mistyped setting.
     pub fn warnings(&self) -> BTreeSet<String> {
         let all = self.machines.iter().flat_map(|settings| &settings.warnings);
         all.map(|warning| format!("warning: {}", printable(warning))).collect()
     }
 
-    /// Gives the machines the settings of broker files: one for all machines, or one for each.
+    /// Loads the machines' settings from broker configuration files: one file for all machines, or one for each.
     ///
     /// # Errors
-    /// When a file is wrong, or their number is.
+    /// When a file is invalid, or the number of files is wrong.
     pub fn use_brokers(&mut self, paths: &[impl AsRef<Path>]) -> Result<(), String> {
         let count = self.machines.len();
         if paths.len() != 1 && paths.len() != count {

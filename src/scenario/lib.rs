@@ -1,5 +1,6 @@
-//! A scenario: machines, their settings, a load, a timeline of faults, and what is expected. A file gives it, or a seed
-//! draws it. The simulation and `raftmq chaos` play the same value, and show the run on the same page.
+//! A fault-injection scenario: machines, their settings, a workload, a timeline of faults, and expectations. It is read
+//! from a file or generated from a seed. The simulation and `raftmq chaos` run the same scenarios and produce the same
+//! HTML report.
 //!
 //! This crate is internal to raftmq: any release may change it.
 
@@ -20,42 +21,42 @@ pub use self::file::parse_duration;
 pub use self::playback::{Change, Playback};
 pub use self::settings::{Equipment, Settings};
 
-/// A drawn timeline has no fault for so long at its beginning and its end, and at least half of it between two.
+/// Fault-free period at the start and end of a generated timeline. Consecutive faults are at least half this far apart.
 const CALM: Duration = Duration::from_secs(6);
 
-/// See the crate.
+/// A fault-injection scenario: machines, workload, faults and expectations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scenario {
-    /// The question that it answers.
+    /// The title, stating the question that the scenario tests.
     pub title: String,
     /// The settings of each machine's broker.
     pub machines: Vec<Settings>,
-    /// From the first acknowledged send to the end of all faults.
+    /// The run's length, from the first acknowledged send to the end of all faults.
     pub duration: Duration,
-    /// The rate at which the checked load tries to send.
+    /// Target send rate of the verified workload.
     pub sends_per_second: u64,
-    /// The size of its bodies.
+    /// Size of the workload's message bodies.
     pub body_bytes: u64,
-    /// The timeline.
+    /// The timeline of faults.
     pub faults: Vec<Fault>,
-    /// The longest time without an acknowledged send that is expected.
+    /// The longest acceptable gap between acknowledged sends.
     pub longest_pause: Option<Duration>,
 }
 
 /// One fault of a timeline.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// When it begins.
+    /// When the fault begins.
     pub at: Duration,
-    /// When it ends.
+    /// When the fault ends.
     pub until: Duration,
-    /// What happens.
+    /// The kind of fault.
     pub action: Action,
-    /// To whom.
+    /// The affected machines.
     pub target: Target,
-    /// The delay of a network or a disk.
+    /// The added network or disk latency.
     pub by: Duration,
-    /// Its line in the file; zero if it was drawn.
+    /// The fault's line in the scenario file; zero if it was generated from a seed.
     pub line: usize,
 }
 
@@ -76,13 +77,13 @@ pub enum Action {
 }
 
 impl Action {
-    /// Those that real processes can suffer without root.
+    /// The faults that can be injected into real processes without root.
     pub const REAL: [Action; 8] = {
         use Action::{Delay, FlipBit, Freeze, Kill, LoseDisk, Partition, Restart, Silence};
         [Kill, Restart, Freeze, Partition, Silence, Delay, LoseDisk, FlipBit]
     };
 
-    /// The name in a file.
+    /// Returns the action's name in scenario files.
     pub fn name(self) -> &'static str {
         match self {
             Action::Kill => "kill",
@@ -99,12 +100,12 @@ impl Action {
     }
 }
 
-/// Whom a fault hits. Roles count as they are when it begins.
+/// The machines that a fault affects. Roles are resolved when the fault begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// The member that has led last.
+    /// The most recent leader.
     Leader,
-    /// The next member after it that has no other fault.
+    /// The first member after the leader among those with the fewest active faults.
     Follower,
     /// The member with this number.
     Machine(usize),
@@ -128,7 +129,8 @@ impl Default for Scenario {
 }
 
 impl Scenario {
-    /// One fault after the other. A longer duration begins with the faults of a shorter one.
+    /// Generates a random timeline of non-overlapping faults. For a given seed, a shorter timeline is a prefix of a
+    /// longer one.
     pub fn drawn(seed: u64, duration: Duration) -> Scenario {
         let (mut dice, mut faults, mut at) = (Dice::of(seed, "timeline"), Vec::new(), CALM);
         loop {
@@ -151,7 +153,7 @@ impl Scenario {
         }
     }
 
-    /// Says how a run's longest pause misses what is expected, if it does.
+    /// Returns a failure message if the run's longest gap between acknowledged sends exceeds the expected limit.
     pub fn missed_by(&self, chronicle: &Chronicle) -> Option<String> {
         let pause = chronicle.longest_pause();
         let length = pause.end - pause.start;
@@ -165,7 +167,7 @@ impl Scenario {
     }
 }
 
-/// A word as a shell reads it back unchanged.
+/// Quotes a word for the shell, if needed.
 pub fn quoted(word: &str) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./:=,@+".contains(it);
     match !word.is_empty() && word.chars().all(is_plain) {

@@ -1,8 +1,8 @@
-//! Plays a timeline: it says when faults begin and end, and what holds for each machine meanwhile.
+//! Plays back a timeline: reports when faults begin and end, and which are active on each machine.
 //!
 //! Machines are numbered from zero, and the name server comes after the members.
 //!
-//! Invariant: faults may overlap. A machine is well again only when its last fault has ended.
+//! Invariant: faults may overlap. A machine is healthy again only when all its faults have ended.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,8 +21,8 @@ pub struct Change {
 }
 
 impl Change {
-    /// Counts a fault that cannot strike, or would hit what may be the last copy of a message. Returns its line for the
-    /// story.
+    /// Counts a fault that was skipped because it cannot be injected, or could destroy the last copy of a message.
+    /// Returns its event log line.
     pub fn left_out(self, chronicle: &mut Chronicle) -> String {
         chronicle.faults_left_out += 1;
         let reason = match self.action {
@@ -33,17 +33,17 @@ impl Change {
     }
 }
 
-/// See the module.
+/// Tracks the pending and active faults of a timeline.
 pub struct Playback {
     members: usize,
-    /// Faults that have not begun, the next one last.
+    /// Pending faults in reverse order, so that the next one is last.
     coming: Vec<Fault>,
-    /// The faults that last, by their machine and their place in `coming`.
+    /// Active faults, keyed by machine and by their former index in `coming`.
     lasting: BTreeMap<(usize, usize), Fault>,
 }
 
 impl Playback {
-    /// Stands before the first fault.
+    /// Creates a playback positioned before the first fault.
     pub fn new(scenario: &Scenario) -> Playback {
         let mut coming = scenario.faults.clone();
         coming.sort_by_key(|fault| fault.at);
@@ -51,7 +51,8 @@ impl Playback {
         Playback { members: scenario.machines.len(), coming, lasting: BTreeMap::new() }
     }
 
-    /// Moves on to a time since the timeline's beginning. `leader` is the member that has led last.
+    /// Advances to `now`, measured from the timeline's start, and returns the faults that began or ended. `leader` is
+    /// the most recent leader.
     pub fn advance(&mut self, now: Duration, leader: usize) -> Vec<Change> {
         let ended = self.lasting.extract_if(.., |_, fault| fault.until <= now);
         let ended =
@@ -99,18 +100,18 @@ impl Playback {
         [Kill, Restart, LoseDisk, PowerLoss].into_iter().any(|action| self.has(machine, action))
     }
 
-    /// By how much a machine's network or disk is slower now.
+    /// Returns the latency currently added to a machine's network or disk.
     pub fn slower_by(&self, machine: usize, action: Action) -> Duration {
         self.faults_of(machine).filter(|fault| fault.action == action).map(|fault| fault.by).sum()
     }
 
-    /// Whether nothing passes between two machines. A number above the name server's stands for the clients.
+    /// Whether traffic between two machines is blocked. A number above the name server's denotes the clients.
     pub fn is_cut(&self, one: usize, other: usize) -> bool {
         let either = |action| self.has(one, action) || self.has(other, action);
         either(Action::Silence) || either(Action::Partition) && one.max(other) < self.members
     }
 
-    /// Enters a change that has taken effect, and returns its line for the story.
+    /// Records a fault change that has taken effect, and returns its event log line.
     pub fn record(
         &self,
         change: Change,
@@ -120,7 +121,7 @@ impl Playback {
         let Change { action, machine, begins } = change;
         let was_on = chronicle.set(machine, action.name(), at, begins || self.has(machine, action));
         let (name, fault) = (chronicle.name_of(machine), action.name());
-        // A member recovers from these in its own time.
+        // These faults get no end event, because the member recovers at its own pace.
         let has_end = !matches!(action, Action::Restart | Action::LoseDisk | Action::FlipBit);
         match begins {
             true => Some(format!("{name}: {fault}")),

@@ -1,6 +1,6 @@
-//! What a scenario takes from a user's broker file.
+//! The settings that a scenario imports from a user's broker configuration file.
 //!
-//! Invariant: no path and no address of the file is taken, so a run cannot reach what the file was written for.
+//! Invariant: no path or address is imported, so a run cannot touch the deployment that the file describes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,7 +10,8 @@ use raftmq_config::{
     BrokerConfig, Configuration as _, Environment, Finding, KeyTrait, Properties, Remark,
 };
 
-/// Beside a member's own keys, those that begin so name other machines, or open ports and processes.
+/// Prefixes of deployment-specific keys, which name other machines, open ports or start processes. Like per-member
+/// keys, they are not imported.
 const OF_THE_SITE: [&str; 9] = [
     "namesrvAddr",
     "dLeger",
@@ -23,7 +24,7 @@ const OF_THE_SITE: [&str; 9] = [
     "watchdog",
 ];
 
-/// What a file switches on by naming a path or an address. A run provides its own.
+/// A feature that a configuration enables by setting a path or address. A run substitutes its own path or address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Equipment {
     Key,
@@ -34,14 +35,14 @@ pub enum Equipment {
     Balancer,
 }
 
-/// See the module.
+/// The settings imported from a broker configuration file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// The keys that are taken, with their values.
+    /// The imported keys and their values.
     pub values: BTreeMap<&'static str, String>,
-    /// What the others have switched on.
+    /// The features enabled by keys that are not imported.
     pub equipment: BTreeSet<Equipment>,
-    /// What a broker would say of the keys that it does not know.
+    /// Warnings about unknown keys, as a broker would report them.
     pub warnings: Vec<String>,
 }
 
@@ -85,7 +86,7 @@ impl Settings {
         Ok(Settings { values: values.collect(), equipment: equipment.collect(), warnings })
     }
 
-    /// The values as lines of a file. A line break in a value begins no other key.
+    /// Formats the values as a properties file. Line breaks are escaped, so a value cannot inject another key.
     pub fn text(&self) -> String {
         let escaped =
             |value: &str| value.replace('\\', r"\\").replace('\n', r"\n").replace('\r', r"\r");

@@ -1,4 +1,4 @@
-//! Draws a lane for each machine, with its times as leader and its faults, and below them the sends.
+//! Draws the timeline chart: one lane per machine with its leadership and fault intervals, and the send rate below.
 
 use super::svg::{Anchor, Svg};
 use crate::Chronicle;
@@ -56,7 +56,7 @@ impl Picture<'_> {
         let name = chronicle.name_of(machine);
         self.svg.text("", Anchor::End, (LEFT - 8.0, top + LANE / 2.0 + 4.0), &name);
         self.svg.line("base", (LEFT, top + LANE), (RIGHT, top + LANE));
-        // A fault's name may reach beyond it, up to the next one.
+        // A fault's label may extend past its bar, up to the next fault.
         let mut free_to = WIDTH;
         for Span { label, from, until, .. } in
             chronicle.spans.iter().rev().filter(|it| it.machine == machine)
@@ -78,7 +78,7 @@ impl Picture<'_> {
         }
     }
 
-    /// Acknowledged sends stand on the line, and a mark below it shows failed ones.
+    /// Draws acknowledged sends as bars above the axis, and marks failed sends below it.
     fn sends(&mut self, bottom: f64) {
         let steps = self.chronicle.sends.len().div_ceil(COLUMNS_MAX).max(1);
         let sums =

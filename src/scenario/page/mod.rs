@@ -1,5 +1,5 @@
-//! The page of a run: its verdict, a lane for each machine, and its story. It is one file, without scripts. The pages
-//! of `raftmq bench` share its style.
+//! The HTML report of a run: its verdict, a timeline per machine, and its event log. It is a single file without
+//! scripts. The reports of `raftmq bench` share its style.
 //!
 //! Invariant: every text is escaped.
 
@@ -11,13 +11,13 @@ use self::style::{PAGE_STYLE, STYLE};
 use self::svg::escape;
 use crate::Chronicle;
 
-/// What a page shows.
+/// The contents of a run's HTML report.
 pub struct Page<'a> {
     /// The scenario's title.
     pub title: &'a str,
-    /// What happened.
+    /// The recorded events of the run.
     pub chronicle: &'a Chronicle,
-    /// The main figures, each with its name.
+    /// Summary statistics as name-value pairs.
     pub figures: &'a [(&'static str, String)],
     /// Why the run has failed; empty if it has passed.
     pub findings: &'a [String],

@@ -1,8 +1,8 @@
-//! Colours and lines of pages and pictures.
+//! CSS for HTML reports and SVG charts.
 //!
 //! Invariant: things with different colours also differ in line, shape or text.
 
-/// The style of pages and of pictures in their own file. Both follow the reader's choice of light or dark.
+/// CSS shared by HTML reports and standalone SVG charts. It follows the reader's light or dark theme.
 pub const STYLE: &str = "\
 :root{--paper:#ffffff;--ink:#1c2128;--soft:#57606a;--rule:#d8dee4;--panel:#f6f8fa;\
 --main:#0a5cbf;--second:#a8480a;--third:#57606a;--bad:#c01f2e;--band:#f3c1c5}
@@ -35,7 +35,7 @@ path{fill:none;stroke-width:1.8;stroke-linejoin:round;stroke-linecap:round}
 .touch:hover{fill:var(--soft);fill-opacity:.14}
 ";
 
-/// The style of the rest of a page.
+/// CSS for the parts of a report outside its charts.
 pub const PAGE_STYLE: &str = "\
 body{margin:0;background:var(--paper);color:var(--ink);font:15px/1.45 system-ui,-apple-system,'Segoe UI',sans-serif}
 main{max-width:920px;margin:0 auto;padding:24px 20px 60px}

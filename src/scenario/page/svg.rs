@@ -8,7 +8,7 @@ use std::fmt::{Display, Write as _};
 #[derive(Debug, Default)]
 pub struct Svg(String);
 
-/// The part of a text that lies at its coordinates.
+/// Horizontal alignment of a text relative to its coordinates.
 #[derive(Debug, Clone, Copy)]
 pub enum Anchor {
     Start,
@@ -27,7 +27,7 @@ impl Svg {
         ));
     }
 
-    /// Adds a rectangle between two opposite corners. A viewer shows `title` under the pointer.
+    /// Adds a rectangle between two opposite corners, with `title` as its tooltip.
     pub fn rect(&mut self, class: &str, a: (f64, f64), b: (f64, f64), title: Option<&str>) {
         let (x, y) = (a.0.min(b.0), a.1.min(b.1));
         let (width, height) = ((a.0 - b.0).abs(), (a.1 - b.1).abs());
@@ -95,7 +95,7 @@ pub fn escape(text: &str) -> String {
             '"' => escaped.push_str("&quot;"),
             '\'' => escaped.push_str("&#39;"),
             '\n' | '\t' => escaped.push(character),
-            // XML allows this character in no form.
+            // XML does not allow control characters, even escaped.
             control if control.is_control() => escaped.push('\u{FFFD}'),
             other => escaped.push(other),
         }
