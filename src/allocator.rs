@@ -13,10 +13,11 @@ unsafe extern "C" {
     safe fn mi_collect(force: bool);
 }
 
-/// Runs a server, and meanwhile returns free memory to the system. mimalloc does that only while it allocates, so an
-/// idle server would keep the peak of its last load or replay.
+/// Runs a server while periodically returning free memory to the OS. By itself mimalloc does that only during
+/// allocations, so an idle server would keep the peak memory of its last load or replay.
 pub async fn releasing_memory<T>(server: impl Future<Output = T>) -> T {
-    // Each thread has a heap: the workers have served the load, and this thread has opened the store.
+    // Heaps are per thread, so collect both on the workers, which served the load, and on this thread, which opened the
+    // store.
     tokio::spawn(collect());
     tokio::select! {
         outcome = server => outcome,
@@ -27,7 +28,7 @@ pub async fn releasing_memory<T>(server: impl Future<Output = T>) -> T {
 async fn collect() -> Infallible {
     loop {
         tokio::time::sleep(RELEASE_PERIOD).await;
-        // Without force, memory that was freed a moment ago stays for the load that will need it again.
+        // Without `force`, recently freed memory is kept for reuse under load.
         mi_collect(false);
     }
 }

@@ -1,7 +1,7 @@
 //! The `raftmq` program: reads the command line and calls one function for each subcommand.
 //!
-//! Exit codes: 0 for success and 1 for failure. 2 to 9 mean that a broker's log cannot go on; `raft_log::Fatal` says
-//! why and what to do, and another start helps only with 9. 64 means wrong usage, and 78 a wrong configuration.
+//! Exit codes: 0 for success and 1 for failure. 2 to 9 are fatal errors of a broker's log; `raft_log::Fatal` gives the
+//! cause and remedy, and a restart helps only with 9. 64 is a usage error, and 78 a configuration error.
 
 #![deny(
     clippy::print_stdout,
@@ -52,40 +52,40 @@ enum Command {
     Namesrv(NamesrvArgs),
     /// Runs one broker, or several of different groups, in this process.
     Broker(BrokerArgs),
-    /// Runs a proxy for clients that speak gRPC. Brokers serve them too.
+    /// Runs a standalone gRPC proxy. Brokers also serve gRPC themselves.
     Proxy(ProxyArgs),
-    /// Writes a store from that of a stopped RocketMQ broker.
+    /// Imports the store of a stopped RocketMQ broker.
     Import(raftmq_tools::import::ImportArgs),
     /// Shows and checks what the store of a stopped broker holds; changes nothing.
     Inspect(raftmq_tools::inspect::InspectArgs),
-    /// Makes the furthest log of the stopped survivors the group, after its majority is lost for good.
+    /// Rebuilds a group that has permanently lost its quorum from the stopped survivors' newest log.
     Recover(raftmq_tools::recover::RecoverArgs),
-    /// Declares a group new, although its name is still in use.
+    /// Bootstraps a new group under a name still in use.
     Init(raftmq_tools::recover::InitArgs),
-    /// Makes, lists, checks and prunes copies of a group's log.
+    /// Creates, lists, verifies and prunes a group's backups.
     Backup(raftmq_tools::backup::BackupArgs),
-    /// Writes a member's store from a backup, as of a time or an entry.
+    /// Restores a member's store from a backup, up to a time or entry.
     Restore(raftmq_tools::backup::RestoreArgs),
-    /// Generates and replaces the master key of encryption at rest.
+    /// Generates and rotates the master key for encryption at rest.
     Key(raftmq_tools::key::KeyArgs),
-    /// Drains or replaces a disk of a stopped member whose log has several.
+    /// Drains or replaces one of a stopped member's log disks.
     Disk(raftmq_tools::disk::DiskArgs),
-    /// Looks at a cluster and changes it.
+    /// Inspects and manages a cluster.
     Admin(Tool<admin::AdminArgs>),
-    /// Serves a page on which to look at a cluster and to change it.
+    /// Serves a web console to inspect and manage a cluster.
     Console(Tool<raftmq_tools::console::ConsoleArgs>),
     /// Measures throughput, latency and failover.
     Bench(Tool<bench::BenchArgs>),
     /// Starts a name server and a group of three brokers, each a child process of this one.
     Quickstart(Tool<quickstart::QuickstartCommand>),
-    /// Injects faults into a cluster of its own while your application runs, and gives a verdict.
+    /// Injects faults into a test cluster while your application runs, and reports pass or fail.
     Chaos(raftmq_tools::chaos::ChaosArgs),
     /// Copies the messages and offsets of a running cluster into another one.
     Mirror(Tool<raftmq_tools::mirror::MirrorArgs>),
-    /// Kills the process that started it when that stands still; brokers run it by themselves.
+    /// Kills its parent process if the parent hangs; brokers start it automatically.
     #[command(name = watchdog::SUBCOMMAND, hide = true)]
     Watchdog(WatchdogArgs),
-    /// Prints what a shell needs to complete this program's commands and flags.
+    /// Prints a shell completion script.
     Completion(CompletionArgs),
 }
 
@@ -112,13 +112,13 @@ impl<A: Args> Tool<A> {
 
 #[derive(Debug, Args)]
 struct WatchdogArgs {
-    /// How long it may stand still.
+    /// How long the parent may hang.
     limit_ms: std::num::NonZeroU64,
 }
 
 #[derive(Debug, Args)]
 struct CompletionArgs {
-    /// For this shell; bash: `source <(raftmq completion bash)`.
+    /// Target shell; bash: `source <(raftmq completion bash)`.
     shell: clap_complete::Shell,
 }
 
@@ -130,7 +130,7 @@ struct NamesrvArgs {
     /// Prints the configuration in effect and exits; without a file, every key with its meaning.
     #[arg(short = 'p', long = "printConfigItem")]
     print: bool,
-    /// Taken for the sake of RocketMQ's scripts; name servers do not talk to each other.
+    /// Accepted for RocketMQ's scripts and ignored; name servers do not talk to each other.
     #[arg(short = 'n', long = "namesrvAddr", value_name = "ADDRS", hide = true)]
     _namesrv_addr: Option<String>,
     #[command(flatten)]
@@ -142,7 +142,7 @@ struct BrokerArgs {
     /// Configuration file; give one for each broker of this process.
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     config: Vec<PathBuf>,
-    /// Name servers, host:port;host:port; goes over the file's namesrvAddr.
+    /// Name servers, host:port;host:port; overrides the file's namesrvAddr.
     #[arg(short = 'n', long = "namesrvAddr", value_name = "ADDRS")]
     namesrv_addr: Option<String>,
     /// Prints the configuration in effect and exits; without a file, every key with its meaning.
@@ -172,7 +172,7 @@ struct ProxyArgs {
     /// Configuration file.
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Name servers, host:port;host:port; goes over the file's namesrvAddr.
+    /// Name servers, host:port;host:port; overrides the file's namesrvAddr.
     #[arg(short = 'n', long = "namesrvAddr", value_name = "ADDRS")]
     namesrv_addr: Option<String>,
     /// Prints the configuration in effect and exits; without a file, every key with its meaning.
@@ -184,7 +184,7 @@ struct ProxyArgs {
 
 #[derive(Debug, Args)]
 struct OwnerArgs {
-    /// Stops in good order when standard input ends: the process that started this one is gone.
+    /// Shuts down gracefully when standard input closes, which means that the parent has exited.
     #[arg(long = quickstart::OWNED_FLAG, hide = true)]
     owned: bool,
 }
@@ -193,7 +193,7 @@ fn main() -> ExitCode {
     let command_line = match CommandLine::try_parse_from(arguments(std::env::args_os())) {
         Ok(command_line) => command_line,
         Err(error) => {
-            // Help and version are errors to clap too, but only messages for standard error are mistakes.
+            // clap also returns help and version output as errors. Only those printed to stderr are usage errors.
             let mistaken = error.use_stderr();
             let _ = error.print();
             return if mistaken { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
@@ -230,7 +230,7 @@ fn main() -> ExitCode {
 }
 
 fn completion(arguments: &CompletionArgs) -> ExitCode {
-    // Writing directly to standard output would panic if nobody reads it.
+    // Buffer the script: writing directly to stdout would panic on a broken pipe.
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut CommandLine::command(), "raftmq", &mut script);
     print(String::from_utf8_lossy(&script))
@@ -246,7 +246,7 @@ fn print(text: impl std::fmt::Display) -> ExitCode {
     }
 }
 
-/// A program that is called as `mqnamesrv`, `mqbroker` or `mqadmin` runs that subcommand.
+/// Rewrites the arguments so that invoking the binary as `mqnamesrv`, `mqbroker` or `mqadmin` runs that subcommand.
 fn arguments(given: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = given.collect();
     let name = arguments.first().and_then(|path| Path::new(path).file_stem());
@@ -261,14 +261,14 @@ fn arguments(given: impl Iterator<Item = OsString>) -> Vec<OsString> {
         arguments.insert(1, subcommand.into());
     }
     if arguments.get(2).is_some_and(|command| command == "electMaster") {
-        // Short flags have only one letter here.
+        // clap has only one-letter short flags, so replace RocketMQ's multi-letter flag with the long form.
         let flags = arguments.iter_mut().filter(|word| *word == admin::BROKER_NAME_FLAG);
         flags.for_each(|flag| *flag = admin::BROKER_NAME_LONG_FLAG.into());
     }
     arguments
 }
 
-/// Moves the log to the place that the configuration names.
+/// Redirects diagnostic logging to the configured directory, if any.
 fn write_log(
     logging: &Logging,
     directory: &Path,
@@ -398,7 +398,7 @@ fn broker(arguments: &BrokerArgs, logging: &Logging) -> ExitCode {
     run(brokers, BrokerError::exit_code)
 }
 
-/// Starts a watchdog that kills this process when it hangs, if any of its brokers is configured so.
+/// Starts a watchdog that kills this process if it hangs, provided that any of its brokers sets `watchdogTimeoutMs`.
 fn watch_over(settings: &[BrokerConfig]) {
     let limits = settings.iter().map(|settings| settings.watchdog_timeout_ms);
     let Some(limit_ms) = limits.filter(|limit_ms| *limit_ms > 0).min() else { return };

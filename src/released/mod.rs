@@ -1,6 +1,8 @@
-//! The paths that the release 53e8eb0 exported besides the client, each led to the place of its item today.
+//! Compatibility re-exports: maps each public path of release 53e8eb0, other than the client, to the item's current
+//! location.
 //!
-//! Invariant: nothing is added here and nothing is removed. `tests/api` shows that programs of that release compile.
+//! Invariant: no path is added or removed here. `tests/api` verifies that programs written for that release still
+//! compile.
 
 pub mod access {
     pub use raftmq_engine::access::{
