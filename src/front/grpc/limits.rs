@@ -219,7 +219,7 @@ fn take_field<'a>(message: &mut &'a [u8]) -> Result<Option<(u32, &'a [u8])>, Sta
         WireType::StartGroup | WireType::EndGroup => {
             return Err(Status::new(
                 Code::BadRequest,
-                "the request has a group, which proto3 does not know",
+                "the request has a group field, which proto3 does not support",
             ));
         }
     };

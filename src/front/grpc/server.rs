@@ -162,7 +162,7 @@ async fn serve_connection(
     let balancers = front.balancers.lock().clone();
     let peer = balancers.client_of(&mut stream).await.map_err(|error| error.to_string())?;
     let silence_max = if peer == from { SILENCE_MAX } else { BALANCER_SILENCE_MAX };
-    let _place = front.limit_per_address.take(peer.ip()).ok_or("its address has too many")?;
+    let _place = front.limit_per_address.take(peer.ip()).ok_or("per-address limit hit")?;
     keepalive::limit_silence(&stream, silence_max);
     let mut shedding = front.shedding.subscribe();
     let shed = async {
@@ -214,6 +214,6 @@ async fn answer_calls(
     connection.as_mut().graceful_shutdown();
     match timeout(DRAIN_MAX, connection).await {
         Ok(ended) => ended.map_err(|error| error.to_string()),
-        Err(_) => Err("its calls did not end in time".to_owned()),
+        Err(_) => Err("timed out draining calls".to_owned()),
     }
 }

@@ -71,7 +71,7 @@ pub async fn tell_losses(front: Weak<Front>, mut losses: mpsc::Receiver<LiteLoss
         let command = Some(Command::NotifyUnsubscribeLite(NotifyUnsubscribeLite { lite_topic }));
         let told = TelemetryCommand { status: Some(Status::ok()), command };
         if !front.clients.tell(&client_id, told) {
-            tracing::debug!(client_id, "a client is told later that it lost a subscription");
+            tracing::debug!(client_id, "could not notify a client of a lost subscription yet");
         }
     }
 }

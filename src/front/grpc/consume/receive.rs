@@ -321,7 +321,7 @@ impl Front {
                     .await
                 {
                     Ok(()) => continue,
-                    Err(status) => tracing::debug!(reason = status.message, "no dead letter yet"),
+                    Err(status) => tracing::debug!(reason = status.message, "cannot dead-letter"),
                 }
             }
             alive.push_back(parcel);
@@ -411,7 +411,7 @@ async fn release(front: Arc<Front>, checked: Arc<CheckedReceive>, handles: Vec<H
     });
     for status in futures_util::future::join_all(released).await.into_iter().filter_map(Result::err)
     {
-        tracing::debug!(reason = status.message, "a message stays invisible for its time");
+        tracing::debug!(reason = status.message, "could not release an undelivered message");
     }
 }
 

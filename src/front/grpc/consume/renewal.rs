@@ -202,7 +202,7 @@ impl Change {
                     group,
                     topic,
                     reason = status.message,
-                    "a lease was not changed yet"
+                    "could not renew or release a lease; will retry"
                 );
             }
             _ => *self.lease = None,

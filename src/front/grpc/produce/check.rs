@@ -206,7 +206,7 @@ fn recovery_seconds(system: &SystemProperties) -> Result<Option<i64>, Status> {
     let seconds = ms / 1_000;
     if seconds > RECOVERY_SECONDS_MAX {
         let text = format!(
-            "the producer would be asked after {seconds} s, but {RECOVERY_SECONDS_MAX} s are the limit"
+            "the transaction recovery duration is {seconds} s, but the limit is {RECOVERY_SECONDS_MAX} s"
         );
         return Err(refused(Code::BadRequest, text));
     }
@@ -218,7 +218,7 @@ fn stored_body(body: Bytes, encoding: i32, bytes_max: usize) -> Result<Bytes, St
     if encoding != i32::from(Encoding::Gzip) {
         return Ok(body);
     }
-    let corrupted = || refused(Code::MessageCorrupted, "the body is not compressed as it says");
+    let corrupted = || refused(Code::MessageCorrupted, "the body is not valid gzip or zlib");
     // Inflate one extra byte to detect an oversized body.
     let plain = inflated(&body, bytes_max as u64 + 1).ok_or_else(corrupted)?;
     if plain.len() > bytes_max {

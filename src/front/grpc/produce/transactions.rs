@@ -48,7 +48,7 @@ impl TransactionId {
     pub fn of(queue: &MessageQueue, answer: &Answer) -> Result<TransactionId, Status> {
         let id = answer.text("msgId").and_then(|text| OffsetMessageId::decode(text).ok());
         let id = id.ok_or_else(|| {
-            Status::new(Code::InternalServerError, "the broker did not say where the message is")
+            Status::new(Code::InternalServerError, "the broker's response has no valid msgId")
         })?;
         let transaction = answer.number("queueOffset")?;
         let broker_name = queue.broker_name.clone();
@@ -167,7 +167,7 @@ impl Front {
         let questions = match self.gateway.join_producers(topic) {
             Ok(questions) => questions,
             Err(error) => {
-                tracing::warn!(topic, %error, "brokers cannot ask about transactions here");
+                tracing::warn!(topic, %error, "cannot register for transaction checks");
                 return;
             }
         };
@@ -201,13 +201,9 @@ async fn pass_on(
         match asked {
             Ok(true) => {}
             // The broker will retry the check.
-            Ok(false) => tracing::debug!(topic, "no producer is connected that could be asked"),
+            Ok(false) => tracing::debug!(topic, "no producer to send a transaction check to"),
             Err(reason) => {
-                tracing::warn!(
-                    topic,
-                    reason,
-                    "a broker's question about a transaction is not passed on"
-                );
+                tracing::warn!(topic, reason, "could not forward a broker's transaction check");
             }
         }
     }
@@ -220,7 +216,7 @@ fn command(question: &Question, topic: &str) -> Result<TelemetryCommand, String>
     let record = RecordView::parse(&question.command.body).map_err(|error| error.to_string())?;
     if record.topic != topic {
         return Err(format!(
-            "it is about topic {}, whose producers only have a group of this name",
+            "the check is for topic {}, whose producer group is named like this topic",
             record.topic
         ));
     }
