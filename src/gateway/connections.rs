@@ -226,7 +226,7 @@ impl Connections {
             || connection.unsent_bytes > UNREAD_ANSWERS_BYTES + largest;
         if is_greedy {
             let (peer, unsent_bytes) = (connection.peer.address, connection.unsent_bytes);
-            tracing::warn!(%peer, held_bytes, unsent_bytes, "a connection takes too much memory");
+            tracing::warn!(%peer, held_bytes, unsent_bytes, "connection exceeds its memory limit");
         }
         !is_greedy && !connection.is_at_end
     }
