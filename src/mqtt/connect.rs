@@ -282,7 +282,7 @@ impl Mqtt {
         let is_spared = session.spared_until_ms.is_some();
         let ends = is_clean || !session.is_lasting() || (is_over(row.expiry_s) && !is_spared);
         if !is_spared && (ends || is_over(row.will_delay_s)) && !self.publish_will(context, id) {
-            context.warn("a will of MQTT is not published: its client is back before the broker takes messages");
+            context.warn("dropped an MQTT will: its client reconnected while the broker was rejecting publishes");
         }
         if ends {
             self.end_session(context, id);
@@ -299,7 +299,7 @@ impl Mqtt {
         let row = &mut self.changing(context, session).row;
         match disconnect.session_expiry_interval_secs {
             Some(1..) if row.expiry_s == 0 => {
-                let text = "a session that was to end with its connection cannot be kept";
+                let text = "cannot set a session expiry interval if it was zero in CONNECT";
                 return Err(Fault::new(Reason::ProtocolError, text));
             }
             asked_s => row.expiry_s = asked_s.unwrap_or(row.expiry_s),
@@ -314,7 +314,7 @@ impl Mqtt {
     /// Closes a connection, sending the reason if the client's protocol version supports that.
     pub(crate) fn fail(&mut self, context: &mut Context, id: ConnectionId, fault: &Fault) {
         let Some(connection) = self.connections.get(&id) else { return };
-        tracing::debug!(peer = ?context.connections.peer(id), ?fault, "an MQTT connection is ended");
+        tracing::debug!(peer = ?context.connections.peer(id), ?fault, "closing an MQTT connection");
         let reason_string = connection.reason(&fault.text).map(Into::into);
         match (connection.session, fault.refusal) {
             (Some(_), _) => {
@@ -360,7 +360,7 @@ fn check_will(context: &Context, user: &User, will: &Message) -> Result<(), Refu
     if !gateway::is_topic_name(&will.topic) || !is_served(&will.topic) {
         return Err((
             Refused::TopicNameInvalid,
-            "the will's topic is no topic name, or is not served".to_owned(),
+            "the will topic is invalid or unsupported".to_owned(),
         ));
     }
     if will.record(user.address).is_none() || will.payload.len() > context.limits.message_bytes_max

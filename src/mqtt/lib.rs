@@ -164,7 +164,7 @@ impl Mqtt {
             _ => {
                 return Err(Fault::new(
                     Reason::ProtocolError,
-                    "a client does not send this packet",
+                    "this packet is not valid from a client",
                 ));
             }
         }
@@ -225,11 +225,11 @@ impl Mqtt {
                     > CONNECT_LIMIT_MS
                     && !context.connections.is_unread(*id);
                 return is_late
-                    .then(|| (*id, Fault::new(Reason::KeepAliveTimeout, "no CONNECT came")));
+                    .then(|| (*id, Fault::new(Reason::KeepAliveTimeout, "CONNECT timeout")));
             };
             let limit_ms = i64::from(connection.keep_alive_s) * 1_500;
             if limit_ms > 0 && context.connections.silence_ms(*id).0 > limit_ms {
-                return Some((*id, Fault::new(Reason::KeepAliveTimeout, "the client is silent")));
+                return Some((*id, Fault::new(Reason::KeepAliveTimeout, "keep-alive timeout")));
             }
             let user = have_changed.then(|| &self.sessions[&session].user)?;
             let reason = context.host.check(user, Right::SignIn).err()?;

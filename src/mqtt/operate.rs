@@ -41,7 +41,7 @@ impl Mqtt {
                 return false;
             }
             Operation::DeleteRetained(filter) => {
-                done.problems.push(format!("{filter:?} is no MQTT filter"))
+                done.problems.push(format!("{filter:?} is not a valid MQTT filter"))
             }
             _ => unreachable!("an operation goes to its own gateway"),
         }
@@ -57,7 +57,7 @@ impl Mqtt {
             );
         }
         if !self.publish_will(context, id) {
-            context.warn("a will of MQTT is not published: its session is deleted while the broker takes no messages");
+            context.warn("dropped an MQTT will: its session was deleted while the broker was rejecting publishes");
         }
         self.end_session(context, id);
     }

@@ -67,7 +67,7 @@ impl Mqtt {
         {
             return Err(Fault::new(
                 Reason::ReceiveMaximumExceeded,
-                "release earlier messages first",
+                "too many QoS 2 messages await PUBREL",
             ));
         }
         let message = Message {
@@ -103,7 +103,7 @@ impl Mqtt {
                 };
                 let (connection, text) = (&self.connections[&id], refusal.to_string());
                 if !is_five || publish.packet_id.is_none() {
-                    context.warn(&format!("an MQTT client is disconnected for a publish: {text}"));
+                    context.warn(&format!("MQTT publish rejected, disconnecting client: {text}"));
                     return Err(Fault::new(reason, text));
                 }
                 let reason_string = connection.reason(&text).filter(|_| connection.takes_reasons);
@@ -159,7 +159,7 @@ impl Mqtt {
     ) -> Result<(), Refusal> {
         if !is_served(&message.topic) {
             return Err(Refusal::Invalid(format!(
-                "{} is not served: use another first level",
+                "{} is not supported: use another top-level topic",
                 gateway::first_level(&message.topic)
             )));
         }

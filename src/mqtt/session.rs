@@ -220,7 +220,7 @@ impl Mqtt {
         match self.publish(context, &session.user.clone(), *will, true) {
             Ok(()) => {}
             Err(Refusal::Busy(_)) => return false,
-            Err(refusal) => context.warn(&format!("a will of MQTT is not published: {refusal}")),
+            Err(refusal) => context.warn(&format!("dropped an MQTT will: {refusal}")),
         }
         let session = self.changing(context, id);
         session.row.will = None;

@@ -137,7 +137,7 @@ impl Mqtt {
         } else {
             return Ok(());
         };
-        context.warn(&format!("a subscription of MQTT is refused: {reason}"));
+        context.warn(&format!("rejected an MQTT subscription: {reason}"));
         Err(Reason::QuotaExceeded)
     }
 
