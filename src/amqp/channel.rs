@@ -445,5 +445,5 @@ impl Amqp {
 }
 
 fn unexpected() -> Error {
-    COMMAND_INVALID.because("a client does not send this method")
+    COMMAND_INVALID.because("this method is not valid from a client")
 }

@@ -145,7 +145,8 @@ impl Connection {
         let frame_bytes_max =
             Some(tune.frame_max as usize).filter(|it| *it > 0).unwrap_or(FRAME_BYTES_MAX);
         if !(FRAME_BYTES_MIN..=FRAME_BYTES_MAX).contains(&frame_bytes_max) {
-            let reason = format!("frame_max is between {FRAME_BYTES_MIN} and {FRAME_BYTES_MAX}");
+            let reason =
+                format!("frame_max must be between {FRAME_BYTES_MIN} and {FRAME_BYTES_MAX}");
             return Err(NOT_ALLOWED.because(reason));
         }
         self.channels_max =
@@ -289,16 +290,14 @@ impl Amqp {
                 AMQPClass::Connection(method) => method,
                 _ if stage == Stage::CloseOk => return Ok(Done::Now),
                 _ => {
-                    return Err(
-                        CHANNEL_ERROR.because("channel 0 takes only methods of the connection")
-                    );
+                    return Err(CHANNEL_ERROR.because("channel 0 accepts only connection methods"));
                 }
             },
             _ if stage == Stage::CloseOk => return Ok(Done::Now),
             _ if stage == Stage::Anything && place.channel > 0 => {
                 return self.handle_on_channel(context, place, frame);
             }
-            _ => return Err(UNEXPECTED_FRAME.because("a method of the connection was expected")),
+            _ => return Err(UNEXPECTED_FRAME.because("expected a connection method")),
         };
         match (stage, method) {
             (Stage::StartOk, Method::StartOk(start)) => {
@@ -374,7 +373,7 @@ impl Amqp {
         error: &Error,
         cause: (u16, u16),
     ) {
-        tracing::debug!(peer = ?context.connections.peer(id), ?error, "an AMQP connection is closed");
+        tracing::debug!(peer = ?context.connections.peer(id), ?error, "closing an AMQP connection");
         self.begin_close(context, id);
         send(context, id, close(error, cause));
     }

@@ -199,7 +199,7 @@ impl Amqp {
         let deaths = deaths(&content, name, death.reason(), context.host.now_ms());
         let too_large = |context: &mut Context| {
             context.warn(&format!(
-                "a dead letter of the AMQP queue {name} is too large, so the message stays"
+                "a dead letter of the AMQP queue {name} is too large, so the message stays queued"
             ));
             Obstacle::Size
         };
@@ -222,7 +222,7 @@ impl Amqp {
             row.declarer.as_ref().filter(|it| !it.may_forward(host, exchange, &keys))
         {
             let user = &declarer.user;
-            context.warn(&format!("a dead letter of the AMQP queue {name} waits: give {user} Pub on its target, or run purgeQueue"));
+            context.warn(&format!("dead-lettering from AMQP queue {name} is blocked: give {user} Pub on its target, or run purgeQueue"));
             return Err(Obstacle::Denied);
         }
         let mut queues = self.route(host, exchange, &keys, content.properties.headers().as_ref());

@@ -167,9 +167,8 @@ impl Amqp {
                     "queue" => self.binding_to_queue(context, place, ends, key)?,
                     "exchange" => self.binding_to_exchange(context, place, ends, key)?,
                     _ => {
-                        return Err(
-                            PRECONDITION_FAILED.because("destination_type is queue or exchange")
-                        );
+                        return Err(PRECONDITION_FAILED
+                            .because("destination_type must be queue or exchange"));
                     }
                 };
                 self.bind(context, place, row, &arguments)

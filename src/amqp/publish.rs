@@ -215,7 +215,7 @@ impl Amqp {
         // U+0001 and U+0002 are the separators in a record's properties.
         if content.routing_key.contains(['\u{1}', '\u{2}']) {
             return Err(
-                PRECONDITION_FAILED.because("a routing key has no character U+0001 or U+0002")
+                PRECONDITION_FAILED.because("a routing key cannot contain U+0001 or U+0002")
             );
         }
         let connection = &self.connections[&place.connection];
