@@ -73,7 +73,7 @@ struct Expect {
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let parsed = humantime::parse_duration(text).ok().filter(|it| *it <= DURATION_MAX);
     parsed.ok_or_else(|| {
-        format!("{text:?} is no time of up to 24h; write it like 500ms, 10s or 1m 30s")
+        format!("{text:?} is not a duration of up to 24h; write it like 500ms, 10s or 1m 30s")
     })
 }
 
@@ -221,7 +221,7 @@ impl Row {
             ("leader", _) => Ok(Target::Leader),
             ("follower", _) => Ok(Target::Follower),
             ("all", Action::LoseDisk | Action::FlipBit) => {
-                refuse(&self.on, "that leaves no copy; name one machine")
+                refuse(&self.on, "that leaves no copy of the data; name one machine")
             }
             ("all", _) => Ok(Target::All),
             ("name-server", Action::Kill | Action::Silence) => Ok(Target::NameServer),
