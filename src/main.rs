@@ -403,7 +403,7 @@ fn watch_over(settings: &[BrokerConfig]) {
     let limits = settings.iter().map(|settings| settings.watchdog_timeout_ms);
     let Some(limit_ms) = limits.filter(|limit_ms| *limit_ms > 0).min() else { return };
     if let Err(error) = watchdog::start(Duration::from_millis(limit_ms)) {
-        tracing::warn!(%error, "watchdogTimeoutMs: there is no watchdog");
+        tracing::warn!(%error, "watchdogTimeoutMs: cannot start the watchdog");
     }
 }
 
