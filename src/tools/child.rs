@@ -1,4 +1,4 @@
-//! A server that this program starts from itself, for `quickstart` and `chaos`.
+//! Spawns this executable as a child server, for `quickstart` and `chaos`.
 //!
 //! Invariant: the child is killed when it is dropped. If this process ends without that, the child stops by itself.
 
@@ -15,10 +15,10 @@ use tokio::signal::unix::{SignalKind, signal};
 /// Watermarks for a workstation, whose disk is often fuller than a server's may be.
 pub(crate) const WORKSTATION_DISK: (&str, &str) = ("diskMaxUsedSpaceRatio", "95");
 
-/// See the module.
+/// A child server process.
 pub(crate) struct Server {
     pub child: Child,
-    /// The file with its output, beside its configuration.
+    /// The child's log file, next to its configuration file.
     pub log: PathBuf,
     /// The child's standard input. Nothing is written to it; when it ends, the child knows that this process has
     /// ended.
@@ -38,7 +38,7 @@ impl Server {
             .stdin(Stdio::piped())
             .stdout(output.try_clone()?)
             .stderr(output)
-            // The kernel then wakes a frozen child when this process has ended.
+            // With its own process group, a frozen child is resumed by the kernel when this process exits.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
@@ -53,7 +53,7 @@ impl Server {
     }
 }
 
-/// None once the child was waited for, because another process may have its id then.
+/// Returns the child's pid, or `None` once it is reaped, because the pid may have been reused.
 pub(crate) fn pid_of(child: &Child) -> Option<Pid> {
     Pid::from_raw(child.id()?.cast_signed())
 }

@@ -18,18 +18,18 @@ pub struct DiskArgs {
 
 #[derive(Debug, Subcommand)]
 enum DiskCommand {
-    /// Moves the segments in readOnlyCommitLogStorePaths to the other directories.
+    /// Move the segments in readOnlyCommitLogStorePaths to the other directories.
     Drain {
         /// Configuration file of the stopped member.
         #[arg(short = 'c', long = "configFile", value_name = "FILE")]
         config: PathBuf,
     },
-    /// Says that disks were replaced by empty ones, so that the next start fetches their segments from other members.
+    /// Mark disks as replaced by empty ones. The next start fetches their segments from other members.
     Replace {
         /// Configuration file of the stopped member.
         #[arg(short = 'c', long = "configFile", value_name = "FILE")]
         config: PathBuf,
-        /// The directories on those disks, as the file names them.
+        /// The directories on those disks, as configured.
         #[arg(value_name = "DIR", required = true)]
         directories: Vec<PathBuf>,
     },
@@ -87,7 +87,7 @@ fn replace(settings: &BrokerConfig, named: &[PathBuf]) -> Result<(), Error> {
     let (first, further) = (&directories.first, directories.further());
     let mut replaced = Vec::new();
     for dir in named {
-        // An error at a start names the log's own folder, so that is taken too.
+        // Also accept the log's subdirectory, because startup errors print that path.
         let own = [dir.clone(), settings.log_directory_in(dir)];
         let Some(own) = own.into_iter().find(|own| own == first || further.contains(own)) else {
             let known = Vec::from_iter(

@@ -1,7 +1,7 @@
 //! The command line of `raftmq key`, which generates a master key and changes a machine's key file.
 //!
-//! Invariants: a file is replaced in one step, and no key is printed. A key leaves a file only if the first key opens
-//! it from what the member has stored.
+//! Invariants: files are replaced atomically, and keys are never printed. A key is removed from a file only if the
+//! first key can unwrap the member's stored copy of it.
 
 #![allow(
     clippy::disallowed_methods,
@@ -36,12 +36,12 @@ pub struct KeyArgs {
 
 #[derive(Debug, Subcommand)]
 enum KeyCommand {
-    /// Writes a new key to a new file. Run it once, and copy the file to every machine.
+    /// Generate a key file. Run this once and copy the file to every machine.
     Generate {
-        /// The file.
+        /// File to create.
         file: PathBuf,
     },
-    /// Puts a key first in a member's key file. The group changes to it when all members have it.
+    /// Prepend a key to a member's key file. The group rotates to it once all members have it.
     Add {
         /// Configuration file of the member.
         #[arg(short = 'c', long = "configFile", value_name = "FILE")]
@@ -49,7 +49,7 @@ enum KeyCommand {
         /// The file with the new key.
         file: PathBuf,
     },
-    /// Waits until the group uses the first key of a member's key file, and removes the replaced keys from it.
+    /// Wait until the first key in a member's key file is active, then remove the old keys.
     Retire {
         /// Configuration file of the member; give one for each member that uses this key file.
         #[arg(short = 'c', long = "configFile", value_name = "FILE", required = true)]
@@ -124,7 +124,7 @@ fn add(config: &Path, new: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// The broker is another process, so its log is polled, as `admin waitUntilBack` polls its status.
+/// Waits for the key rotation and removes the old keys. Polls the log, because the broker is a separate process.
 #[tokio::main(flavor = "current_thread")]
 async fn retire(configs: &[PathBuf], limit: Duration) -> Result<(), Error> {
     let configs = Result::<Vec<_>, _>::from_iter(configs.iter().map(|path| encrypting(path)))?;
@@ -170,7 +170,7 @@ fn encrypting(path: &Path) -> Result<BrokerConfig, Error> {
     }
 }
 
-/// The key of the last payload in a member's log. The member may run.
+/// Returns the key id of the last payload in a member's log. The member may be running.
 fn key_in_use(config: &BrokerConfig) -> Result<Option<KeyId>, LogError> {
     let directory = &config.store_path_dledger_commit_log;
     let log = StoppedLog::open(SpreadDisk::to_read(RealDisk::new(), directory)?, directory)?;
@@ -183,7 +183,7 @@ fn loaded(text: &str, wrapped: &[u8]) -> Result<Keys, KeyError> {
     keys.load(text, wrapped, Cipher::Aes256Gcm).map(|()| keys)
 }
 
-/// None for a comment or an empty line.
+/// Returns the id of the key on a line, or `None` for a comment or an empty line.
 fn id_of(line: &str) -> Option<KeyId> {
     loaded(line, &[]).ok()?.current()
 }

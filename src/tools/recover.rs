@@ -21,7 +21,7 @@ use raftmq_server::survivor::{RecoverError, Survivor, declare_new};
 
 /// The longest answer that is read from the operator.
 const ANSWER_BYTES_MAX: u64 = 1024;
-/// The store may be lost with the other members, and must not hold up a recovery.
+/// Timeout for reading the archive. The object store may have been lost too, and must not block a recovery.
 const ARCHIVE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The command line of `raftmq recover`.
@@ -30,10 +30,10 @@ pub struct RecoverArgs {
     /// Configuration file of a stopped member that has its data; give one for each survivor on this machine.
     #[arg(short = 'c', long = "configFile", value_name = "FILE", required = true)]
     config: Vec<PathBuf>,
-    /// Shows what the survivors hold, and recovers nothing.
+    /// Show the survivors' logs without recovering.
     #[arg(long)]
     check: bool,
-    /// Does not ask.
+    /// Skip confirmation.
     #[arg(long, conflicts_with = "check")]
     yes: bool,
 }
@@ -41,7 +41,7 @@ pub struct RecoverArgs {
 /// The command line of `raftmq init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// Configuration file of a first member; give one for each of them on this machine.
+    /// Configuration file of an initial member. Repeat for each one on this machine.
     #[arg(short = 'c', long = "configFile", value_name = "FILE", required = true)]
     config: Vec<PathBuf>,
 }
@@ -63,19 +63,19 @@ enum Error {
 /// A survivor with its configuration.
 type Member = (BrokerConfig, Survivor<RealDisk>);
 
-/// Makes the furthest log of the survivors the group.
+/// Forces the group to recover from the most up-to-date surviving log.
 pub fn run(arguments: &RecoverArgs) -> ExitCode {
     open_files::raise_limit();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     finish(runtime.map_err(Error::from).and_then(|runtime| {
         let outcome = runtime.block_on(recover(arguments));
-        // A read from a share that hangs never ends.
+        // Do not wait for blocking tasks: a read from a hung network share never returns.
         runtime.shutdown_background();
         outcome
     }))
 }
 
-/// Creates the stores of a new group's first members.
+/// Creates the stores of a new group's initial members.
 pub fn init(arguments: &InitArgs) -> ExitCode {
     let declare = |path: &PathBuf| {
         let config = load(path)?;
@@ -113,7 +113,7 @@ async fn recover(arguments: &RecoverArgs) -> Result<(), Error> {
         let survivor = Survivor::open(&ThisMachine, &config)?;
         members.push((config, survivor));
     }
-    // The furthest log comes first. An interrupted recovery has begun a successor already.
+    // Put the most up-to-date log first. An interrupted recovery has already started a newer history generation.
     members.sort_by_key(|(_, survivor)| {
         let generation = survivor.history().map_or(0, |history| history.generation);
         std::cmp::Reverse((generation, survivor.end()))
@@ -184,7 +184,7 @@ fn table(members: &[Member]) -> String {
     text
 }
 
-/// What the operator should know of the archive; none if the file names none.
+/// Compares the survivor's log with the archive and returns advice. `None` if no archive is configured.
 async fn compare_with_archive((config, survivor): &Member) -> Option<String> {
     let archive = config.archive_at(&config.archive_location()?);
     let unknown = |why: String| {
@@ -237,7 +237,7 @@ fn refuse_mixed(members: &[Member]) -> Result<(), Error> {
     Ok(())
 }
 
-/// A member that runs may have more, or may even be part of a majority.
+/// Fails if a peer is running, because it may have more entries or even be part of a quorum.
 async fn refuse_running(members: &[Member]) -> Result<(), Error> {
     for (_, survivor) in members {
         if let Some((peer, address)) = survivor.running_peers().await?.pop_first() {

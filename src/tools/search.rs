@@ -1,9 +1,8 @@
 //! Searches a topic for messages by a text in their bodies and by an SQL92 expression, a step at a time.
 //!
-//! It reads by pulls. So it takes a reader's rights, commits no offset, and gets the share of a broker that consumers
-//! get who are far behind.
+//! The search uses pulls. It needs read permission, commits no offsets, and is throttled like a lagging consumer.
 //!
-//! Invariant: a step either succeeds and moves its span on behind what it has looked at, or changes nothing.
+//! Invariant: a step either succeeds and advances its range past the scanned messages, or changes nothing.
 
 use bytes::Bytes;
 use memchr::memmem::Finder;
@@ -17,13 +16,13 @@ use raftmq_server::front::grpc::decompressed;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Duration, Instant, sleep};
 
-/// Longer than a broker lets a reader wait for its turn.
+/// Pull timeout. Longer than a broker may keep a reader queued.
 const PULL_LIMIT: Duration = Duration::from_secs(10);
-/// How long a group may be without a leader that answers.
+/// How long to wait for a responsive leader.
 const LEADER_PATIENCE: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// The messages of a queue from `first` on and before `end`.
+/// The offset range `first..end` of a queue.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Span {
     pub queue: MessageQueue,
@@ -32,7 +31,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// What each queue of a topic has stored within a span of time.
+    /// Returns each queue's offset range for a time range.
     pub async fn all(
         admin: &Admin,
         topic: &str,
@@ -52,13 +51,13 @@ impl Span {
         Ok(spans)
     }
 
-    /// How many messages it has.
+    /// Returns the number of messages in the range.
     pub fn count(&self) -> i64 {
         self.end.saturating_sub(self.first).max(0)
     }
 }
 
-/// A body as its producer's application gave it, if the client compressed it and it can be decompressed.
+/// Returns the decompressed body, or `None` if it is not compressed or decompression fails.
 pub fn plain_body(body: &[u8], sys_flag: i32) -> Option<Bytes> {
     let is_compressed = sys_flag & sysflag::COMPRESSED != 0;
     is_compressed.then(|| decompressed(body, sys_flag & sysflag::COMPRESSION_TYPE_MASK))?
@@ -74,7 +73,7 @@ pub struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Finds the messages that have `text` in their body and that `sql` selects; all without either.
+    /// Creates a search for messages that contain `text` and match `sql`. With neither, all messages match.
     pub fn new(
         admin: &'a Admin,
         text: Option<&'a str>,
@@ -84,7 +83,7 @@ impl<'a> Search<'a> {
         Ok(Search { admin, text: text.map(Finder::new), filter, leader: None })
     }
 
-    /// Looks at the first messages of a span, and returns those that are wanted.
+    /// Scans the next messages of a range and returns the matches.
     pub async fn step(&mut self, span: &mut Span) -> Result<Vec<StoredMessage>, ClientError> {
         let (read, next_offset) = self.read(span).await?;
         let mut found = Vec::new();
@@ -97,7 +96,7 @@ impl<'a> Search<'a> {
                 )?);
             }
         }
-        // An offset that does not move on is the end of a queue that was deleted or set back meanwhile.
+        // If the offset does not advance, the queue was deleted or truncated during the search.
         span.first = if next_offset > span.first { next_offset.min(span.end) } else { span.end };
         Ok(found)
     }
@@ -111,7 +110,7 @@ impl<'a> Search<'a> {
             && self.text.as_ref().is_none_or(has_text)
     }
 
-    /// Pulls, and again if the pull may have met a failover.
+    /// Pulls messages, and retries on errors that a failover may cause.
     async fn read(&mut self, span: &Span) -> Result<(Bytes, i64), ClientError> {
         let deadline = Instant::now() + LEADER_PATIENCE;
         let may_pass = |error: &ClientError| {

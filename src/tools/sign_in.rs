@@ -1,4 +1,4 @@
-//! As which user the tools sign: from the environment, or from the file that mqadmin reads.
+//! Loads the tools' credentials from the environment or from mqadmin's credentials file.
 //!
 //! Invariant: no secret is taken from the command line, which every user of the machine can read.
 
@@ -12,10 +12,10 @@ use yaml_rust2::YamlLoader;
 const VARIABLES: [&str; 2] = ["RAFTMQ_ACCESS_KEY", "RAFTMQ_SECRET_KEY"];
 /// The variable with RocketMQ's directory.
 const HOME: &str = "ROCKETMQ_HOME";
-/// mqadmin's file in it.
+/// mqadmin's credentials file, relative to RocketMQ's directory.
 const FILE: &str = "conf/tools.yml";
 
-/// Why it is not known as which user to sign.
+/// Why the credentials could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum SignInError {
     /// One of the two variables is missing.
@@ -31,10 +31,10 @@ pub enum SignInError {
     },
 }
 
-/// The user as which the tools sign; none if nothing says so.
+/// Returns the credentials that the tools sign requests with, or `None` if none are configured.
 ///
 /// # Errors
-/// When only a half is given, or the file cannot be read.
+/// When only one of the two keys is set, or the file cannot be read.
 pub fn credentials() -> Result<Option<Credentials>, SignInError> {
     if let Some(credentials) = of_variables(VARIABLES)? {
         return Ok(Some(credentials));

@@ -21,7 +21,7 @@ pub struct TlsArgs {
         help_heading = "TLS"
     )]
     pub enable: bool,
-    /// Connect with TLS, and only to servers whose certificate one of the authorities in this file signed.
+    /// Connect with TLS and verify server certificates against the CAs in this file.
     #[arg(
         id = "tls_trust",
         long = "tlsTrustCertPath",
@@ -31,7 +31,7 @@ pub struct TlsArgs {
         help_heading = "TLS"
     )]
     pub trust: Option<PathBuf>,
-    /// Connect only to servers whose certificate also has the host name or address at which they are reached.
+    /// Also verify that the server certificate matches the host name or address.
     #[arg(
         id = "tls_name",
         long = "tlsAuthServerName",
@@ -41,7 +41,7 @@ pub struct TlsArgs {
         help_heading = "TLS"
     )]
     pub checks_name: bool,
-    /// The certificate to show to servers that ask for one.
+    /// Client certificate for mutual TLS.
     #[arg(
         id = "tls_certificate",
         long = "tlsCertPath",
@@ -82,7 +82,7 @@ fn secret(text: &str) -> Result<Secret, Infallible> {
 }
 
 impl TlsArgs {
-    /// Makes the clients of this process do so.
+    /// Applies these TLS options to all clients of this process.
     ///
     /// # Errors
     /// When a file cannot be used.

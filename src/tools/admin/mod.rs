@@ -1,10 +1,10 @@
 //! `raftmq admin`: the everyday commands of RocketMQ's admin tool, with its flags and its columns.
 //!
-//! Invariant: a command that could not do all it was asked exits with 1 and says on standard error
-//! what is missing; standard output holds only the answer.
+//! Invariant: a command that fails even partly exits with 1 and explains why on standard error. Standard output holds
+//! only the result.
 //!
-//! A folder has the commands that are about one thing, its `mod.rs` the plainest of them. `message` uses `group`, that
-//! uses `topic`, and nothing the other way round; `arguments` and `common` use none of them.
+//! Each folder holds the commands for one subject, with the basic ones in its `mod.rs`. `message` depends on `group`,
+//! which depends on `topic`, never the reverse. `arguments` and `common` depend on none of them.
 
 mod access;
 mod arguments;
@@ -31,7 +31,7 @@ use raftmq_client::{
 
 use crate::sign_in;
 
-/// For what does not answer, in all: no command hangs over 5 s because brokers are paused.
+/// Total timeout budget for unresponsive servers, so that paused brokers never block a command for more than 5 s.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Runs one admin command. Exit code 0 on success, otherwise 1, or 2 where `doctor` found errors, with
@@ -41,7 +41,7 @@ pub fn run(arguments: AdminArgs) -> ExitCode {
     let done = runtime.map_err(AdminError::from).and_then(|rt| rt.block_on(dispatch(arguments)));
     match done {
         Ok(()) => ExitCode::SUCCESS,
-        // Whoever stopped reading has what it wanted.
+        // A closed output pipe is not an error.
         Err(AdminError::Unwritten(unwritten)) if unwritten.is_unread() => ExitCode::SUCCESS,
         Err(error) => {
             output::remark(format_args!("admin: {error}"));

@@ -1,4 +1,4 @@
-//! Shows the runs of an archive: their moments, and which needs which.
+//! Lists the runs of an archive, with their restore points and dependencies.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ fn state(runs: &Runs, head: &Head, needs: &BTreeSet<String>) -> String {
     }
 }
 
-/// The first run of a history that has replaced this run's.
+/// Returns the first run whose log history supersedes this run's history.
 fn replaced_by<'a>(runs: &'a Runs, head: &Head) -> Option<&'a str> {
     runs.heads
         .iter()

@@ -30,7 +30,7 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
     if config.archive_location().is_some_and(|own| is_same(&own, to)) {
         return Err(refused("the group's leader writes that archive: name another location"));
     }
-    // The commit index is stored only with a new term and at a stop. What a member has applied is committed and stored.
+    // The commit index is persisted only on a term change and at shutdown. Applied entries are committed and durable.
     let applied = ask_own_status(config).await.map(|status| LogIndex(status.applied));
     let directory = &config.store_path_dledger_commit_log;
     let log = StoppedLog::open(SpreadDisk::to_read(RealDisk::new(), directory)?, directory)?;
@@ -155,7 +155,7 @@ async fn copy(
     Ok(writer.write(present).await?)
 }
 
-/// The entries from the start of the segment on that has an index.
+/// Iterates over the entries, starting at the beginning of the segment that contains `index`.
 fn entries(
     log: &Log,
     index: LogIndex,
@@ -168,7 +168,7 @@ fn entries(
     }))
 }
 
-/// The header checksum of an entry. It follows from the entries since the snapshot before it.
+/// Computes an entry's chained header checksum from the entries since the preceding snapshot.
 fn chain_crc_at(log: &Log, start: Boundary, index: LogIndex) -> Option<u32> {
     if index == start.index {
         return Some(start.chain_crc);

@@ -34,7 +34,7 @@ pub struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Copies the committed log of a member on this machine, running or stopped. Adds to an earlier copy.
+    /// Back up the committed log of a local member, running or stopped. Extends an existing backup.
     Make {
         /// Configuration file of the member.
         #[arg(short = 'c', long = "configFile", value_name = "FILE")]
@@ -43,7 +43,7 @@ enum BackupCommand {
         #[arg(long, value_name = "LOCATION")]
         to: String,
     },
-    /// Shows the moments that can be restored.
+    /// List the available restore points.
     List {
         #[command(flatten)]
         source: Source,
@@ -51,19 +51,19 @@ enum BackupCommand {
         #[arg(short = 'o', long, value_name = "FORMAT", default_value = "table")]
         output: Format,
     },
-    /// Reads the whole archive and checks it; changes nothing.
+    /// Verify the whole archive without modifying it.
     Verify(Source),
-    /// Lets the group write to its archive's location again, after the archive there was lost.
+    /// Reinitialize a lost archive so that the group can write to it again.
     Init(Source),
-    /// Lets consumers skip the archived messages whose objects are missing or damaged.
+    /// Let consumers skip archived messages whose objects are missing or corrupt.
     GiveUp {
         #[command(flatten)]
         source: Source,
-        /// Without it, the messages are only named.
+        /// Confirm. Otherwise only list the messages.
         #[arg(long)]
         yes: bool,
     },
-    /// Removes what only the moments before a time need.
+    /// Delete data needed only by older restore points.
     Prune {
         #[command(flatten)]
         source: Source,
@@ -97,13 +97,13 @@ pub struct RestoreArgs {
     /// `last`, the index of an entry, a time such as 2026-12-01T09:14:07.500Z, or a duration before now such as 90m.
     #[arg(long, value_name = "TIME|INDEX", value_parser = target)]
     to: Target,
-    /// The run to restore from, if several have that moment.
+    /// Archive run to use if several cover the restore point.
     #[arg(long, value_name = "RUN")]
     run: Option<String>,
-    /// Shows the plan, and restores nothing.
+    /// Show the plan without restoring.
     #[arg(long)]
     check: bool,
-    /// Tries the restore beside the real group: the member only reads the archive, and fences nobody.
+    /// Test the restore alongside the live group, without writing to the archive or fencing members.
     #[arg(long)]
     rehearse: bool,
 }
@@ -132,7 +132,7 @@ enum Error {
     Refused(String),
 }
 
-/// A time must name its zone: a restore to the wrong hour would look right.
+/// Parses a time or an age. The time zone is required, because a restore to the wrong hour would go unnoticed.
 fn time_ms(text: &str) -> Result<i64, String> {
     if let Ok(time) = text.parse::<jiff::Timestamp>() {
         return Ok(time.as_millisecond());

@@ -1,4 +1,4 @@
-//! Checks all runs of an archive, prints what was found, and gives up what is lost.
+//! Verifies all runs of an archive, prints the findings, and writes tombstones for lost objects.
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -70,7 +70,7 @@ async fn read(planner: &Planner<'_>, head: &Head) -> Result<Verified, RestoreErr
     Ok(found)
 }
 
-/// Prints the messages that are lost in a block's segment, and returns up to which position they are named.
+/// Prints the lost messages of a block's segment. Returns the log position that the listing covers up to.
 async fn name_messages(planner: &Planner<'_>, head: &Head, block: u64) -> u64 {
     match planner.loss_at(head, block).await {
         Ok(loss) => {
@@ -93,7 +93,7 @@ async fn name_messages(planner: &Planner<'_>, head: &Head, block: u64) -> u64 {
     }
 }
 
-/// Writes tombstones for the flawed objects. A restore replays the newest blocks of a run, so those are never given up.
+/// Writes tombstones for damaged objects, except a run's newest blocks, which a restore must replay.
 pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result<(), Error> {
     let unreadable = &planner.runs.unreadable;
     unreadable.iter().for_each(|(run, flaw)| remark(run, flaw));
@@ -105,7 +105,7 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
                 "naming the messages takes key {key}: set encryptionKeyFile"
             )));
         }
-        // Of a run that no restore can use any more, other runs may still read tiers.
+        // Other runs may still read tiered data from a run that is no longer restorable.
         let is_continued =
             planner.runs.heads.last().is_some_and(|last| last.run.name() != head.run.name());
         let below = found.restored_from.unwrap_or(if is_continued { u64::MAX } else { 0 });

@@ -13,18 +13,18 @@ pub struct BenchArgs {
     pub command: BenchCommand,
 }
 
-/// The measurements on offer.
+/// The available benchmarks.
 #[derive(Debug, Clone, Subcommand)]
 pub enum BenchCommand {
-    /// Sends as fast as a fixed window of unanswered requests allows, or at a fixed rate.
+    /// Measure send throughput with a fixed in-flight window, or at a fixed rate.
     Produce(ProduceArgs),
-    /// Sends at a fixed rate and receives by push: the time from a send to the listener.
+    /// Measure end-to-end latency to a push consumer at a fixed send rate.
     Push(PushArgs),
-    /// Pulls everything a topic holds, as fast as it comes.
+    /// Measure pull throughput by reading a whole topic.
     Consume(ConsumeArgs),
-    /// Send latency: one request in flight, or a fixed rate measured from the intended send time.
+    /// Measure send latency: one request in flight, or a fixed rate timed from the scheduled send.
     Latency(LatencyArgs),
-    /// Sends at a steady rate across a leader's death, then reads everything back.
+    /// Send at a fixed rate through a leader failure, then verify all messages.
     Failover(FailoverArgs),
 }
 
@@ -40,7 +40,7 @@ pub struct TargetArgs {
         value_name = "ADDRS"
     )]
     pub namesrv: Option<String>,
-    /// A broker's address, to go there directly; wins over -n.
+    /// Connect directly to this broker. Overrides -n.
     #[arg(short = 'b', long = "broker", value_name = "ADDR")]
     pub broker: Option<String>,
     /// Topic; created if the NameServer does not know it.
@@ -57,22 +57,22 @@ pub struct TargetArgs {
     _output: Option<String>,
 }
 
-/// The run as a page.
+/// Options for the HTML or SVG report.
 #[derive(Debug, Clone, Args)]
 pub struct ReportArgs {
-    /// Write the run as one page that needs nothing else, or with a name that ends with .svg as a
-    /// picture: throughput and latency over time, a histogram, and what happened to the brokers.
+    /// Write a self-contained HTML report, or an image if the name ends in .svg: throughput and latency over time, a
+    /// histogram and broker events.
     #[arg(long = "report", value_name = "FILE.html")]
     pub file: Option<PathBuf>,
-    /// Show figures of other systems in it, as written by tests/peer/compare --results.
+    /// Include other systems' results from tests/peer/compare --results.
     #[arg(long, value_name = "FILE.json", requires = "file")]
     pub beside: Option<PathBuf>,
 }
 
-/// Shape of the messages sent.
+/// Message size and run duration.
 #[derive(Debug, Clone, Args)]
 pub struct LoadArgs {
-    /// Body of a message, in bytes.
+    /// Message body size in bytes.
     #[arg(short = 's', long, default_value_t = 1024, value_name = "BYTES")]
     pub size: usize,
     /// How long to measure, in seconds.
@@ -102,22 +102,22 @@ pub struct ProduceArgs {
     pub report: ReportArgs,
     #[command(flatten)]
     pub load: LoadArgs,
-    /// Connections over which the window is spread.
+    /// Number of connections sharing the window.
     #[arg(short = 'c', long, default_value_t = 1, value_name = "COUNT")]
     pub connections: usize,
-    /// Unanswered sends allowed over all connections.
+    /// Maximum in-flight sends across all connections.
     #[arg(short = 'w', long, default_value_t = 64, value_name = "COUNT")]
     pub window: usize,
-    /// Further clients, connected to every broker, that send heartbeats and nothing else.
+    /// Extra idle clients that connect to every broker and only send heartbeats.
     #[arg(long, default_value_t = 0, value_name = "COUNT")]
     pub clients: usize,
-    /// Sends a second over all connections, instead of as fast as the window allows.
+    /// Total sends per second. Default: as fast as the window allows.
     #[arg(short = 'r', long, value_name = "PER_SECOND")]
     pub rate: Option<u64>,
-    /// Give the messages so many tags in turn: T0, T1 and so on.
+    /// Cycle through this many tags: T0, T1 and so on.
     #[arg(long, default_value_t = 0, value_name = "COUNT")]
     pub tags: u8,
-    /// How to send; the further clients connect in the same way.
+    /// Protocol for senders and idle clients.
     #[arg(long, value_enum, default_value_t = Protocol::Remoting)]
     pub protocol: Protocol,
     /// With --protocol grpc: the brokers' grpcServerPort, or proxies, `host:port;host:port`.
@@ -134,7 +134,7 @@ pub struct LatencyArgs {
     pub report: ReportArgs,
     #[command(flatten)]
     pub load: LoadArgs,
-    /// Sends a second; without it, the next send waits for the answer of the last.
+    /// Sends per second. Default: one request in flight at a time.
     #[arg(short = 'r', long, value_name = "PER_SECOND")]
     pub rate: Option<u64>,
 }
@@ -148,7 +148,7 @@ pub struct PushArgs {
     pub report: ReportArgs,
     #[command(flatten)]
     pub load: LoadArgs,
-    /// Sends a second.
+    /// Sends per second.
     #[arg(short = 'r', long, default_value_t = 5000, value_name = "PER_SECOND")]
     pub rate: u64,
     /// Consumer group of the listener.
@@ -166,10 +166,10 @@ pub struct ConsumeArgs {
     pub target: TargetArgs,
     #[command(flatten)]
     pub report: ReportArgs,
-    /// Connections; the queues are spread over them, one pull in flight a queue.
+    /// Number of connections sharing the queues. One pull in flight per queue.
     #[arg(short = 'c', long, default_value_t = 2, value_name = "COUNT")]
     pub connections: usize,
-    /// Messages asked for in one pull, or in one pop, where 32 are the most.
+    /// Maximum messages per pull or pop (at most 32 for a pop).
     #[arg(short = 'm', long, default_value_t = 512, value_name = "COUNT")]
     pub max_messages: u32,
     /// Pop and acknowledge the messages instead of pulling them. This uses a group of its own, which is deleted
@@ -194,13 +194,13 @@ pub struct FailoverArgs {
     pub target: TargetArgs,
     #[command(flatten)]
     pub report: ReportArgs,
-    /// Body of a message, in bytes.
+    /// Message body size in bytes.
     #[arg(short = 's', long, default_value_t = 1024, value_name = "BYTES")]
     pub size: usize,
     /// How long to send, in seconds.
     #[arg(short = 'd', long, default_value = "30", value_parser = seconds, value_name = "SECONDS")]
     pub duration: Duration,
-    /// Sends a second.
+    /// Sends per second.
     #[arg(short = 'r', long, default_value_t = 1000, value_name = "PER_SECOND")]
     pub rate: u64,
     /// Shell command that kills the leader; RAFTMQ_LEADER_ADDR, RAFTMQ_LEADER_HOST and

@@ -1,7 +1,7 @@
 //! Pulls and counts all messages of a topic.
 //!
-//! Each queue has one pull in flight, and a connection pulls all its queues at once. Records are found by their
-//! length field, so the count is that of whole messages and not of answers.
+//! Each queue has one pull in flight, and a connection pulls all its queues at once. Records are found by their length
+//! field, so the count is that of whole messages and not of responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,7 +98,7 @@ pub(super) async fn run(arguments: &ConsumeArgs) -> Result<(ConsumeReport, Pictu
     let options = PullOptions {
         topic: directory.topic().to_owned(),
         group: match arguments.pop {
-            // A group that has consumed the messages would not get them again.
+            // Use a fresh group, because an existing one would not receive consumed messages again.
             true => format!("{}_{:x}", arguments.group, super::run_id()),
             false => arguments.group.clone(),
         },
@@ -163,7 +163,7 @@ pub(super) async fn run(arguments: &ConsumeArgs) -> Result<(ConsumeReport, Pictu
     Ok((report, picture))
 }
 
-/// The present content of every queue of the topic.
+/// Returns the current offset range of every queue of the topic.
 pub(super) async fn queue_ranges(directory: &Directory) -> Result<Vec<QueueRange>, BenchError> {
     let brokers = directory.brokers().await?;
     if brokers.is_empty() {
@@ -292,7 +292,7 @@ fn take_answer(
     Ok(())
 }
 
-/// Passes every record of a pull's answer to `visit`. Returns the number of records.
+/// Passes every record of a pull's response to `visit`. Returns the number of records.
 fn walk_records(mut body: &[u8], visit: &mut (dyn FnMut(&[u8]) + Send)) -> Result<u64, BenchError> {
     let mut records = 0;
     while let Some(length) = body.first_chunk::<4>() {

@@ -59,7 +59,7 @@ pub(super) async fn connect_by_grpc(
     gather(count, connect).await
 }
 
-/// Connects `count` clients, [`AT_ONCE`] at a time. `connect` returns what the client does from then on.
+/// Connects `count` clients, [`AT_ONCE`] at a time. `connect` returns each client's background task.
 async fn gather<S: Future<Output = ()> + Send + 'static>(
     count: usize,
     connect: impl AsyncFn(usize) -> Result<S, BenchError>,
@@ -73,7 +73,7 @@ async fn gather<S: Future<Output = ()> + Send + 'static>(
     Ok(crowd)
 }
 
-/// A client that speaks gRPC: it has told its settings on a stream that stays open.
+/// An idle gRPC client. It has sent its settings on a stream that stays open.
 struct GrpcMember {
     channel: Channel,
     _commands: SendStream<Bytes>,
@@ -103,7 +103,7 @@ impl GrpcMember {
         Ok(GrpcMember { channel, _commands: commands, answers })
     }
 
-    /// As [`Member::stay`].
+    /// The gRPC equivalent of [`Member::stay`].
     async fn stay(mut self) {
         let heartbeat = HeartbeatRequest {
             client_type: ClientType::Producer.into(),
@@ -158,7 +158,7 @@ impl Member {
             let next = Instant::now() + HEARTBEAT;
             for pipe in &mut self.pipes {
                 let left = next.saturating_duration_since(Instant::now());
-                // No answer is expected. Requests that the broker sends on its own are read and ignored.
+                // No response is expected. Requests that the broker sends on its own are read and ignored.
                 let listening = async {
                     loop {
                         pipe.turn(false).await?;

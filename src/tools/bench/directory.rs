@@ -1,6 +1,6 @@
-//! Finds the brokers of a topic: the leader's address and the queues of each broker name.
+//! Finds the brokers of a topic: the leader's address and the queues of each broker group.
 //!
-//! Every connection error leads to a new lookup, so answers are small and waits are short.
+//! Every connection error leads to a new lookup, so responses are small and waits are short.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ pub(super) enum DirectoryError {
     Route(#[from] serde_json::Error),
 }
 
-/// One broker name: its leader's address and its queues.
+/// One broker group: its leader's address and its queues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Broker {
     pub name: String,
@@ -70,7 +70,7 @@ struct RouteBroker {
     broker_addrs: std::collections::BTreeMap<String, String>,
 }
 
-/// Finds the leader of each broker name of a topic.
+/// Finds the leader of each broker group of a topic.
 #[derive(Debug, Clone)]
 pub(super) struct Directory {
     name_servers: Vec<String>,
@@ -91,7 +91,7 @@ impl Directory {
         Ok(Directory { name_servers, direct, topic: target.topic.clone(), queues: target.queues })
     }
 
-    /// The topic's broker names that have a leader now. Empty if the topic has no route.
+    /// The topic's broker groups that have a leader now. Empty if the topic has no route.
     pub(super) async fn brokers(&self) -> Result<Vec<Broker>, DirectoryError> {
         if let Some(address) = &self.direct {
             let name = address.clone();
@@ -143,7 +143,7 @@ impl Directory {
         Err(last)
     }
 
-    /// Creates the topic on every broker name unless it has a route, and waits for the route.
+    /// Creates the topic on every broker group unless it has a route, and waits for the route.
     pub(super) async fn ensure_topic(&self) -> Result<Vec<Broker>, DirectoryError> {
         let known = self.brokers().await?;
         if self.direct.is_none() && !known.is_empty() {
@@ -183,8 +183,8 @@ impl Directory {
         asked.await.map(drop).map_err(broker)
     }
 
-    /// The leaders of all broker names. Parsed leniently, because Apache's NameServer does not quote the integer
-    /// keys of this answer.
+    /// The leaders of all broker groups. Parsed leniently, because Apache's NameServer does not quote the integer keys
+    /// of this response.
     async fn masters(&self) -> Result<Vec<String>, DirectoryError> {
         let body = self.ask_name_server(GET_CLUSTER, r#""raftWithoutAliases":"true""#).await?;
         let text = String::from_utf8_lossy(&body).replace("\"0\":\"", "0:\"");

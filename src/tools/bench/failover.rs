@@ -1,8 +1,8 @@
 //! Sends at a steady rate across the death of the leader, and accounts for every message.
 //!
-//! A send without an answer is repeated with the same unique id, as RocketMQ's producers do. At the end all messages
-//! are read back. An acknowledged id that is missing is a lost message. An id that is stored twice is a duplicate,
-//! and is explained if it was sent twice.
+//! A send without a response is repeated with the same unique id, as RocketMQ's producers do. At the end all messages
+//! are read back. An acknowledged id that is missing is a lost message. An id that is stored twice is a duplicate, and
+//! is explained if it was sent twice.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::process::Stdio;
@@ -27,9 +27,9 @@ use super::timeline::Timeline;
 use super::{BenchError, progress_line, reconnect};
 use crate::progress;
 
-/// Unanswered sends allowed on one connection.
+/// Maximum in-flight sends per connection.
 const WINDOW: usize = 16 * 1024;
-/// After this time without an answer the route is looked up again: the leader may hang without dying.
+/// After this time without a response the route is looked up again: the leader may hang without dying.
 const STALL: Duration = Duration::from_millis(500);
 /// Codes that say that the message is stored, with or without a warning about flushing or replicas.
 const STORED: [i32; 4] = [0, 10, 11, 12];
@@ -41,11 +41,11 @@ pub(super) struct FailoverReport {
     rate_per_second: u64,
     sent: u64,
     acknowledged: u64,
-    /// Sends written again because their first answer never came or was a refusal.
+    /// Sends retried after a missing response or a rejection.
     sent_again: u64,
     connections_lost: u64,
     refused: BTreeMap<i32, u64>,
-    /// From the begin of a send to its acknowledgement, however often it was written.
+    /// Time from the start of a send to its acknowledgement, including retries.
     latency: LatencySummary,
     /// The longest time between two successive acknowledgements.
     gap_ms: f64,
@@ -181,7 +181,7 @@ async fn kill_leader(
 /// The state of one message.
 #[derive(Debug, Clone, Copy)]
 struct SendState {
-    /// When the message was first written. If that was noticeably late: when it was due.
+    /// When the message was first written, or its scheduled time if the write was noticeably late.
     begun: Instant,
     writes: u8,
     acknowledged: bool,
@@ -237,7 +237,7 @@ struct Sender {
     start: Instant,
     stop: Instant,
     give_up: Duration,
-    /// Index into `sends` of each unanswered send.
+    /// Index into `sends` of each in-flight send.
     slots: Slots<usize>,
     /// Sends that have to be repeated.
     again: VecDeque<usize>,
@@ -302,7 +302,7 @@ impl Sender {
         }
     }
 
-    /// Returns an error if another member leads by now.
+    /// Returns an error if the leader has changed.
     async fn check_leader(&self) -> Result<(), PipeError> {
         let Ok(brokers) = self.directory.brokers().await else { return Ok(()) };
         let moved = |b: &Broker| b.name == self.broker.name && b.address != self.broker.address;
@@ -341,7 +341,7 @@ impl Sender {
         template.write(&mut pipe.out, slot, raftmq_base::clock::now_ms(), id);
     }
 
-    /// Handles answers. Returns whether one of them was an acknowledgement. A refusal ends the session, and the
+    /// Handles responses. Returns whether one of them was an acknowledgement. A rejection ends the session, and the
     /// leader is looked up again.
     fn read_answers(&mut self, pipe: &mut Pipe, now: Instant) -> Result<bool, PipeError> {
         let mut timeline = self.timeline.lock();
@@ -424,7 +424,7 @@ fn summarise(
     report
 }
 
-/// Reads every queue from its end before the run on, and compares the content with the acknowledgements.
+/// Reads the messages appended to each queue during the run and compares them with the acknowledgements.
 async fn read_back(
     directory: &Directory,
     before: &[QueueRange],
@@ -434,7 +434,7 @@ async fn read_back(
 ) -> Result<(), BenchError> {
     let mut found: Vec<Vec<SendState>> = senders.iter().map(|s| s.sends.clone()).collect();
     let mut ranges = queue_ranges(directory).await?;
-    // Addresses may have changed, but the order of broker names and queues has not.
+    // Addresses may have changed, but the order of broker groups and queues has not.
     for (range, before) in ranges.iter_mut().zip(before) {
         range.from = before.to;
     }

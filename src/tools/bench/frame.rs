@@ -1,4 +1,4 @@
-//! Request frames that are encoded once and then patched, and a parser for the few needed fields of answers.
+//! Request frames that are encoded once and then patched, and a parser for the few needed fields of responses.
 //!
 //! Invariant: a patched field keeps its width, so that the lengths in the template stay right. The opaque has ten
 //! digits, the born timestamp thirteen, and the unique id thirty-two.
@@ -13,12 +13,12 @@ use super::signing::{self, Digest, NO_SIGNATURE};
 
 /// The lowest opaque, so that every opaque has ten digits.
 const OPAQUE_BASE: i32 = 1_000_000_000;
-/// Java's broker limits a frame to 16 MiB. A longer answer means that the stream is corrupt.
+/// Java's broker limits a frame to 16 MiB. A longer response means that the stream is corrupt.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The client version in the request headers. Brokers send routes in standard JSON from version 401 on.
 const CLIENT_VERSION: i32 = 479;
 
-/// The needed fields of an answer.
+/// The needed fields of a response.
 #[derive(Debug, Clone)]
 pub(super) struct Answer {
     pub code: i32,
@@ -36,12 +36,12 @@ pub(super) struct SendTemplate {
     signing: Option<Signing>,
 }
 
-/// What is signed of each send, and where its signature stands.
+/// The signed parts of a send request, and the signature's offset in the frame.
 struct Signing {
     signature_at: usize,
-    /// The fields before the born timestamp.
+    /// Digest of the fields before the born timestamp.
     begun: Digest,
-    /// The tag, the fields behind the properties, and the body.
+    /// The tag, the fields after the properties, and the body.
     rest: Vec<u8>,
 }
 
@@ -137,7 +137,7 @@ impl UniqueId {
         UniqueId { run, sequence: micros | connection << NUMBER_BITS | number }
     }
 
-    /// The time at which the send of such an id began, to the microsecond.
+    /// Returns the send's start time encoded in the id, with microsecond precision.
     pub(super) fn begun(self) -> Duration {
         Duration::from_micros(self.sequence >> (CONNECTION_BITS + NUMBER_BITS))
     }
@@ -208,7 +208,7 @@ fn put_hex(out: &mut [u8], mut value: u64) {
     }
 }
 
-/// Why a broker's answer cannot be parsed.
+/// Why a broker's response cannot be parsed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AnswerError {
     #[error("a frame of {0} bytes: not a remoting server, or a broken stream")]
@@ -217,7 +217,7 @@ pub(super) enum AnswerError {
     Header(String),
 }
 
-/// Splits a stream of bytes into answers.
+/// Splits a stream of bytes into responses.
 pub(super) struct AnswerReader {
     code: Finder<'static>,
     opaque: Finder<'static>,
@@ -228,7 +228,7 @@ impl AnswerReader {
         AnswerReader { code: Finder::new(r#""code":"#), opaque: Finder::new(r#""opaque":"#) }
     }
 
-    /// The next answer to one of our requests, if a whole one has arrived. Requests that the server sends on its own
+    /// The next response to one of our requests, if a whole one has arrived. Requests that the server sends on its own
     /// are skipped.
     pub(super) fn next(&self, input: &mut BytesMut) -> Result<Option<Answer>, AnswerError> {
         loop {
@@ -263,7 +263,7 @@ fn cut_frame(input: &mut BytesMut) -> Result<Option<(Bytes, Bytes)>, AnswerError
         return Err(AnswerError::FrameLength(length));
     }
     if input.len() < 4 + length {
-        // Reserves the space for a long answer at once, instead of doubling the buffer repeatedly.
+        // Reserves the space for a long response at once, instead of doubling the buffer repeatedly.
         input.reserve(4 + length - input.len());
         return Ok(None);
     }
@@ -289,7 +289,7 @@ fn parse_number<N: std::str::FromStr>(text: &[u8]) -> Option<N> {
     std::str::from_utf8(&text[..end]).ok()?.parse().ok()
 }
 
-/// The value of a numeric ext field in the JSON header of an answer.
+/// The value of a numeric ext field in the JSON header of a response.
 pub(super) fn ext_number(header: &[u8], key: &str) -> Option<i64> {
     parse_number(after_key(header, key)?)
 }
@@ -310,7 +310,7 @@ fn after_key<'a>(header: &'a [u8], key: &str) -> Option<&'a [u8]> {
     Some(&header[at..])
 }
 
-/// The remark of an answer, or the whole header if it has none.
+/// The remark of a response, or the whole header if it has none.
 pub(super) fn remark(header: &[u8]) -> String {
     match serde_json::from_slice::<serde_json::Value>(header) {
         Ok(value) => value.get("remark").and_then(|r| r.as_str()).unwrap_or_default().to_owned(),

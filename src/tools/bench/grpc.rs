@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The connection's window. `h2` ends a connection when its unread small frames, counted as 256 bytes each, exceed
 /// half of the window. With the default, about 150 responses that arrive together are too many.
 const WINDOW_BYTES: u32 = 4 << 20;
-/// A byte that says whether the message is compressed, and its length.
+/// Size of the gRPC message prefix: a compression flag byte and the length.
 const PREFIX_BYTES: usize = 5;
 /// The status of gRPC for success.
 const OK: &[u8] = b"0";
@@ -55,7 +55,7 @@ impl Channel {
             .initial_connection_window_size(WINDOW_BYTES)
             .handshake(stream);
         let (requests, connection) = handshake.await?;
-        // Its calls report the end of a connection.
+        // Connection errors surface through the individual calls.
         tokio::spawn(async move { connection.await.ok() });
         Ok(Channel { requests, address: address.to_owned(), client_id: client_id.to_owned() })
     }
@@ -81,7 +81,7 @@ impl Channel {
         Ok(A::decode(message)?)
     }
 
-    /// Begins a call whose requests the caller writes.
+    /// Starts a streaming call. The caller writes the requests.
     pub(super) async fn open(
         &self,
         method: &str,
@@ -96,7 +96,7 @@ impl Channel {
     }
 }
 
-/// A message as it stands in a request or response.
+/// Encodes a message with its gRPC length prefix.
 pub(super) fn framed(message: &impl Message) -> Bytes {
     let length = message.encoded_len();
     let mut frame = BytesMut::with_capacity(PREFIX_BYTES + length);
@@ -123,7 +123,7 @@ mod tests {
 
     use super::*;
 
-    /// As many as a broker takes on one connection.
+    /// The broker's limit on concurrent calls per connection.
     const CALLS: usize = 1_024;
 
     #[tokio::test]

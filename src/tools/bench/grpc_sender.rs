@@ -25,7 +25,7 @@ pub(super) struct GrpcSender {
     pub plan: Plan,
     pub tally: Arc<Mutex<Tally>>,
     pub endpoint: String,
-    /// The endpoint's place among those of the run.
+    /// Index of the endpoint in the run's endpoint list.
     pub endpoint_index: usize,
     /// The number of this connection.
     pub index: usize,
@@ -64,7 +64,7 @@ impl GrpcSender {
         }
     }
 
-    /// One message after the other, until a call fails.
+    /// Sends messages sequentially until a call fails.
     async fn send_on(&self, channel: &Channel) -> Result<(), GrpcError> {
         loop {
             let number = self.written.fetch_add(1, Ordering::Relaxed);

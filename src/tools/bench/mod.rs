@@ -1,10 +1,10 @@
 //! `raftmq bench`: a load generator for any broker that speaks RocketMQ's remoting protocol.
 //!
-//! It shares its machine with the measured brokers, so it has to be light. It runs on one thread. Each connection
-//! has one task that both writes and reads. Request frames are encoded once and then patched. Of an answer it reads
-//! only code and opaque.
+//! It shares its machine with the measured brokers, so it has to be light. It runs on one thread. Each connection has
+//! one task that both writes and reads. Request frames are encoded once and then patched. Of a response it reads only
+//! code and opaque.
 //!
-//! Invariant: a figure counts only successful answers within the measured time. Refused and lost requests are
+//! Invariant: a figure counts only successful responses within the measured time. Refused and lost requests are
 //! reported separately and never dropped silently.
 
 mod arguments;
@@ -133,7 +133,7 @@ async fn dispatch(arguments: BenchArgs) -> Result<ExitCode, BenchError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The wanted output of a run. Errors in it are found before the measurement.
+/// Output options of a run, validated before the measurement starts.
 struct Wanted<'a> {
     json: bool,
     report: &'a ReportArgs,
@@ -182,7 +182,7 @@ fn command_line() -> String {
     format!("raftmq {}", arguments.join(" "))
 }
 
-/// A line of progress: the part of the run that is over, and the counts since the last line.
+/// Returns a progress line generator: the elapsed part of the run, and the counts since the previous line.
 fn progress_line(
     start: Instant,
     span: Duration,
@@ -206,8 +206,8 @@ fn progress_line(
     }
 }
 
-/// Whether an answer says that the broker does not lead, or no longer. Flow control has the same code, but a new
-/// connection would only leave the sends in flight unanswered, and add as many to the broker's queue.
+/// Returns whether a response means that the broker is not the leader. Flow control uses the same code but is excluded:
+/// reconnecting would abandon the in-flight sends and add as many to the broker's queue.
 fn is_not_leader(code: i32, remark: &str) -> bool {
     const SERVICE_NOT_AVAILABLE: i32 = 14;
     const NOT_LEADER_FOR_QUEUE: i32 = 501;
@@ -215,10 +215,10 @@ fn is_not_leader(code: i32, remark: &str) -> bool {
         && !remark.starts_with("[OVERLOAD]")
 }
 
-/// Connects to the present leader of `broker_name`. Looks the route up before every attempt.
+/// Connects to the current leader of `broker_name`. Looks the route up before every attempt.
 ///
 /// # Errors
-/// When there is no leader until `give_up_at`, however long a single attempt would take.
+/// When no leader is reachable by `give_up_at`, even if an attempt is still in progress.
 async fn reconnect(
     directory: &Directory,
     broker_name: &str,

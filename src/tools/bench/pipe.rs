@@ -1,6 +1,6 @@
 //! A connection on which one task both writes and reads.
 //!
-//! Invariant: `turn` never waits for the peer to read while unread answers wait here. So a full socket in one
+//! Invariant: `turn` never waits for the peer to read while unread responses wait here. So a full socket in one
 //! direction cannot block the other direction.
 
 use std::io;
@@ -64,7 +64,7 @@ impl Pipe {
         Ok(Pipe { stream, reader: AnswerReader::new(), out, input })
     }
 
-    /// Writes pending requests and reads from the socket. Returns when answers may have arrived, or with
+    /// Writes pending requests and reads from the socket. Returns when responses may have arrived, or with
     /// `until_written` also when all requests are written.
     pub(super) async fn turn(&mut self, until_written: bool) -> Result<(), PipeError> {
         std::future::poll_fn(|context| self.poll_turn(context, until_written)).await
@@ -84,7 +84,7 @@ impl Pipe {
                 Poll::Pending => break,
             }
         }
-        // With TLS, bytes that were taken may still wait here.
+        // With TLS, accepted bytes may still be buffered.
         let is_written = self.out.is_empty() && stream.poll_flush(context)?.is_ready();
         if self.input.capacity() - self.input.len() < READ_BYTES_MIN / 4 {
             self.input.reserve(READ_BYTES_MIN);
@@ -99,12 +99,12 @@ impl Pipe {
         }
     }
 
-    /// The next answer in the input buffer, if a whole one is there.
+    /// The next response in the input buffer, if a whole one is there.
     pub(super) fn next_answer(&mut self) -> Result<Option<Answer>, PipeError> {
         Ok(self.reader.next(&mut self.input)?)
     }
 
-    /// Sends one request and waits for its answer. No other request may be in flight on the connection.
+    /// Sends one request and waits for its response. No other request may be in flight on the connection.
     pub(super) async fn call(
         &mut self,
         code: i32,

@@ -23,10 +23,10 @@ use super::pipe::{Pipe, PipeError};
 const MESSAGES_MAX: u32 = 32;
 /// How long messages are invisible. It is far longer than it takes to acknowledge them.
 const INVISIBLE_MS: i64 = 60_000;
-/// How long a pop waits while others work on all queues.
+/// Long polling timeout of a pop while other pops occupy all queues.
 const POLL_MS: i64 = 1_000;
 
-/// How many messages of one broker all connections together have acknowledged, and how many it has.
+/// One broker's acknowledged message count across all connections, and its total message count.
 pub(super) struct Progress {
     acked: watch::Sender<u64>,
     all: u64,
@@ -46,7 +46,7 @@ pub(super) fn progresses(ranges: &[QueueRange]) -> Progresses {
     progresses
 }
 
-/// Pops from the brokers of these queues, one after the other, until all connections together have everything.
+/// Pops from each of these queues' brokers in turn, until all messages are acknowledged across all connections.
 pub(super) async fn pop_all(
     ranges: Vec<QueueRange>,
     options: &PullOptions,
@@ -127,7 +127,7 @@ impl Popper<'_> {
         }
     }
 
-    /// Acknowledges the messages of a pop, and writes the next one.
+    /// Acknowledges the messages of a pop response and sends the next pop.
     fn take(&mut self, answer: &Answer) -> Result<(), BenchError> {
         match answer.code {
             response::SUCCESS => self.write_ack(answer)?,
@@ -172,7 +172,7 @@ fn refused(answer: &Answer) -> BenchError {
     PipeError::Refused { code: answer.code, remark: remark(&answer.header) }.into()
 }
 
-/// The acknowledgements of all messages in the answer to a pop, each with its number of messages.
+/// The acknowledgements of all messages in the response to a pop, each with its number of messages.
 fn acks(answer: &Answer, options: &PullOptions) -> Option<Vec<(BatchAck, u64)>> {
     let header = &answer.header;
     let pop_time_ms = ext_number(header, "popTime")?;

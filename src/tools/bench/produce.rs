@@ -1,4 +1,4 @@
-//! Sends with a fixed window of unanswered requests, or at a fixed rate.
+//! Sends with a fixed window of in-flight requests, or at a fixed rate.
 //!
 //! With a rate, a send may have to wait because the window is full. Its latency then counts from the time at which
 //! it was due, not from when it was written. So a stalled broker cannot hide its stall by blocking this program.
@@ -31,13 +31,13 @@ use crate::progress;
 
 /// Requests are written to the socket in portions of about this many bytes.
 pub(super) const OUT_BYTES_TARGET: usize = 128 * 1024;
-/// A timer may be this late before the delay of a send counts as the broker's.
+/// Timer jitter allowed before a send's delay is attributed to the broker.
 pub(super) const TIMER_SLACK: Duration = Duration::from_millis(2);
-/// Unanswered sends allowed in rate mode, over all connections.
+/// Maximum in-flight sends in rate mode, across all connections.
 const RATE_WINDOW: usize = 16 * 1024;
 const SUCCESS: i32 = 0;
-/// A broker name that has no leader for a shorter time at the end of the run may be electing one. After a longer
-/// time it counts as dead.
+/// A broker group that has been leaderless for this long at the end of the run counts as dead. A shorter gap may be an
+/// election.
 pub(super) const ELECTION_TIME: Duration = Duration::from_secs(3);
 
 /// Report of `bench produce` and `bench latency`.
@@ -59,21 +59,21 @@ pub(super) struct ProduceReport {
     sent_per_second: f64,
     body_mib_per_second: f64,
     latency: LatencySummary,
-    /// Answers other than success, by response code.
+    /// Responses other than success, by response code.
     refused: BTreeMap<i32, u64>,
     connections_lost: u64,
-    /// Sends whose answer never came because their connection was lost.
+    /// Sends whose response never came because their connection was lost.
     unknown: u64,
-    /// Broker names without a leader at the end of the run, each with the last error.
+    /// Broker groups without a leader at the end of the run, each with the last error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     dead: BTreeMap<String, String>,
-    /// Successful answers, including those outside the measured time.
+    /// Successful responses, including those outside the measured time.
     #[serde(skip)]
     pub acknowledged: u64,
 }
 
 impl ProduceReport {
-    /// A failure if a broker name lost its leader for good during the run, although the figures are valid.
+    /// Returns failure if a broker group permanently lost its leader during the run, although the results are valid.
     pub(super) fn exit_code(&self) -> ExitCode {
         if self.dead.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
@@ -118,11 +118,11 @@ impl std::fmt::Display for ProduceReport {
     }
 }
 
-/// The task of all connections.
+/// Run parameters shared by all connections.
 #[derive(Clone)]
 pub(super) struct Plan {
     directory: Directory,
-    /// Sends a second over one connection.
+    /// Sends per second per connection.
     pub rate: Option<f64>,
     pub run: u64,
     pub start: Instant,
@@ -132,15 +132,15 @@ pub(super) struct Plan {
 }
 
 /// The counts of all connections. All connections run on one thread. Each locks the tally while it handles the
-/// answers of one read.
+/// responses of one read.
 pub(super) struct Tally {
     timeline: Timeline,
-    /// Successful answers, including those outside the measured time.
+    /// Successful responses, including those outside the measured time.
     acknowledged: u64,
     refused: BTreeMap<i32, u64>,
     connections_lost: u64,
     unknown: u64,
-    /// Whoever had no leader, or did not answer, at the end of the run; with the last error.
+    /// Targets that were leaderless or unresponsive at the end of the run, with the last error.
     pub dead: BTreeMap<String, String>,
 }
 
@@ -154,7 +154,7 @@ impl Tally {
         }
     }
 
-    /// Counts the answer to one send, which may be a refusal with a code.
+    /// Counts the response to one send, which may be a rejection with a code.
     pub(super) fn answered(&mut self, broker_index: usize, begun: Instant, refused: Option<i32>) {
         let now = Instant::now();
         if let Some(code) = refused {
@@ -172,15 +172,15 @@ impl Tally {
 /// How to drive the load.
 pub(super) struct Drive {
     pub connections: usize,
-    /// The number of unanswered sends over all connections; not used with a rate.
+    /// The number of in-flight sends over all connections; not used with a rate.
     pub window: usize,
     pub rate: Option<u64>,
     /// Number of idle clients to connect.
     pub clients: usize,
-    /// The number of tags that messages have in turn.
+    /// Number of tags to cycle through.
     pub tags: u8,
     pub run: u64,
-    /// The ids of the sends hold the time since this moment.
+    /// Origin of the timestamps encoded in message ids.
     pub start: Instant,
     /// Where to send by gRPC. Empty for the remoting protocol, which finds the leaders by itself.
     pub endpoints: Vec<String>,
@@ -401,7 +401,7 @@ pub(super) fn queue_templates(
     (0..tags.max(1)).flat_map(with_tag).collect()
 }
 
-/// The tag whose turn it is, if there are any.
+/// Returns the round-robin tag for `turn`, or `None` if tags are disabled.
 pub(super) fn tag(turn: u64, tags: u8) -> Option<String> {
     turn.checked_rem(tags.into()).map(|number| format!("T{number}"))
 }
@@ -409,7 +409,7 @@ pub(super) fn tag(turn: u64, tags: u8) -> Option<String> {
 struct Sender {
     plan: Plan,
     templates: Arc<[SendTemplate]>,
-    /// The time from which the latency of each unanswered send counts.
+    /// The time from which the latency of each in-flight send counts.
     slots: Slots<Instant>,
     index: usize,
     /// Each connection begins at another queue, so that together they use all queues.
@@ -475,7 +475,7 @@ impl Sender {
             }
             let refused = self.read_answers(pipe)?;
             if refused {
-                // Asking again at once would only add to the load of a broker that refuses.
+                // Back off, because an immediate retry would add load to a broker that is rejecting sends.
                 sleep(Duration::from_millis(1)).await;
             }
         }
@@ -510,7 +510,7 @@ impl Sender {
         self.written += 1;
     }
 
-    /// Handles the answers that have arrived. `Ok(true)` means that all of them were refusals.
+    /// Handles the responses that have arrived. `Ok(true)` means that all of them were rejections.
     fn read_answers(&mut self, pipe: &mut Pipe) -> Result<bool, PipeError> {
         let now = Instant::now();
         let mut tally = self.tally.lock();

@@ -39,7 +39,7 @@ const UNIQUE_KEY: &str = "UNIQ_KEY";
 /// Report of `bench push`.
 #[derive(Debug, Serialize)]
 pub(super) struct PushReport {
-    /// The sends, from begin to acknowledgement.
+    /// Producer results, with latency measured from send to acknowledgement.
     send: ProduceReport,
     group: String,
     /// Messages that reached the listener and were sent within the measured time.
@@ -47,7 +47,7 @@ pub(super) struct PushReport {
     /// Acknowledged messages of the run, warm-up included, minus the received ones. At least this many messages are
     /// missing.
     pub missing: u64,
-    /// The time from the begin of a send to the listener.
+    /// The time from the start of a send to the listener.
     push: LatencySummary,
 }
 
@@ -71,7 +71,7 @@ impl std::fmt::Display for PushReport {
 
 /// The messages that the listener received.
 struct Received {
-    /// The ids of the sends hold the time since this moment.
+    /// Origin of the timestamps encoded in message ids.
     start: Instant,
     timeline: Timeline,
     /// All messages of this run, including those outside the measured time.
@@ -136,7 +136,7 @@ pub(super) async fn run(arguments: &PushArgs) -> Result<(PushReport, Picture), B
     Ok((report, picture))
 }
 
-/// Whoever receives the messages.
+/// The consumer that receives the messages.
 enum Listener {
     Push(PushConsumer),
     Pop(AbortOnDrop),
@@ -187,7 +187,7 @@ async fn pop(
     let mut options = PopOptions::new(&arguments.group).subscribe(&arguments.target.topic, "*");
     options.consumer.consume_from = ConsumeFrom::Last;
     let consumer = Arc::new(PopConsumer::start(client, options).await?);
-    // From then on the group has its offsets, and gets every message.
+    // The first pop initializes the group's offsets, so no later message is missed.
     consumer.pop(Duration::ZERO).await?;
     let popping = async move {
         loop {

@@ -1,6 +1,6 @@
-//! Signs the requests of a measurement, where brokers have accounts.
+//! Signs benchmark requests for brokers that require authentication.
 //!
-//! Invariant: a send costs one digest of what differs from the last one, and of its body.
+//! Invariant: signing a send hashes only the part that varies between sends, and the body.
 
 use std::sync::OnceLock;
 
@@ -16,15 +16,15 @@ use sha1::Sha1;
 /// The user of this process.
 static USER: OnceLock<Option<Credentials>> = OnceLock::new();
 
-/// A signature in base64, before there is one.
+/// Placeholder with the length of a base64 signature.
 pub(super) const NO_SIGNATURE: &str = "0000000000000000000000000000";
 
-/// Has all later requests of this process signed by a user. Only the first call has an effect.
+/// Sets the credentials that sign all later requests of this process. Only the first call has an effect.
 pub(super) fn sign_as(user: Option<Credentials>) {
     let _ = USER.set(user);
 }
 
-/// A digest that has begun. The fields follow in the order of their names, and then the body.
+/// A partially computed HMAC. Its input is the fields in name order, then the body.
 #[derive(Clone)]
 pub(super) struct Digest(Hmac<Sha1>);
 
@@ -36,7 +36,7 @@ impl Digest {
         Some((&user.access_key, digest.with(user.access_key.as_bytes())))
     }
 
-    /// The digest with more content.
+    /// Feeds `content` into the digest.
     pub(super) fn with(mut self, content: &[u8]) -> Digest {
         self.0.update(content);
         self
@@ -53,7 +53,7 @@ impl Digest {
 pub(super) fn signed(ext_fields: &str, body: &[u8]) -> Option<String> {
     let user = USER.get()?.as_ref()?;
     let fields: Map<String, Value> = serde_json::from_str(&format!("{{{ext_fields}}}")).ok()?;
-    // The code is not signed.
+    // The signature does not cover the request code.
     let mut command = RemotingCommand::request(0).with_body(Bytes::copy_from_slice(body));
     for (name, value) in &fields {
         command.ext_fields.insert(name, value.as_str().unwrap_or_default());

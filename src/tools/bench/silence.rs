@@ -1,22 +1,22 @@
-//! Detects that a broker name stops answering, and that another member of its group answers afterwards.
+//! Detects stalls (silences) of a broker group, and whether another member responds afterwards.
 //!
-//! Invariant: silence is time in which a send waited for a successful answer and none arrived. A connection without
+//! Invariant: silence is time in which a send waited for a successful response and none arrived. A connection without
 //! requests in flight is never silent.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A shorter wait for an answer counts as latency, not as silence.
+/// A shorter wait for a response counts as latency, not as silence.
 const SILENCE_MIN: Duration = Duration::from_millis(200);
 
-/// A span of time in which a broker name answered no send.
+/// A stall: a period in which a broker group acknowledged no send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Silence {
     pub broker: String,
     pub from: Instant,
     pub to: Instant,
-    /// Whether an answer ended the silence; otherwise the run ended first.
+    /// Whether a response ended the silence; otherwise the run ended first.
     pub ended: bool,
     /// The leader before the silence, and the member that answered after it.
     pub leaders: (String, String),
@@ -63,7 +63,7 @@ impl Watch {
         Watch { broker, leader, lost: None, last_success: now }
     }
 
-    /// Notes a successful answer at `now` to a send that began at `begun`. Returns the silence that it ends, if any.
+    /// Notes a successful response at `now` to a send that began at `begun`. Returns the silence that it ends, if any.
     pub(super) fn heard(&mut self, now: Instant, begun: Instant) -> Option<Silence> {
         let last = std::mem::replace(&mut self.last_success, now);
         let lost = self.lost.take();
@@ -81,7 +81,7 @@ impl Watch {
         self.lost.get_or_insert(before);
     }
 
-    /// Ends the run. `oldest` is when the oldest unanswered send began.
+    /// Ends the run. `oldest` is when the oldest in-flight send began.
     pub(super) fn end(&self, now: Instant, oldest: Option<Instant>) -> Option<Silence> {
         let from = self.last_success.max(oldest?);
         if now.saturating_duration_since(from) < SILENCE_MIN {

@@ -1,7 +1,7 @@
 //! Requests in flight on one connection, by slot number.
 //!
-//! Invariant: a slot is free or holds exactly one unanswered request. The slot number is the request's opaque on the
-//! wire, so an answer finds its request by index.
+//! Invariant: a slot is free or holds exactly one in-flight request. The slot number is the request's opaque on the
+//! wire, so a response finds its request by index.
 
 /// Requests in flight, each with data of type `T`.
 pub(super) struct Slots<T> {
@@ -32,7 +32,7 @@ impl<T> Slots<T> {
         Some(slot)
     }
 
-    /// Takes the request of an answer out of its slot; `None` if no request waits for the answer.
+    /// Removes and returns the in-flight request in `slot`, or `None` if the slot is free.
     pub(super) fn answer(&mut self, slot: usize) -> Option<T> {
         let request = self.held.get_mut(slot)?.take()?;
         self.free.push(slot);

@@ -1,6 +1,6 @@
-//! Records a run over time: answers, failed sends and latencies of each interval, and the silences of brokers.
+//! Records a run over time: responses, failed sends and latencies of each interval, and the silences of brokers.
 //!
-//! Invariant: each answer is counted in exactly one interval, and the totals of a run are the sums over its
+//! Invariant: each response is counted in exactly one interval, and the totals of a run are the sums over its
 //! intervals. So the charts and the printed figures always agree.
 
 use std::time::Duration;
@@ -10,17 +10,17 @@ use tokio::time::Instant;
 use super::recorder::Recorder;
 use super::silence::Silence;
 
-/// A picture has no room for more intervals, and each interval costs the memory of a histogram.
+/// Maximum number of intervals. A chart cannot show more, and each needs its own histogram.
 const INTERVALS_MAX: usize = 240;
 const WIDTH_MIN: Duration = Duration::from_millis(100);
-/// The most silences that are recorded. A run with more has another problem than the measured one.
+/// Maximum number of stalls recorded. More would indicate an unrelated problem.
 const SILENCES_MAX: usize = 1000;
 
 /// One interval of a run.
 pub(super) struct Interval {
-    /// Successful answers by broker name.
+    /// Successful responses by broker group.
     pub by_broker: Vec<u64>,
-    /// Sends that were refused, or whose connection was lost before the answer.
+    /// Sends that were refused, or whose connection was lost before the response.
     pub failed: u64,
     pub latency: Recorder,
 }
@@ -87,12 +87,12 @@ impl Timeline {
         }
     }
 
-    /// Marks an action on the brokers.
+    /// Records an action taken against the brokers, such as a kill.
     pub(super) fn mark(&mut self, at: Instant, what: &str) {
         self.marks.push((at, what.to_owned()));
     }
 
-    /// Ends the run. The time after the last answer belongs to the run, as silence.
+    /// Ends the run. The time after the last response belongs to the run, as silence.
     pub(super) fn end_at(&mut self, end: Instant) {
         self.end = self.end.max(end);
         // The final moment belongs to the interval before it.
@@ -108,7 +108,7 @@ impl Timeline {
         total
     }
 
-    /// Successful answers and failed sends so far.
+    /// Successful responses and failed sends so far.
     pub(super) fn counts(&self) -> (u64, u64) {
         let sums = |(answered, failed): (u64, u64), interval: &Interval| {
             (answered + interval.answered(), failed + interval.failed)
@@ -124,7 +124,7 @@ impl Timeline {
         self.width
     }
 
-    /// All intervals, each with its begin and the length of its part within the run, in seconds.
+    /// All intervals, each with its start and the length of its part within the run, in seconds.
     pub(super) fn intervals(&self) -> impl Iterator<Item = (f64, f64, &Interval)> {
         let length = self.end.saturating_duration_since(self.start).as_secs_f64();
         let width = self.width.as_secs_f64();
@@ -134,7 +134,7 @@ impl Timeline {
         })
     }
 
-    /// The silences in order of their begin.
+    /// The silences in order of their start.
     pub(super) fn silences(&self) -> Vec<&Silence> {
         let mut silences: Vec<&Silence> = self.silences.iter().collect();
         silences.sort_by_key(|silence| silence.from);

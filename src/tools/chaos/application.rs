@@ -1,6 +1,6 @@
-//! The user's application, and what the cluster knows of its consumer groups.
+//! Runs the user's application and reports on its consumer groups.
 //!
-//! Invariant: it runs in a process group of its own, which ends as a whole.
+//! Invariant: the application runs in its own process group, which is terminated as a whole.
 
 use std::ffi::OsString;
 use std::io;
@@ -16,18 +16,18 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::load;
 use crate::child::pid_of;
 
-/// It has so long to commit its offsets and to leave.
+/// Grace period for the application to commit its offsets and exit.
 const STOP_LIMIT: Duration = Duration::from_secs(10);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
 
-/// See the module. Dropping it kills its process group.
+/// The running application. Dropping it kills its process group.
 pub(super) struct Application {
     child: Child,
     group: Option<Pid>,
 }
 
 impl Application {
-    /// None without a command.
+    /// Spawns the application. Returns `None` if `command` is empty.
     pub(super) fn start(
         command: &[OsString],
         environment: Vec<(&str, String)>,
@@ -44,17 +44,17 @@ impl Application {
         Ok(Some(Application { group: pid_of(&child), child }))
     }
 
-    /// How it has ended, if it has. It is to be dropped then.
+    /// Returns the exit status if the application has exited. The caller should then drop it.
     pub(super) fn ended(&mut self) -> io::Result<Option<ExitStatus>> {
         self.child.try_wait()
     }
 
-    /// Asks it to stop, and returns how it has ended if it did so in time.
+    /// Sends SIGTERM and returns the exit status if the application exits in time.
     pub(super) async fn stop(mut self) -> Option<ExitStatus> {
         self.signal(Signal::TERM);
         let deadline = Instant::now() + STOP_LIMIT;
         let status = timeout_at(deadline, self.child.wait()).await.ok()?.ok();
-        // A start script ends before the program that it has started, and only a parent can wait for a process.
+        // Poll the process group: a wrapper script exits before its child, and only a parent can wait for a process.
         let is_running = || self.group.is_some_and(|group| test_kill_process_group(group).is_ok());
         while is_running() && Instant::now() < deadline {
             sleep(POLL_PERIOD).await;
@@ -74,7 +74,7 @@ impl Drop for Application {
     }
 }
 
-/// A table of the groups that have consumed, apart from the load's; empty if there are none.
+/// Renders a table of the application's consumer groups, excluding the built-in workload's. Empty if there are none.
 pub(super) async fn describe_groups(admin: &Admin, leader: &str) -> Result<String, ClientError> {
     let topics = admin.all_topic_configs(leader).await?.topic_config_table;
     let stored = async |topic: &str| -> Result<i64, ClientError> {

@@ -1,6 +1,6 @@
-//! The processes of a run, and the faults that hit them.
+//! Supervises the processes of a chaos run and injects faults into them.
 //!
-//! Invariant: a disk is lost or damaged only while all members are whole, so the group can survive every timeline.
+//! Invariant: a disk is wiped or corrupted only while all members are healthy, so the group can survive every timeline.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -20,7 +20,7 @@ use crate::child::Server;
 
 const STATUS_PERIOD: Duration = Duration::from_millis(50);
 const STATUS_LIMIT: Duration = Duration::from_secs(1);
-/// After so long a process that ended by itself is started again, as a service manager would.
+/// Delay before restarting a process that exited unexpectedly, as a service manager would.
 const REVIVAL: Duration = Duration::from_secs(1);
 const LAST_WORDS_BYTES: u64 = 4 << 10;
 
@@ -30,21 +30,21 @@ struct Machine {
     is_stopping: bool,
     is_frozen: bool,
     failed_at: Option<Instant>,
-    /// What its present process has said last.
+    /// Latest status reported by the current process.
     status: Option<watch::Receiver<Option<RaftStatus>>>,
 }
 
-/// See the module.
+/// The broker and name server processes under test.
 pub(super) struct Cluster {
     /// The members, and then the name server.
     machines: Vec<Machine>,
     pub site: Site,
     pub client: Client,
-    /// The member that has led last.
+    /// The most recent leader.
     pub last_leader: usize,
 }
 
-/// Asks a member for its status, for as long as somebody listens.
+/// Polls a member's status until the receiver is dropped.
 fn follow(client: &Client, address: String) -> watch::Receiver<Option<RaftStatus>> {
     let (admin, (sender, status)) = (Admin::new(client), watch::channel(None));
     tokio::spawn(async move {
@@ -90,7 +90,7 @@ impl Cluster {
         terms.enumerate().filter_map(|(member, term)| Some((term?, member))).max().map(|it| it.1)
     }
 
-    /// Whether all members run and take part.
+    /// Returns whether there is a leader and every member is serving or following.
     pub(super) fn is_whole(&self) -> bool {
         let takes_part = |it: RaftStatus| {
             it.serving || it.role.eq_ignore_ascii_case("follower") && it.leader.is_some()
@@ -98,8 +98,8 @@ impl Cluster {
         self.leader().is_some() && self.statuses().all(|status| status.is_some_and(takes_part))
     }
 
-    /// Starts, freezes and wakes processes as the present faults say. Returns the machines whose process has ended
-    /// without a fault, each with its exit status and last words.
+    /// Starts, freezes and resumes processes according to the active faults. Returns the machines whose process exited
+    /// unexpectedly, each with its exit status and last log line.
     pub(super) fn supervise(&mut self, playback: &Playback) -> io::Result<Vec<(usize, String)>> {
         let mut failures = Vec::new();
         for (number, machine) in self.machines.iter_mut().enumerate() {
@@ -116,7 +116,7 @@ impl Cluster {
                 continue;
             };
             if let Some(status) = server.child.try_wait()? {
-                // A process that is still starting has no handler, so a stop may end it by the signal.
+                // A process that is still starting has no signal handler yet, so the stop signal may kill it.
                 let has_failed =
                     !machine.is_stopping || status.code().is_some_and(|code| code != 0);
                 if has_failed {
@@ -134,8 +134,7 @@ impl Cluster {
         Ok(failures)
     }
 
-    /// Does what happens at the beginning of a fault. A bit flips at `position` of the log. Returns false if the
-    /// fault has to be left out.
+    /// Injects a fault. `position` is the log position for a bit flip. Returns false if the fault must be skipped.
     pub(super) async fn strike(&mut self, change: Change, position: u64) -> io::Result<bool> {
         let number = change.machine;
         match change.action {
@@ -165,7 +164,7 @@ impl Cluster {
         }
     }
 
-    /// False if the member has no record there.
+    /// Flips a bit in the record at `position`. Returns false if the member has no record there.
     fn flip_bit(&self, member: usize, position: u64) -> io::Result<bool> {
         let config = &self.site.configs[member];
         let offset = position % config.mapped_file_size_commit_log;

@@ -1,15 +1,15 @@
-//! What became of each message of the checked load.
+//! Tracks the outcome of each message of the verified workload.
 //!
-//! Invariant: a queue has one sender, which waits for each answer. So its acknowledged offsets must rise, and an offset
-//! that does not shows that the group has lost the messages from there on.
+//! Invariant: each queue has one sender, which waits for each response. Acknowledged offsets must therefore increase.
+//! An offset that does not shows that the group lost the messages from that offset on.
 
 /// A message's queue, and its number among those that were sent to that queue.
 pub(super) type Id = (usize, usize);
 
-/// Who has read a message.
+/// Identifies one of the two verifying consumers.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Reader {
-    /// The consumer that runs beside the faults.
+    /// The consumer that runs while faults are injected.
     Live,
     /// The consumer that reads everything again in the end.
     Final,
@@ -23,16 +23,16 @@ struct Message {
     reads: [u8; 2],
 }
 
-/// See the module.
+/// Acknowledgement and delivery records of all messages, by queue.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     queues: Vec<Vec<Message>>,
-    /// Deliveries of bodies that nobody sent.
+    /// Number of deliveries whose body matches no sent message.
     pub damaged: u64,
 }
 
 impl Ledger {
-    /// Enters the next message of a queue.
+    /// Registers the next message of a queue and returns its id.
     pub(super) fn enter(&mut self, queue: usize) -> Id {
         self.queues.resize(self.queues.len().max(queue + 1), Vec::new());
         self.queues[queue].push(Message::default());
@@ -47,7 +47,7 @@ impl Ledger {
         (own[0].offset, own[0].is_acknowledged) = (offset, true);
     }
 
-    /// Enters a delivery. Without an id, its body is none that was sent.
+    /// Records a delivery. `id` is `None` if the body matches no sent message.
     pub(super) fn read(&mut self, id: Option<Id>, reader: Reader) {
         match id.and_then(|(queue, number)| self.queues.get_mut(queue)?.get_mut(number)) {
             Some(Message { reads, .. }) => {
@@ -57,8 +57,8 @@ impl Ledger {
         }
     }
 
-    /// The acknowledged messages that a reader lacks, and those whose offsets were given out again. Retention has
-    /// removed each queue below its first offset.
+    /// Counts the acknowledged messages that a reader has not received, and those whose offsets were reassigned.
+    /// Retention has removed the messages below `first_offsets`.
     pub(super) fn unread_and_overwritten(&self, first_offsets: &[i64]) -> (usize, usize) {
         let (mut unread, mut overwritten) = (0, 0);
         for (queue, first_offset) in self.queues.iter().zip(first_offsets) {

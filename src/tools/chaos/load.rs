@@ -1,5 +1,5 @@
-//! The checked load: a sender for each queue of its own topic, a consumer, and in the end a second consumer that reads
-//! everything back.
+//! The verified workload: one sender per queue of a dedicated topic, a live consumer, and a second consumer that reads
+//! everything back at the end.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,25 +27,25 @@ const TOPIC: &str = "RaftmqChaos";
 /// The groups of the two readers.
 pub(super) const GROUPS: [&str; 2] = ["raftmq_chaos_live", "raftmq_chaos_final"];
 const QUEUES: u32 = 8;
-/// After so long without progress, the messages that are missing count as lost.
+/// Time without progress after which missing messages count as lost.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 const POLL_PERIOD: Duration = Duration::from_millis(500);
-/// A bit flips so many messages before the end of the log. At the end itself it would look like a torn write.
+/// Distance of a bit flip from the end of the log, in messages. At the very end it would look like a torn write.
 const RECENT_MAX: usize = 100;
 
-/// What the tasks of a run write down.
+/// Records shared by the tasks of a run.
 pub(super) struct Books {
     pub began: Instant,
     pub chronicle: Chronicle,
     pub ledger: Ledger,
     /// The positions of the last acknowledged messages.
     pub recent: VecDeque<u64>,
-    /// Why a send has failed last.
+    /// The most recent send error.
     pub refusal: String,
     is_closing: bool,
 }
 
-/// See the module.
+/// The senders and consumers of the workload.
 pub(super) struct Load {
     books: Arc<Mutex<Books>>,
     client: Client,
@@ -69,7 +69,7 @@ impl Books {
     }
 }
 
-/// An id, and bytes that follow from it.
+/// Builds a body: the id, followed by pseudo-random bytes derived from it.
 fn body_of((queue, number): Id, body_bytes: usize) -> Vec<u8> {
     let head = number as u64 * u64::from(QUEUES) + queue as u64;
     let mut dice = Dice::of(head, "body");
@@ -120,7 +120,7 @@ impl Load {
             let mut turns = interval_at(Instant::now() + spacing * turn, spacing * QUEUES);
             turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
             load.senders.spawn(async move {
-                // The last send shows that the queue still ends where it did.
+                // The final send verifies that the queue has not been truncated.
                 loop {
                     turns.tick().await;
                     let is_last = books.lock().is_closing;
@@ -148,7 +148,7 @@ impl Load {
         Ok(())
     }
 
-    /// Ends the senders. False if a queue acknowledges no last send.
+    /// Stops the senders. Returns false if a queue does not acknowledge its final send in time.
     pub(super) async fn stop_sending(&mut self) -> bool {
         self.books.lock().is_closing = true;
         timeout(PATIENCE, std::mem::take(&mut self.senders).join_all()).await.is_ok()

@@ -1,6 +1,7 @@
-//! `raftmq chaos`: a real cluster on loopback, a timeline of faults, a checked load, and the user's application.
+//! `raftmq chaos`: injects faults into a real loopback cluster while a verified workload and the user's application
+//! run.
 //!
-//! Invariant: it touches only processes and directories that it has made, and leaves none behind.
+//! Invariant: the command touches only processes and directories that it created, and leaves none behind.
 
 mod application;
 mod cluster;
@@ -30,40 +31,40 @@ use crate::child::interrupted;
 
 const EXIT_NO_VERDICT: u8 = 2;
 const EXIT_INTERRUPTED: u8 = 130;
-/// A seed that is chosen for the user is below this, so that it is easy to type.
+/// Upper bound of generated seeds, which keeps them easy to type.
 const SEEDS: u64 = 1_000_000;
 
-/// Why there is no verdict.
+/// An error that prevents a pass or fail result.
 type Failure = Box<dyn std::error::Error>;
 
 /// Arguments of `raftmq chaos`.
 #[derive(Debug, Clone, Args)]
 pub struct ChaosArgs {
-    /// Play this scenario file.
+    /// Run this scenario file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "duration"])]
     file: Option<PathBuf>,
-    /// Play the faults that this seed draws. Default: a new one.
+    /// Seed for the random faults. Default: a new seed.
     #[arg(long)]
     seed: Option<u64>,
-    /// For how long a seed's faults strike.
+    /// How long to inject random faults.
     #[arg(long, default_value = "1m", value_name = "TIME", value_parser = parse_duration)]
     duration: Duration,
-    /// Take the settings of this broker file, but none of its paths and addresses. Give one, or one for each member.
+    /// Broker configuration file, whose paths and addresses are ignored. Give one, or one per member.
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     config: Vec<PathBuf>,
-    /// Write the run's page to this file.
+    /// Write an HTML report to this file.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     /// The name server's port. Default: any free one.
     #[arg(long)]
     port: Option<u16>,
-    /// Make the run's own directory in this one. Default: the system's directory for temporary files.
+    /// Parent of the run's working directory. Default: the system temporary directory.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Keep the run's directory, with its logs and stores.
     #[arg(long)]
     keep: bool,
-    /// The application to run meanwhile. It gets NAMESRV_ADDR, and SIGTERM in the end.
+    /// Application to run during the test. Gets NAMESRV_ADDR, and SIGTERM at the end.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
@@ -102,7 +103,7 @@ impl ChaosArgs {
         Ok(scenario)
     }
 
-    /// The command that repeats the timeline.
+    /// Returns the command line that reproduces this fault timeline.
     fn again(&self) -> String {
         let word = |text: &std::ffi::OsStr| quoted(&text.to_string_lossy());
         let mut words = vec![match &self.file {

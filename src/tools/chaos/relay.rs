@@ -1,4 +1,4 @@
-//! A port that passes connections on, and can hold or delay their bytes. It stands for a network, and needs no root.
+//! A TCP proxy that can stall or delay traffic. It simulates network faults without root privileges.
 //!
 //! Invariant: bytes are never lost or reordered within a connection, as in TCP.
 
@@ -13,26 +13,26 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Servers listen on this loopback address, each on the port of its relay. So no other program has their ports.
+/// Loopback address of the servers. Each uses its relay's port number, so no other program holds that port.
 pub(super) const HIDDEN: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const CHUNK_BYTES: usize = 16 << 10;
-/// So many chunks are under way in one direction of a connection.
+/// Maximum chunks in flight per direction of a connection.
 const CHUNKS_MAX: usize = 256;
 const BACKLOG: u32 = 1_024;
 const LISTEN_AGAIN: Duration = Duration::from_millis(100);
 
-/// What a relay does.
+/// A relay's forwarding rule.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Route {
     /// Without a target, connections are refused. A change of the target ends those that are open.
     pub target: Option<SocketAddr>,
-    /// Nothing passes, and nobody is told.
+    /// Simulates a partition: traffic stalls and neither side is notified.
     pub is_cut: bool,
-    /// For each direction.
+    /// Added latency in each direction.
     pub delay: Duration,
 }
 
-/// See the module. Dropping it ends its connections.
+/// One proxied port. Dropping it closes its connections.
 pub(super) struct Relay {
     pub address: SocketAddr,
     route: watch::Sender<Route>,
@@ -48,7 +48,7 @@ fn bound(address: SocketAddr) -> io::Result<TcpSocket> {
 }
 
 impl Relay {
-    /// Takes a port of 127.0.0.1, with zero any free one.
+    /// Binds `port` on 127.0.0.1, or any free port if it is zero.
     pub(super) fn open(port: u16) -> io::Result<Relay> {
         let held = bound((Ipv4Addr::LOCALHOST, port).into())?;
         let (address, route) = (held.local_addr()?, watch::Sender::default());
@@ -56,14 +56,14 @@ impl Relay {
         Ok(Relay { address, route, _held: held })
     }
 
-    /// The address of the server behind it.
+    /// Returns the address of the proxied server.
     pub(super) fn hidden(&self) -> SocketAddr {
         (HIDDEN, self.address.port()).into()
     }
 
     pub(super) fn set(&self, new: Route) {
         self.route.send_if_modified(|route| {
-            // The end of a process behind a cut is not noticed either.
+            // A partition also hides the exit of the process on the other side.
             let new = if new.is_cut { Route { target: route.target, ..new } } else { new };
             std::mem::replace(route, new) != new
         });
@@ -117,7 +117,7 @@ async fn connect(
     }
 }
 
-/// Passes one direction on, up to its end.
+/// Forwards one direction of a connection until EOF.
 async fn pass(
     mut from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,
@@ -127,7 +127,7 @@ async fn pass(
     let reading = async {
         let mut buffer = vec![0; CHUNK_BYTES];
         loop {
-            // An empty chunk stands for the end.
+            // An empty chunk signals EOF.
             let bytes = from.read(&mut buffer).await.unwrap_or(0);
             let due = Instant::now() + route.borrow().delay;
             sender.send((due, buffer[..bytes].to_vec())).await.ok()?;

@@ -19,12 +19,12 @@ use super::load::{self, Books, Load, PATIENCE};
 
 const TICK: Duration = Duration::from_millis(10);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
-/// A process that ends at every start would add one each second.
+/// Maximum number of findings. A crash-looping process would add one per second.
 const FINDINGS_MAX: usize = 20;
-/// A shell and a JVM exit with it after SIGTERM.
+/// Exit code of a shell or JVM after SIGTERM.
 const EXIT_TERMINATED: i32 = 143;
 
-/// See the module.
+/// State of one chaos run.
 pub(super) struct Run {
     pub cluster: Cluster,
     pub application: Option<Application>,
@@ -49,7 +49,7 @@ impl Run {
         Run { cluster, application: None, books, findings: Vec::new(), playback, told_leader: None }
     }
 
-    /// Plays the scenario beside the application that `command` starts.
+    /// Runs the scenario alongside the application that `command` starts.
     pub(super) async fn play(
         &mut self,
         scenario: &Scenario,
@@ -87,7 +87,7 @@ impl Run {
         Ok(Measured { figures: self.judge(scenario, lost), groups })
     }
 
-    /// Waits until the group is whole and has the load's topic.
+    /// Waits until all members are healthy and the workload's topic exists.
     async fn start(&mut self) -> Result<Vec<MessageQueue>, Failure> {
         let (began, mut obstacle) = (Instant::now(), "not all members take part".to_owned());
         while began.elapsed() < PATIENCE {
@@ -150,7 +150,7 @@ impl Run {
         Ok(())
     }
 
-    /// Looks after the processes once, and pauses.
+    /// Runs one supervision step, then sleeps.
     async fn tick(&mut self) -> Result<(), Failure> {
         for (machine, how) in self.cluster.supervise(&self.playback)? {
             let name = self.books.lock().chronicle.name_of(machine);
@@ -174,7 +174,7 @@ impl Run {
         Ok(())
     }
 
-    /// Looks after the processes until some work is done.
+    /// Supervises the processes until `work` completes.
     async fn beside<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
         let mut ticking = async || -> Result<Infallible, Failure> {
             loop {

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use super::relay::{HIDDEN, Relay, Route};
 use crate::child::WORKSTATION_DISK;
 
-/// What a member has unless the user's file says otherwise. The short drain keeps a restart from lasting 35 s.
+/// Member defaults, which the user's file may override. The short drain timeout keeps a restart from taking 35 s.
 const DEFAULTS: [(&str, &str); 4] = [
     ("brokerClusterName", "RaftCluster"),
     ("brokerName", "RaftNode00"),
@@ -26,7 +26,7 @@ const DEFAULTS: [(&str, &str); 4] = [
 /// A member's port for clients.
 struct Port {
     key: &'static str,
-    /// It tells the application of these ports.
+    /// Environment variable that passes these ports to the application.
     variable: &'static str,
     needs: Option<Equipment>,
 }
@@ -40,19 +40,19 @@ const PORTS: [Port; 4] = [
 
 /// The relays of one member.
 struct Links {
-    /// From clients, the remoting port first.
+    /// Relays for client connections, the remoting port first.
     incoming: Vec<(&'static Port, Relay)>,
-    /// To each member's Raft port, and to the name server. The one to itself only holds its port.
+    /// Relays to each member's Raft port and to the name server. A member's relay to itself only reserves the port.
     outgoing: Vec<Relay>,
 }
 
-/// See the module. Dropping it removes the directory.
+/// The directory, configuration and relays of a run. Dropping it removes the directory.
 pub(super) struct Site {
     pub dir: TempDir,
     pub name_server: Relay,
     /// The members' configurations.
     pub configs: Vec<BrokerConfig>,
-    /// Leads to the leader, for files with a `groupAddress`.
+    /// Forwards to the leader, for configurations with a `groupAddress`.
     balancer: Relay,
     members: Vec<Links>,
 }
@@ -112,7 +112,7 @@ impl Site {
     }
 
     fn write_files(&mut self, machines: &[Settings]) -> io::Result<()> {
-        // The key protects only this run's messages, and lies beside them.
+        // The key protects only this run's messages and is stored next to them.
         let key: String =
             (0..4).map(|part| format!("{:016x}", RandomState::new().hash_one(part))).collect();
         write(&self.dir.path().join("master.key"), &key)?;
@@ -177,7 +177,7 @@ impl Site {
         settings
     }
 
-    /// The configuration file of a member, or of the name server after them.
+    /// Returns a machine's configuration file. The name server's index follows those of the members.
     pub(super) fn file_of(&self, machine: usize) -> PathBuf {
         let name = if machine < self.members.len() {
             format!("broker-n{machine}")
@@ -192,12 +192,12 @@ impl Site {
         self.dir.path().join(format!("store-n{member}"))
     }
 
-    /// The address at which a member is reached whatever the network does.
+    /// Returns a member's direct address, which bypasses injected network faults.
     pub(super) fn direct(&self, member: usize) -> String {
         self.members[member].incoming[0].1.hidden().to_string()
     }
 
-    /// The variables that tell an application of the cluster.
+    /// Returns the environment variables that give an application the cluster's addresses.
     pub(super) fn environment(&self) -> Vec<(&'static str, String)> {
         let variables = PORTS.iter().map(|wanted| {
             let relays = self.members.iter().flat_map(|links| &links.incoming);
@@ -212,7 +212,7 @@ impl Site {
         all.filter(|(_, addresses)| !addresses.is_empty()).collect()
     }
 
-    /// Sets all relays as the present faults say.
+    /// Configures all relays according to the active faults.
     pub(super) fn wire(&self, playback: &Playback, leader: usize, runs: impl Fn(usize) -> bool) {
         let (name_server, clients) = (self.members.len(), self.members.len() + 1);
         let route = |from: usize, to: usize, behind: &Relay| Route {

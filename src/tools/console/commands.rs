@@ -1,7 +1,7 @@
-//! Runs commands of `raftmq admin` for the page.
+//! Runs `raftmq admin` commands for the web console.
 //!
-//! Invariant: only the commands and flags that are listed here are taken. None of them names a file or runs without
-//! end, and a broker's address has to be one that the name servers know. A value is never read as a flag.
+//! Invariant: only the commands and flags listed here are accepted. None takes a file name or runs indefinitely, and
+//! broker addresses must be known to the name servers. A value is never parsed as a flag.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::refusal::Refusal;
 use crate::admin::{self, AdminArgs};
 
-/// The longest value of a flag, but for the body of a message.
+/// Maximum size of a flag value, except for a message body.
 const FLAG_BYTES_MAX: usize = 32 << 10;
 
 /// Commands that change nothing, each with its flags.
@@ -75,7 +75,7 @@ impl Asked {
         CHANGES.iter().any(|(name, _)| *name == self.name)
     }
 
-    /// What the command printed, and why it failed. It may have done both, as `status` does with a warning.
+    /// Runs the command and returns its output and error. Both may be present, as for `status` with a warning.
     pub async fn run(&self, admin: &Admin) -> Result<Value, Refusal> {
         let command = self.parse()?.command;
         if let Some(address) = self.flags.get("brokerAddr")
@@ -99,7 +99,7 @@ impl Asked {
         let flags = self.flags.iter().map(|(flag, value)| format!("--{flag}={value}"));
         let matches = parser.try_get_matches_from(words.into_iter().chain(flags));
         matches.and_then(|matches| AdminArgs::from_arg_matches(&matches)).map_err(|error| {
-            // The paragraphs after the first are about a command line.
+            // Keep only the first paragraph. The rest is command-line usage text.
             Refusal::invalid(error.to_string().split("\n\n").next().unwrap_or_default())
         })
     }
@@ -118,13 +118,13 @@ impl Asked {
         if let Some(flag) = flags.keys().find(|flag| !is_listed(flag)) {
             return refused(&format!(" with --{flag}"));
         }
-        // The parser of flags takes hundreds of bytes for each entry of a list.
+        // Limit the size, because clap allocates hundreds of bytes per list element.
         let is_long =
             |(flag, value): &(&String, &String)| *flag != "body" && value.len() > FLAG_BYTES_MAX;
         if let Some((flag, _)) = flags.iter().find(is_long) {
             return refused(&format!(" with more than {FLAG_BYTES_MAX} bytes in --{flag}"));
         }
-        // It would hold all messages in memory.
+        // Without `--resendTo`, the command would buffer all messages in memory.
         if name == "consumeMessage" && !flags.contains_key("resendTo") {
             return refused(" without --resendTo");
         }

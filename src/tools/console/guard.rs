@@ -1,7 +1,7 @@
 //! Keeps other sites from using the console through an operator's browser.
 //!
-//! Invariant: a call is a POST of JSON. A browser sends that to another site only if the site agrees, and this one
-//! never does. A site whose own name leads to the console's address (DNS rebinding) is refused by that name.
+//! Invariant: every API call is a JSON POST. Browsers send those cross-origin only with CORS consent, which the console
+//! never gives. DNS rebinding is blocked by checking the host name.
 
 use std::net::IpAddr;
 
@@ -16,7 +16,7 @@ const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src '
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// Adds the headers that every answer has.
+/// Adds the security headers to a response.
 pub fn protect(headers: &mut HeaderMap) {
     for (name, value) in [
         ("content-security-policy", CONTENT_POLICY),
@@ -30,7 +30,7 @@ pub fn protect(headers: &mut HeaderMap) {
     }
 }
 
-/// Checks that the browser meant this console.
+/// Validates the `Host` header, to prevent DNS rebinding.
 pub fn check_host(headers: &HeaderMap, names: &[String]) -> Result<(), Refusal> {
     let authority = text(headers, header::HOST).parse::<Authority>();
     let authority = authority.map_err(|_| Refusal::invalid("the request names no host"))?;
@@ -45,7 +45,7 @@ pub fn check_host(headers: &HeaderMap, names: &[String]) -> Result<(), Refusal> 
     )))
 }
 
-/// Checks that a call comes from the console's own page, or from no page at all.
+/// Checks that a call is JSON, and is same-origin or has no `Origin` header.
 pub fn check_call(headers: &HeaderMap) -> Result<(), Refusal> {
     let origin = text(headers, header::ORIGIN).split_once("://").map(|(_, authority)| authority);
     if headers.contains_key(header::ORIGIN) && origin != Some(text(headers, header::HOST)) {
@@ -59,7 +59,7 @@ pub fn check_call(headers: &HeaderMap) -> Result<(), Refusal> {
     }
 }
 
-/// The token of a session. It is no cookie, because browsers send those unasked, and to every port of a host.
+/// Returns the session's bearer token. Cookies are avoided because browsers send them automatically, to every port.
 pub fn token(headers: &HeaderMap) -> &str {
     text(headers, header::AUTHORIZATION).strip_prefix("Bearer ").unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Finds messages for the page. A list has the beginning of each body; the whole body comes as bytes.
+//! Message queries for the web console. Lists hold body previews, and a full body is returned as bytes.
 //!
 //! Invariant: no offset of a group is committed. The address inside a message id is never connected to.
 
@@ -18,13 +18,13 @@ use super::refusal::Refusal;
 use crate::admin::message_json;
 use crate::search::{self, Span, plain_body};
 
-/// The most messages of one answer by time, and of each broker group by key.
+/// Maximum messages per response for a query by time, and per broker group for a query by key.
 const MESSAGES_MAX: usize = 64;
 const PREVIEW_BYTES: usize = 160;
-/// After this time a search by content answers, so that the page can show its progress.
+/// Time after which a content search returns partial results, so that the page can show progress.
 const STEP_LIMIT: Duration = Duration::from_millis(500);
 
-/// Which messages are wanted.
+/// A message query.
 #[derive(Deserialize)]
 #[serde(tag = "by", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Search {
@@ -37,24 +37,24 @@ pub enum Search {
         topic: String,
         key: String,
     },
-    /// The newest of each queue within a span of time.
+    /// The newest messages of each queue within a time range.
     Time {
         topic: String,
         begin_ms: Option<i64>,
         end_ms: Option<i64>,
     },
-    /// The newest of what an earlier answer has left.
+    /// The next page: the newest messages of the ranges that an earlier response left unread.
     Rest {
         rest: Vec<Span>,
     },
-    /// Those at an offset of a queue, in one broker group or in all.
+    /// The messages at a queue offset, in one broker group or in all.
     Offset {
         topic: String,
         broker_name: Option<String>,
         queue_id: i32,
         offset: i64,
     },
-    /// The next ones with a text in their body that an SQL92 expression selects. `rest` is what is left to search.
+    /// The next messages that match the body text and SQL92 expression. `rest` holds the ranges left to search.
     Content {
         topic: String,
         text: Option<String>,
@@ -112,7 +112,7 @@ pub async fn find(admin: &Admin, search: Search) -> Result<Value, Refusal> {
 pub async fn whole(admin: &Admin, Place { queue, offset }: Place) -> Result<Value, Refusal> {
     let gone = || Refusal::missing("the queue has no message at this offset, or no longer");
     let stored = admin.message_at(&queue, offset).await?.ok_or_else(gone)?;
-    // The fields of `searchMsg`, and beside them those of the page.
+    // Start with the fields of `searchMsg` and add those that the page needs.
     let (mut shown, message) = (message_json(&stored, Default::default()), stored.message);
     shown["brokerName"] = queue.broker_name.as_str().into();
     for (name, value) in summary(&queue.topic, &message).as_object().into_iter().flatten() {
@@ -146,7 +146,7 @@ async fn by_id(
     Ok(found)
 }
 
-/// What a search finds in a moment, and what is left of the spans.
+/// Searches for a limited time. Returns the matches and the remaining ranges.
 async fn next_found(mut search: search::Search<'_>, spans: Vec<Span>) -> Result<Value, Refusal> {
     let (began, mut messages, mut rest) = (Instant::now(), Vec::new(), spans.clone());
     for span in &mut rest {
@@ -159,7 +159,7 @@ async fn next_found(mut search: search::Search<'_>, spans: Vec<Span>) -> Result<
     Ok(json!({"messages": messages, "spans": spans, "rest": rest}))
 }
 
-/// An equal share from the end of each span, and what is left of the spans.
+/// Reads an equal number of messages from the end of each range. Returns them and the remaining ranges.
 async fn newest(admin: &Admin, mut spans: Vec<Span>) -> Result<Value, Refusal> {
     spans.retain(|span| (0..span.end).contains(&span.first));
     let turns = spans.len().min(MESSAGES_MAX);
@@ -195,7 +195,7 @@ fn summary(topic: &str, message: &ReceivedMessage) -> Value {
     })
 }
 
-/// The body as its producer's application gave it, or as it is stored if it cannot be decompressed.
+/// Returns the decompressed body, or the stored bytes if decompression fails.
 fn body(message: &ReceivedMessage) -> Bytes {
     plain_body(&message.body, message.compression()).unwrap_or_else(|| message.body.clone())
 }

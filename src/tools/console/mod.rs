@@ -1,4 +1,4 @@
-//! `raftmq console`: a page on which to look at a cluster and to change it.
+//! `raftmq console`: a web UI for viewing and managing a cluster.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -9,8 +9,8 @@
 //! | [`commands`] | runs those commands of `raftmq admin` that the page may use; every change is one of them |
 //! | [`queries`], [`messages`] | read what no command prints in a form that a page can use |
 //!
-//! Invariant: the console has no rights of its own. It asks brokers as the user who signed in, and it connects only to
-//! its name servers and to addresses that the cluster has told it.
+//! Invariant: the console has no permissions of its own. It calls brokers as the signed-in user, and connects only to
+//! its name servers and to addresses that the cluster reports.
 
 mod commands;
 mod guard;
@@ -52,13 +52,13 @@ pub struct ConsoleArgs {
     /// Name servers, `host:port;host:port`.
     #[arg(short = 'n', long = "namesrvAddr", env = "NAMESRV_ADDR", value_name = "ADDRS")]
     name_servers: String,
-    /// Where to serve the page: a port of 127.0.0.1, or `IP:PORT`. Port 0 takes any free one.
+    /// Listen address: a port on 127.0.0.1, or `IP:PORT`. Port 0 picks a free port.
     #[arg(short = 'l', long, default_value = "5558", value_name = "ADDR", value_parser = address)]
     listen: SocketAddr,
-    /// Host names by which browsers reach the page. Addresses and localhost need not be named.
+    /// Host names that browsers may use. IP addresses and localhost are always allowed.
     #[arg(long = "hostName", value_name = "NAME,NAME", value_delimiter = ',')]
     host_names: Vec<String>,
-    /// Refuse every change, whatever rights a user has.
+    /// Reject all changes, regardless of permissions.
     #[arg(long = "readOnly")]
     is_read_only: bool,
     /// Serve HTTPS, with this certificate.
@@ -133,7 +133,7 @@ impl Console {
         Ok(Console { listener, address, site: Site { sessions, tls, host_names, is_read_only } })
     }
 
-    /// A console for this machine alone. If the port is taken, it takes any other.
+    /// Opens a console on loopback. Falls back to any free port if `port` is in use.
     pub(crate) async fn on_loopback(
         name_servers: &str,
         port: u16,
@@ -147,7 +147,7 @@ impl Console {
         Ok(Console { listener, address, site })
     }
 
-    /// What to open in a browser.
+    /// Returns the console's URL.
     pub(crate) fn url(&self) -> String {
         format!("{}://{}/", if self.site.tls.is_some() { "https" } else { "http" }, self.address)
     }

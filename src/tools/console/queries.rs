@@ -1,7 +1,6 @@
 //! Reads brokers, topics and consumer groups for the page.
 //!
-//! Invariant: nothing is changed here. A broker that does not answer is named, so that a part is never shown as the
-//! whole.
+//! Invariant: these queries are read-only. Unresponsive brokers are reported, so partial results never look complete.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::refusal::Refusal;
 
-/// The members of a consumer group that are asked which queues they read.
+/// Maximum number of a group's consumers that are queried for their queue assignments.
 const READERS_MAX: usize = 64;
 const READER_PATIENCE: Duration = Duration::from_secs(1);
 
@@ -41,7 +40,7 @@ pub async fn brokers(admin: &Admin) -> Result<Value, Refusal> {
     Ok(one_of_each(admin).await?.iter().map(described).collect())
 }
 
-/// Each broker with its rows, or with why there are none. The rows pass through unread, because there are many.
+/// Returns each broker's rows or error. Rows are passed through unparsed, because there are many.
 pub async fn table(admin: &Admin, table: &Table) -> Result<String, Refusal> {
     let brokers = match table.of_all_members {
         true => admin.brokers(None).await?,
@@ -114,7 +113,7 @@ pub async fn group(admin: &Admin, group: &str) -> Result<Value, Refusal> {
     }))
 }
 
-/// Which member reads which queue, as far as the members say. Only they know it.
+/// Queries the consumers for their queue assignments, which only they know.
 async fn readers(
     admin: &Admin,
     address: &str,
@@ -124,7 +123,7 @@ async fn readers(
     if members.consume_type == ConsumeType::Pop {
         return BTreeMap::new();
     }
-    // A silent consumer must not use up the patience with the brokers.
+    // An unresponsive consumer must not exhaust the timeout budget for the brokers.
     let admin = &Admin::new(admin.client());
     let asked = members.connection_set.iter().take(READERS_MAX).map(|member| async move {
         let info = admin.running_info(address, group, &member.client_id, false);

@@ -1,11 +1,11 @@
-//! Why a request of the page was not carried out.
+//! Error responses of the console's API.
 
 use http::StatusCode;
 use raftmq_client::ClientError;
 use raftmq_net::remoting::limits::REMARK_BYTES_MAX;
 use raftmq_protocol::code::response;
 
-/// A status, and a text for the operator.
+/// An HTTP status and a message for the operator.
 #[derive(Debug)]
 pub struct Refusal {
     pub status: StatusCode,

@@ -1,6 +1,6 @@
-//! Reads the calls below `/api/`.
+//! Parses requests to `/api/`.
 //!
-//! Invariant: the lists in a call are counted before it is decoded.
+//! Invariant: list lengths are checked against their limits before a request is decoded.
 
 use raftmq_protocol::credentials::Credentials;
 use raftmq_protocol::json_limits;
@@ -45,7 +45,7 @@ impl Call {
     }
 }
 
-/// The request to sign in.
+/// Parses a sign-in request.
 pub(super) fn credentials(body: &[u8]) -> Result<Option<Credentials>, Refusal> {
     decode(body)
 }
@@ -55,12 +55,12 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
     Ok(serde_json::from_slice(body)?)
 }
 
-/// For tests that have to know all of them: the calls that need a session, and the commands with their flags.
+/// Returns all calls that need a session and all commands with their flags, for exhaustive tests.
 pub fn all() -> (Vec<&'static str>, Vec<(&'static str, &'static str)>) {
     (CALLS.map(|(name, _)| name).to_vec(), commands::listed().copied().collect())
 }
 
-/// For the fuzz target: whether a call is understood, as far as that takes no cluster.
+/// Returns whether a call parses, without contacting a cluster. Used by the fuzz target.
 pub fn is_understood(name: &str, body: &[u8]) -> bool {
     match Call::read(name, body) {
         Ok(Call::Command(asked)) => asked.parse().is_ok(),

@@ -1,4 +1,4 @@
-//! The console's port: the page's files, and its calls below `/api/`.
+//! The console's HTTP server: static files and the calls under `/api/`.
 //!
 //! Invariant: connections, the size of a request and its time are bounded. Only files and signing in need no session.
 
@@ -32,13 +32,13 @@ use super::{guard, messages, queries};
 const CONNECTIONS_MAX: usize = 256;
 const HEAD_BYTES_MAX: usize = 64 << 10;
 const BODY_BYTES_MAX: usize = 1 << 20;
-/// For a handshake, and for the head of each request.
+/// Timeout for the TLS handshake and for each request's headers.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const CALL_TIME_MAX: Duration = Duration::from_secs(60);
-/// After this a connection ends with its next answer. So one that reads no answer does not keep its place for ever.
+/// Age at which a connection closes after its next response, so that a stalled client cannot hold a slot forever.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(300);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How often sessions are looked over while nobody connects.
+/// Interval for expiring sessions while no connections arrive.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 const JSON: &str = "application/json";
 
@@ -56,7 +56,7 @@ pub struct Site {
     pub is_read_only: bool,
 }
 
-/// One connection. It has its place until its last call has ended.
+/// One connection. It holds a connection slot until its last call completes.
 struct Visit {
     site: Rc<Site>,
     peer: SocketAddr,
@@ -90,7 +90,7 @@ async fn converse(stream: TcpStream, visit: Rc<Visit>) -> std::io::Result<()> {
         Some(port) => timeout(SILENCE_MAX, port.open(stream)).await??,
         None => stream.into(),
     };
-    // A task of its own, so that a change goes on to its end when the browser leaves.
+    // Spawn a task, so that a change completes even if the browser disconnects.
     let service = service_fn(|request| spawn_local(Rc::clone(&visit).answer(request)));
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(SILENCE_MAX).max_buf_size(HEAD_BYTES_MAX);
@@ -176,7 +176,7 @@ impl Visit {
             if self.site.is_read_only {
                 return Err(Refusal::forbidden("this console was started with --readOnly"));
             }
-            // Brokers record the console's address. This line has the browser's.
+            // Log the browser's address, because brokers see only the console's.
             let (user, command) = (&session.user, &asked.name);
             tracing::info!(user, from = %self.peer, command, "a change is asked for at the console");
         }

@@ -1,7 +1,7 @@
-//! Who has signed in. A session is a client of the cluster that signs as its user.
+//! Console sessions. Each has a cluster client that signs requests with its user's credentials.
 //!
-//! Invariant: brokers decide who gets in. A session without a user exists only where they ask for none. Passwords stay
-//! in memory, and go with their session.
+//! Invariant: brokers decide who may sign in. Anonymous sessions exist only if brokers require no authentication.
+//! Passwords stay in memory and are dropped with their session.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -20,7 +20,7 @@ use tokio_rustls::rustls::crypto::ring;
 
 use super::refusal::Refusal;
 
-/// With one more, the session ends that was not used for the longest time.
+/// Maximum number of sessions. Beyond it, the least recently used one is evicted.
 const SESSIONS_MAX: usize = 256;
 const UNUSED_MAX: Duration = Duration::from_secs(30 * 60);
 const AGE_MAX: Duration = Duration::from_secs(12 * 3600);
@@ -47,7 +47,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// The cluster, for one call.
+    /// Returns an admin client with a timeout budget for one call.
     pub fn admin(&self) -> Admin {
         Admin::for_a_command(&self.client, PATIENCE)
     }
@@ -75,7 +75,7 @@ impl Sessions {
         let session = Session { user, client, opened_at: Instant::now(), used_at: Instant::now() };
         match admit(&session.admin()).await {
             Ok(()) => self.keep(session),
-            // The broker's own words would tell a stranger which users exist.
+            // Hide the broker's error text, which would reveal which users exist.
             Err(refusal) if refusal.status == StatusCode::FORBIDDEN => Err(Refusal::new(
                 StatusCode::UNAUTHORIZED,
                 "wrong user or password, or the user lacks the right Get on the cluster",
@@ -130,7 +130,8 @@ impl Sessions {
     }
 }
 
-/// One broker has to answer, and none may refuse. Name servers alone prove nothing: they may be open to everybody.
+/// Verifies access: at least one broker must accept the user and none may reject it. Name servers prove nothing,
+/// because they may not require authentication.
 async fn admit(admin: &Admin) -> Result<(), Refusal> {
     let brokers = admin.brokers(None).await?;
     let answers = join_all(brokers.iter().map(|broker| admin.raft_status(&broker.address))).await;

@@ -1,7 +1,7 @@
 //! Turns a RocketMQ store into entries, in one pass over its log.
 //!
-//! Topics and groups come first, then the messages. Timers, open transactions and the offsets of groups come last,
-//! because only the end of the log tells what became of them.
+//! Topics and groups come first, then messages. Timers, open transactions and consumer offsets come last, because their
+//! final state is known only at the end of the log.
 //!
 //! Invariant: a message that consumers could read keeps its queue offset and all its fields except its position. If it
 //! is left out, the report counts it.
@@ -31,18 +31,18 @@ use super::source::settings::{
 };
 use super::waiting::{self, Waiting};
 
-/// After so much of the source, or after a segment if that is less, an entry ends and a bookmark may follow.
+/// Source bytes (at most one segment) after which the current entry is closed and a bookmark may be saved.
 const STRETCH_BYTES: u64 = 64 << 20;
-/// A bookmark grows with the messages that wait. At least this many times its size is read before the next one.
+/// Minimum source bytes between bookmarks, as a multiple of the bookmark's size, which grows with pending messages.
 const BOOKMARK_DISTANCE: u64 = 16;
 /// How many messages a record of a `BatchCQ` topic holds.
 const INNER_NUM: &str = "INNER_NUM";
 const ONLY_TIERED: &str = "only in tiered storage";
 
-/// All that is needed to go on at a position of the source.
+/// The state needed to resume an import at a source position.
 #[derive(Serialize, Deserialize)]
 pub struct Bookmark {
-    /// What must not have changed since.
+    /// Fingerprint of the version, settings and source. It must match for the import to resume.
     pub premises: String,
     pub position: u64,
     pub written: Written,
@@ -52,7 +52,7 @@ pub struct Bookmark {
     report: Report,
 }
 
-/// The next offset of each queue that has begun, by its topic's whole name.
+/// The next offset of each queue seen so far, by full topic name.
 #[derive(Default, Serialize, Deserialize)]
 struct NextOffsets(BTreeMap<String, BTreeMap<i32, i64>>);
 
@@ -67,7 +67,7 @@ impl Bookmark {
     pub fn first(source: &Source, config: &BrokerConfig) -> Bookmark {
         let (version, segment_bytes) =
             (env!("CARGO_PKG_VERSION"), config.mapped_file_size_commit_log);
-        // Positions depend on the size of segments, and payloads are summed before they have positions.
+        // Include the segment size: positions depend on it, but payloads are checksummed before positions are assigned.
         let checksum = crc32fast::hash(&segment_bytes.to_be_bytes());
         Bookmark {
             premises: format!("{version} {LEVEL} {segment_bytes} {:08x}", source.fingerprint()),
@@ -86,7 +86,7 @@ impl Bookmark {
         }
     }
 
-    /// A queue begins at this offset in the new store. Tiered storage may have its earlier messages.
+    /// Reports the messages before a queue's first imported offset that exist only in tiered storage.
     fn note_begin(&mut self, settings: &Settings, (topic, queue_id): (&str, i32), offset: i64) {
         let tiered = settings.tiered.get(topic).and_then(|queues| queues.get(&queue_id));
         if let Some(count @ 1..) = tiered.map(|tiered| tiered.count_below(offset)) {
@@ -118,7 +118,7 @@ impl<'a> Converter<'a> {
         Converter { source, entries: Entries::new(config, at.written, sink), at, stretch_bytes }
     }
 
-    /// Makes all entries behind the bookmark. `percent` says how much of the log is read.
+    /// Generates all entries after the bookmark. `percent` receives the progress through the log.
     pub fn run(mut self, percent: &AtomicU8) -> Result<Report, ImportError> {
         if self.at.written.entries == 0 {
             self.topics_and_groups()?;
@@ -182,7 +182,8 @@ impl<'a> Converter<'a> {
             let (frame, is_from_other) = self.source.frame(self.at.position)?;
             if let Some(bytes) = &frame.record {
                 let record = parse(bytes, self.at.position)?;
-                // If RocketMQ's clock was once far ahead, the group's time must not stay there.
+                // Clamp the timestamp, so that a past jump of RocketMQ's clock cannot leave the group's time in the
+                // future.
                 self.entries.reach(record.store_timestamp_ms.min(self.source.last_stored_ms));
                 self.record(&record, bytes)?;
                 self.at.report.from_other_members += u64::from(is_from_other);
@@ -200,7 +201,7 @@ impl<'a> Converter<'a> {
             ROCKSDB_OP_TOPIC => at.waiting.outcome_by_position(record),
             TRANSACTION_OP_TOPIC => at.waiting.outcomes(record),
             TIMER_TOPIC if record.property(REAL_TOPIC).is_some_and(popped::is_revive_topic) => {
-                // The copy of a pop must not undo the acknowledgements since.
+                // A rewritten pop checkpoint must not undo later acknowledgements.
                 let is_open = waiting::is_in_wheel(record, settings) && !waiting::is_copy(record);
                 at.note_pop(record, is_open);
             }
@@ -219,7 +220,7 @@ impl<'a> Converter<'a> {
         Ok(())
     }
 
-    /// Takes a message of a topic that consumers read.
+    /// Imports a message of a consumer-visible topic.
     fn message(&mut self, record: &RecordView<'_>, bytes: &Bytes) -> Result<(), ImportError> {
         let RecordView { topic, queue_id, queue_offset: offset, .. } = *record;
         let next = self.at.next_offsets.get(topic, queue_id);
@@ -245,13 +246,13 @@ impl<'a> Converter<'a> {
         let parts = RecordParts { topic: shortened.as_deref().unwrap_or(topic), ..record.parts() };
         let begins_late = next.is_none() && offset > 0;
         let begin = begins_late.then(|| Command::begin_queue(parts.topic, queue_id, offset));
-        // Each form that raftmq does not write, such as version 2, is longer than its own.
+        // Re-encode if the lengths differ. Formats that raftmq does not write, such as version 2, are always longer.
         let bytes =
             if parts.encoded_len() == bytes.len() { bytes.clone() } else { encoded(&parts) };
         self.entries.record((topic, queue_id), bytes, begin)
     }
 
-    /// `next` is the next offset of the message's queue, if that has begun.
+    /// Returns the reason to skip a message, if any. `next` is its queue's next offset, if the queue has been seen.
     fn why_left_out(&self, record: &RecordView<'_>, next: Option<i64>) -> Option<&'static str> {
         let (queues, RecordView { topic, queue_id, .. }) = (&self.source.queues, *record);
         if record.sys_flag & sysflag::TRANSACTION_PREPARED != 0 {
@@ -263,7 +264,7 @@ impl<'a> Converter<'a> {
             let deleted = is_deleted.then_some("in no ConsumeQueue, as after a deletion");
             return self.why_no_topic(topic).or(deleted);
         };
-        // A ConsumeQueue keeps the first message with an offset. Offset zero is rather a topic that was created again.
+        // A ConsumeQueue keeps the first message at each offset. A repeated offset zero suggests a recreated topic.
         let repeats =
             (1..next).contains(&record.queue_offset) && queues.get(topic, queue_id).is_some();
         repeats.then_some("with the offset of an earlier message")
@@ -278,7 +279,7 @@ impl<'a> Converter<'a> {
         })
     }
 
-    /// Takes a message of a delay level if it still waits. Its store time says when it is due.
+    /// Imports a delay-level message if it is still pending. Its store time determines when it is due.
     fn delayed(&mut self, record: &RecordView<'_>) -> Result<(), ImportError> {
         let level = record.queue_id.saturating_add(1);
         if Some(&record.queue_offset) >= self.source.settings.delay_offsets.get(&level) {
@@ -287,7 +288,7 @@ impl<'a> Converter<'a> {
         Ok(())
     }
 
-    /// Stores a half message or a timer again, at the time of the log's end.
+    /// Imports a pending half message or timer, with the log's last store timestamp.
     fn still_waiting(&mut self, record: &RecordView<'_>) -> Result<(), ImportError> {
         let now_ms = self.source.last_stored_ms;
         let parts = RecordParts { store_timestamp_ms: now_ms, ..record.parts() };
@@ -298,7 +299,7 @@ impl<'a> Converter<'a> {
             let parts = RecordParts { topic: TRANSACTION_HALF_TOPIC, queue_id: 0, ..parts };
             self.at.report.transactions += self.park(parts, open)?;
         } else if !self.at.waiting.is_recalled(record) {
-            // A timer is due later than the entry that stores it.
+            // A timer's due time must be later than its entry's timestamp.
             let due_ms = waiting::due_ms(record).max(now_ms.saturating_add(1));
             let properties =
                 &properties::with(record.properties, TIMER_OUT_MS, &due_ms.to_string());
@@ -308,8 +309,7 @@ impl<'a> Converter<'a> {
         Ok(())
     }
 
-    /// Appends a message to the queue in which it waits, with a command for its new offset. Returns 1, or 0 if it has
-    /// to be left out.
+    /// Appends a pending message to its holding queue, with a command for its new offset. Returns 1, or 0 if skipped.
     fn park(
         &mut self,
         parts: RecordParts<'_>,
@@ -321,7 +321,7 @@ impl<'a> Converter<'a> {
         let changed = shortened.map(|kept| properties::with(properties, REAL_TOPIC, &kept));
         let properties = changed.as_deref().unwrap_or(properties);
         let queue_offset = self.at.next_offsets.get(topic, queue_id).unwrap_or(0);
-        // A position of RocketMQ's log would be taken for the one at which the message began to wait here.
+        // Clear RocketMQ's position, which would be misread as the message's original position in the new log.
         let prepared_transaction_offset = 0;
         let parts = RecordParts { queue_offset, properties, prepared_transaction_offset, ..parts };
         let is_malformed = parts.check().is_err() || !is_place(queue_id, queue_offset);
@@ -335,13 +335,13 @@ impl<'a> Converter<'a> {
         Ok(1)
     }
 
-    /// Lets queues without messages go on where they ended, and compares the others with their ConsumeQueues.
+    /// Preserves the end offsets of empty queues, and checks the other queues against their ConsumeQueues.
     fn queue_ends(&mut self) -> Result<(), ImportError> {
         let Source { queues, settings, .. } = &self.source;
         let mut ends: BTreeMap<(&str, i32), i64> =
             queues.iter().map(|(topic, id, queue)| ((topic, id), queue.end_offset)).collect();
         if ends.is_empty() {
-            // Without ConsumeQueues, only the groups know how far a queue has been.
+            // Without ConsumeQueues, consumer offsets are the only record of a queue's end.
             for (topic, _, queue_id, offset) in settings.offsets() {
                 let end = ends.entry((topic, queue_id)).or_default();
                 *end = offset.max(*end);
@@ -374,7 +374,7 @@ impl<'a> Converter<'a> {
     fn group_offsets(&mut self) -> Result<(), ImportError> {
         for (topic, group, queue_id, committed) in self.source.settings.offsets() {
             let in_flight = self.at.popped.first_offset(topic, group, queue_id);
-            // A group beyond the end of its queue would pass over the next messages.
+            // Clamp the offset. A group beyond the end of its queue would skip new messages.
             let end = self.at.next_offsets.get(topic, queue_id).unwrap_or(0);
             let offset = committed.min(in_flight.unwrap_or(committed)).clamp(0, end);
             let (group, topic) = (group.to_owned(), names::kept_topic(topic.to_owned()));

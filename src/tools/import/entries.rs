@@ -1,6 +1,6 @@
 //! Packs commands and records into the payloads of entries.
 //!
-//! Invariant: of a member's configuration only the size of segments, which all members share, shapes the entries.
+//! Invariant: the only setting that affects the entries is the segment size, which is the same on all members.
 
 use std::mem::take;
 
@@ -13,24 +13,24 @@ use serde::{Deserialize, Serialize};
 use super::error::ImportError;
 
 const ENTRY_BYTES_TARGET: u64 = 1 << 20;
-/// An upper bound for the bytes that a payload has around one command, and around all its content.
+/// Upper bound of the framing overhead per command and per payload.
 const OVERHEAD_BYTES: usize = 32;
 
-/// What the new store takes next.
+/// A unit of work for the writer thread.
 pub enum Step {
-    /// A payload whose records do not name their new positions yet.
+    /// A payload whose records do not have their new positions yet.
     Entry(BytesMut),
-    /// An encoded bookmark, which holds when the entries before it are durable.
+    /// An encoded resume point, valid once the preceding entries are durable.
     Bookmark(Vec<u8>),
 }
 
 pub type Sink<'a> = &'a mut dyn FnMut(Step) -> Result<(), ImportError>;
 
-/// The entries so far.
+/// Summary of the entries generated so far.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Written {
     pub entries: u64,
-    /// Over all payloads.
+    /// Running checksum of all payloads.
     pub checksum: u32,
     pub store_timestamp_ms: i64,
 }
@@ -39,7 +39,7 @@ pub struct Entries<'a> {
     pub written: Written,
     pub sink: Sink<'a>,
     commands: Vec<Command>,
-    /// Each with the hash of its topic and its queue.
+    /// Buffered records, each with its topic hash and queue id.
     records: Vec<((u32, i32), Bytes)>,
     bytes: usize,
     bytes_target: usize,
@@ -81,7 +81,7 @@ impl<'a> Entries<'a> {
         Ok(())
     }
 
-    /// Moves the time of the log on.
+    /// Advances the log's timestamp.
     pub fn reach(&mut self, timestamp_ms: i64) {
         self.written.store_timestamp_ms = self.written.store_timestamp_ms.max(timestamp_ms);
     }
@@ -105,7 +105,7 @@ impl<'a> Entries<'a> {
         let store_timestamp_ms = self.written.store_timestamp_ms;
         let batch = CommandBatch { commands: take(&mut self.commands), store_timestamp_ms };
         payload::begin(&batch, self.records.len(), &mut payload);
-        // Queue by queue, as a leader does it, so that one pull reads one stretch. The sort is stable.
+        // Group records by queue, as a leader does, so that a pull reads one contiguous range. The sort is stable.
         self.records.sort_by_key(|(queue, _)| *queue);
         self.records.drain(..).for_each(|(_, record)| payload.extend_from_slice(&record));
         let mut checksum = crc32fast::Hasher::new_with_initial(self.written.checksum);

@@ -1,4 +1,4 @@
-//! Why an import ends without a store, and what the operator can do.
+//! Import errors, with advice for the operator.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -92,7 +92,7 @@ pub enum ImportError {
 }
 
 impl ImportError {
-    /// Adds the path to an error of the system.
+    /// Adds the path to an I/O error.
     pub fn at(path: &Path) -> impl FnOnce(io::Error) -> ImportError {
         move |source| ImportError::File { path: path.to_owned(), source }
     }

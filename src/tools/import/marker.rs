@@ -21,7 +21,7 @@ pub struct Marker {
 }
 
 impl Marker {
-    /// Marks an empty store, or finds the bookmark of the import that began with `first`.
+    /// Creates the marker in an empty store, or loads the bookmark of an interrupted import that matches `first`.
     pub fn open(config: &BrokerConfig, first: Bookmark) -> Result<(Marker, Bookmark), ImportError> {
         let (root, log) = (&config.store_path_root_dir, &config.store_path_dledger_commit_log);
         let (marker, path) =
@@ -33,7 +33,7 @@ impl Marker {
             };
         }
         for directory in [root, log] {
-            // Each of the two may be a file system of its own.
+            // The root and the log directory may each be a mount point.
             let is_harmless = |name: &String| {
                 [TEMPORARY_NAME, "lost+found"].contains(&name.as_str())
                     || directory.join(name) == *log

@@ -3,8 +3,8 @@
 //! One thread reads and checks RocketMQ's files (`source`) and turns them into entries (`convert`). Another one
 //! appends the entries to a new log and applies them, as a broker does (`target`).
 //!
-//! Invariant: the entries follow from the source alone, without a clock. So every member that imports the same source
-//! has the same log, and an interrupted import makes the same entries again. The source is only read.
+//! Invariant: the entries depend only on the source, never on a clock. Every member that imports the same source
+//! therefore has the same log, and a resumed import regenerates the same entries. The source is only read.
 
 mod convert;
 mod entries;
@@ -47,22 +47,22 @@ pub struct ImportArgs {
     /// Configuration file of the raftmq broker whose store is written.
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Reads and checks everything and prints the report, but writes nothing.
+    /// Validate the source and print the report, without writing anything.
     #[arg(long)]
     check: bool,
-    /// The checksum that the import of the group's first member printed; the other members need it.
+    /// Checksum printed by the first member's import. Required for the other members.
     #[arg(long, value_name = "CHECKSUM", value_parser = |text: &str| u32::from_str_radix(text, 16))]
     same_as: Option<u32>,
     /// A directory with CommitLog files of the first --from, if they are not in their usual place.
     #[arg(long, value_name = "DIR")]
     commit_log: Vec<PathBuf>,
-    /// Leaves this topic out.
+    /// Skip this topic.
     #[arg(long, value_name = "TOPIC")]
     without_topic: Vec<String>,
-    /// Goes on without this part of the store, which is in RocksDB; export it before.
+    /// Skip this RocksDB-backed part of the store. Export it first.
     #[arg(long, value_name = "PART")]
     without_rocksdb: Vec<InRocksDb>,
-    /// Gives up the CommitLog from this position on; an error about damage names the position.
+    /// Ignore the CommitLog from this position on. Corruption errors print the position.
     #[arg(long, value_name = "POSITION")]
     end_at: Option<u64>,
 }
@@ -92,14 +92,14 @@ fn with_progress(arguments: ImportArgs) -> Result<(), ImportError> {
     }
 }
 
-/// Returns the text for the operator.
+/// Runs the import and returns the report text.
 fn import(arguments: &ImportArgs, percent: &AtomicU8) -> Result<String, ImportError> {
     let config = &match &arguments.config {
         Some(path) => BrokerConfig::load(path, &[])?,
         None => BrokerConfig::without_file(&[])?,
     };
     if !config.encryption_key_file.as_os_str().is_empty() {
-        // Every member makes the same bytes by itself, and encrypted entries would differ.
+        // Members must independently produce identical bytes, and encrypted entries would differ.
         output::remark(format_args!(
             "encryptionKeyFile counts from the broker's start on: imported messages stay plain until retention \
              removes them; raftmq mirror stores them encrypted"
@@ -157,7 +157,7 @@ fn refuse_unsafe_target(arguments: &ImportArgs, config: &BrokerConfig) -> Result
             }
         }
     }
-    // Raft takes entries with the same index and term for equal, so it would never notice members that differ.
+    // Raft assumes that entries with the same index and term are equal, so it would never detect differing imports.
     let is_first = config.voters().into_iter().min() == Some(config.raft_id());
     if !is_first && arguments.same_as.is_none() {
         return Err(ImportError::NeedsChecksum(config.member_id().to_owned()));

@@ -1,9 +1,9 @@
 //! Finds the messages that consumers popped from RocketMQ and did not acknowledge.
 //!
-//! A pop moves the group's offset on at once. RocketMQ notes each pop and each acknowledgement in a message for its
-//! revive topic, which waits as a timer first.
+//! A pop advances the group's offset immediately. RocketMQ records each pop and ack in a message to its revive topic,
+//! which is first stored as a timer.
 //!
-//! Invariant: a group goes on at its first message without an acknowledgement, so it misses none.
+//! Invariant: a group resumes at its first unacked message, so it misses none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 use super::source::settings::Settings;
 
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
-/// Its offset is that of the last note which RocketMQ has dealt with.
+/// The group whose offset marks the last revive record that RocketMQ processed.
 const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
 
-/// The body of a note about a pop or about acknowledgements.
+/// The body of a revive record: a pop checkpoint or an ack.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Note {
@@ -34,10 +34,10 @@ struct Note {
     start_offset: i64,
     #[serde(rename = "n")]
     count: u8,
-    /// Of each popped message from the first; empty if they follow each other.
+    /// Each popped message's offset relative to the first. Empty if the offsets are consecutive.
     #[serde(rename = "d")]
     distances: Vec<i64>,
-    /// A bit for each message that was acknowledged before the pop was noted.
+    /// Bitmap of the messages acked before the checkpoint was written.
     #[serde(rename = "bm")]
     acked_bits: i32,
     #[serde(rename = "ao")]
@@ -51,8 +51,8 @@ struct Note {
 pub struct Popped(BTreeMap<String, BTreeSet<(i64, i64)>>);
 
 impl Popped {
-    /// Takes in a note. A pop counts only if it `is_open`: otherwise RocketMQ has stored its messages for a retry.
-    /// False if the note cannot be read.
+    /// Applies a revive record. A pop counts only if `is_open`: otherwise RocketMQ has already requeued its messages.
+    /// Returns false if the record cannot be parsed.
     pub fn note(&mut self, record: &RecordView<'_>, is_open: bool) -> bool {
         let Ok(note) = fastjson::decode::<Note>(record.body, "note") else { return false };
         let in_flight = self.0.entry(key(&note.topic, &note.group, note.queue_id)).or_default();
@@ -61,7 +61,7 @@ impl Popped {
                 in_flight.extend(note.popped().map(|offset| (offset, note.pop_time_ms)));
                 return true;
             }
-            // The same note may have counted while it waited as a timer.
+            // This checkpoint may already have been counted while it was a pending timer.
             Some("ck") if is_revive_topic(record.topic) => &note.popped().collect::<Vec<_>>()[..],
             Some("ack") => &[note.acked_offset][..],
             Some("bAck") => &note.acked_offsets,

@@ -1,11 +1,11 @@
-//! What an import took, and what it left out.
+//! The report of what was imported and what was skipped.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// So many things that were left out are named. Further messages are counted together.
+/// Maximum number of skipped items listed individually. Further messages are counted together.
 const NAMED_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ pub struct Report {
     /// Messages that the first member lacks.
     pub from_other_members: u64,
     pub checksum: u32,
-    /// With the number of messages, if that is known.
+    /// Skipped items, with their message counts if known.
     left_out: BTreeMap<String, u64>,
 }
 

@@ -1,9 +1,10 @@
-//! Finds the timers and half messages that still wait at the end of RocketMQ's log.
+//! Finds the timers and half messages that are still pending at the end of RocketMQ's log.
 //!
-//! RocketMQ stores such a message again while it waits: a timer every few days, a half message at each check. Its
-//! files about their progress are some seconds older than its log.
+//! RocketMQ rewrites pending messages: a timer every few days, a half message at each check. Its progress files lag its
+//! log by a few seconds.
 //!
-//! Invariant: only the last copy of a message waits, and none whose delivery, recall, commit or rollback is in the log.
+//! Invariant: only a message's latest copy is pending, and only if the log has no delivery, recall, commit or rollback
+//! for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,11 +22,11 @@ use super::source::settings::{ROCKSDB_HALF_TOPIC, Settings};
 
 /// Marks a timer that recalls another one: `topic+key`, or in older versions the key alone.
 const TIMER_DEL_UNIQKEY: &str = "TIMER_DEL_UNIQKEY";
-/// Mark the copy of a timer: one of the timer wheel, and one that waits in RocksDB.
+/// Properties that mark a rewritten timer, for the timer wheel and for RocksDB respectively.
 const TIMER_COPY_MARKS: [&str; 2] = ["TIMER_ROLL_TIMES", "TIMER_ROLL_LABEL"];
 /// The position of the half message whose outcome is noted for RocksDB.
 const TRANS_OFFSET: &str = "TRANS_OFFSET";
-/// RocksDB knows half messages by position, and not by queue offset. Their numbers begin beyond all offsets.
+/// Base for numbering half messages that RocksDB identifies by position. It exceeds every queue offset.
 const BY_POSITION: i64 = i64::MAX / 2;
 /// Marks the copy of a half message that was too young for a check.
 const TRAN_PREPARED_QUEUE_OFFSET: &str = "TRAN_PREPARED_QUEUE_OFFSET";
@@ -39,12 +40,12 @@ type Identity = u64;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Waiting {
-    /// Each with the position of its frame. Two messages may have one identity.
+    /// Pending timers with their frame positions. Two messages may share an identity.
     timers: BTreeSet<(Identity, u64)>,
     recalls: BTreeSet<u64>,
-    /// Each with its number: its queue offset, or [`BY_POSITION`] plus its position.
+    /// Pending half messages with their numbers: the queue offset, or [`BY_POSITION`] plus the position.
     halves: BTreeSet<(Identity, i64)>,
-    /// The same by number, with the position of the frame.
+    /// Pending half messages by number, with their frame positions.
     half_places: BTreeMap<i64, (Identity, u64)>,
 }
 
@@ -98,7 +99,7 @@ impl Waiting {
         }
     }
 
-    /// Notes a message that consumers see. It may have waited before.
+    /// Records a consumer-visible message, which may resolve a pending timer or half message.
     pub fn arrival(&mut self, record: &RecordView<'_>) {
         let is_commit =
             record.sys_flag & sysflag::TRANSACTION_ROLLBACK == sysflag::TRANSACTION_COMMIT;
@@ -125,7 +126,7 @@ impl Waiting {
         }
     }
 
-    /// The positions of the messages that wait, in order. Recalled timers are among them.
+    /// Returns the sorted positions of pending messages, including recalled timers.
     pub fn positions(&self, settings: &Settings) -> Vec<u64> {
         let checked = settings.offset(TRANSACTION_HALF_TOPIC, CHECKING_GROUP, 0).unwrap_or(0);
         let halves = self.half_places.range(checked..).map(|(_, place)| place);
@@ -150,7 +151,7 @@ pub fn is_copy(timer: &RecordView<'_>) -> bool {
     TIMER_COPY_MARKS.iter().any(|mark| timer.property(mark).is_some())
 }
 
-/// When a timer is due. RocketMQ notes the beginning of its slot, which is earlier.
+/// Returns a timer's due time. RocketMQ records only the start of its slot, which is earlier.
 pub fn due_ms(timer: &RecordView<'_>) -> i64 {
     let slot_ms = timer::due_of(timer.properties);
     let has_delay = timer.property(TIMER_DELAY_SEC).or(timer.property(TIMER_DELAY_MS)).is_some();
@@ -158,7 +159,7 @@ pub fn due_ms(timer: &RecordView<'_>) -> i64 {
     asked_ms.filter(|_| !has_delay).unwrap_or(slot_ms.saturating_add(TIMER_PRECISION_MS))
 }
 
-/// When the producers of a half message may be asked: at once, unless the message demands more time.
+/// Returns the earliest time for a half message's transaction check: immediately, unless it has an immunity time.
 pub fn check_at_ms(half: &RecordView<'_>) -> i64 {
     let seconds = half.property(CHECK_IMMUNITY_TIME_IN_SECONDS).and_then(|text| text.parse().ok());
     seconds

@@ -1,6 +1,6 @@
 //! Lists the entries of a log, each with its commands and the queues of its messages.
 //!
-//! Invariant: no account is printed, only the name of its user.
+//! Invariant: only an account's user name is printed, never its contents.
 
 use protobuf::Message as _;
 use raft::eraftpb::ConfChangeV2;
@@ -68,7 +68,7 @@ fn json(replayed: &Replayed) -> Value {
     })
 }
 
-/// None for a light queue, which has no number.
+/// Returns the queue id, or `None` for a light queue.
 fn queue_of(run: &QueueRun) -> Option<i32> {
     (run.queue_id != LIGHT_QUEUE_ID).then_some(run.queue_id)
 }

@@ -1,4 +1,4 @@
-//! Lists the messages of a replaced history that a forced recovery has lost.
+//! Lists the messages in a superseded log that a forced recovery discarded.
 //!
 //! Invariant: every committed message that the recovered log lacks is listed, or the command fails.
 
@@ -57,7 +57,7 @@ pub fn list(
     let mut is_reached = false;
     while let Some(replayed) = next {
         is_reached |= (replayed.entry.term, replayed.entry.index) >= (end.term, end.index);
-        // Carried messages have no runs: they are copies of older ones.
+        // Rewritten messages have no queue runs, because they are copies of older messages.
         let is_lost = end.lacks(&replayed.entry)
             && !replayed.runs.is_empty()
             && replayed.is_void() != Some(true);

@@ -38,16 +38,16 @@ pub struct InspectArgs {
     /// Configuration file of the broker, in place of a directory. An encrypted store needs it for the keys.
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Reads the whole log and checks every checksum.
+    /// Read the whole log and verify all checksums.
     #[arg(long, conflicts_with = "list")]
     check: bool,
-    /// Lists the entries with their commands.
+    /// List the entries with their commands.
     #[arg(long)]
     entries: bool,
-    /// Lists the messages of this topic.
+    /// List the messages of this topic.
     #[arg(short = 't', long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// Lists the messages of all topics that a recovery has lost. raftmq recover prints the value.
+    /// List the messages lost in a forced recovery. Use the value printed by raftmq recover.
     #[arg(long, value_name = "TERM:INDEX", conflicts_with_all = ["list", "check"])]
     lost_after: Option<lost::LogEnd>,
     /// Only the messages of this queue.
@@ -56,10 +56,10 @@ pub struct InspectArgs {
     /// Only the messages from this queue offset on.
     #[arg(long, value_name = "OFFSET", requires = "topic")]
     from_offset: Option<i64>,
-    /// Begins the list at the entry with this index.
+    /// Start at the entry with this index.
     #[arg(long, value_name = "INDEX", requires = "list")]
     from_index: Option<u64>,
-    /// Ends the list after so many entries or messages.
+    /// Maximum number of entries or messages to list.
     #[arg(long, value_name = "COUNT", requires = "list")]
     limit: Option<u64>,
     /// Text, or JSON with one object in each line.
@@ -69,7 +69,7 @@ pub struct InspectArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Format {
-    // `admin` calls it so.
+    // `raftmq admin` calls this format `table`.
     #[value(alias = "table")]
     Text,
     Json,
@@ -108,7 +108,7 @@ enum InspectError {
 /// Prints what was asked for. Fails if damage was found.
 pub fn run(arguments: &InspectArgs) -> ExitCode {
     let mut flaws = 0;
-    // The state logs what it applies, as if it happened now.
+    // Suppress logging, because the state machine logs replayed entries as if they were new.
     let silence = tracing::subscriber::NoSubscriber::default();
     match tracing::subscriber::with_default(silence, || inspect(arguments, &mut flaws)) {
         Ok(()) => {}

@@ -1,6 +1,6 @@
-//! Shows whose log a directory holds, how far it reaches, and what of it is damaged.
+//! Shows a log directory's member identity, index range and any corruption.
 //!
-//! Invariant: the verdict says how much was read. Only a check calls a store undamaged.
+//! Invariant: the summary states how much was read. Only `--check` declares a store undamaged.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::replay::Replay;
 
-/// How much a check has found intact.
+/// Numbers of entries and messages verified as intact.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Checked {
     entries: u64,
@@ -34,7 +34,7 @@ pub fn read(
     let mut checked = Checked::default();
     let mut overview = log.overview_with(depth, |entry| match decrypted(keys, entry) {
         Ok(entry) => check_bodies(&entry, &mut checked),
-        // Without its key, an entry has passed its checksums, and its messages are not counted.
+        // Without the key, only the entry's checksums are verified and its messages are not counted.
         Err(KeyError::Unknown(_)) => check_bodies(entry, &mut checked),
         Err(error) => Some((entry.position, format!("entry {}: {error}", entry.index))),
     })?;
@@ -66,7 +66,7 @@ fn check_bodies(entry: &StoredEntry, checked: &mut Checked) -> Option<(Position,
     None
 }
 
-/// The parts of the log that only the archive has, from a replay of the last segment. That needs its keys.
+/// Returns the log ranges held only in the archive. Replays the last segment, which requires its encryption keys.
 pub fn tiers(log: &super::Log, keys: &Keys, found: &Overview) -> Option<Vec<(String, Range<u64>)>> {
     found.start.filter(|start| start.position > Position(0) && found.flaw_count == 0)?;
     let mut flaws = 0;

@@ -1,4 +1,4 @@
-//! Applies the entries of a stopped log to a state in memory, to learn which of them are void.
+//! Replays a stopped member's log into in-memory state, to find the void entries (those that members ignore).
 //!
 //! Invariant: an entry is called void only if the state before it is known. After damage the state is unknown until
 //! the next snapshot.
@@ -16,7 +16,7 @@ use raftmq_server::store::tier_ranges;
 
 use super::{InspectError, Log};
 
-/// An entry, and what it means for the group.
+/// An entry and its effect on the state machine.
 pub struct Replayed {
     pub entry: StoredEntry,
     /// None for an entry without commands and records, or one that does not parse.
@@ -28,17 +28,17 @@ pub struct Replayed {
     pub effect: Effect,
 }
 
-/// Whether an entry fits the state before it.
+/// Whether an entry is valid for the preceding state.
 pub enum Effect {
     Fits,
     /// All members ignore it, for this reason.
     Void(String),
-    /// Damage hides the state before it.
+    /// The preceding state is unknown because of corruption.
     Unknown,
 }
 
 impl Replayed {
-    /// The words that mark the entry and its messages, each after a blank.
+    /// Returns the status labels for the entry and its messages, each preceded by a space.
     pub fn marks(&self) -> String {
         let committed = if self.is_committed { "" } else { " UNCOMMITTED" };
         let effect = match self.effect {
@@ -59,7 +59,7 @@ impl Replayed {
     }
 }
 
-/// The entries of a log from an index on. Flaws go to standard error, and are counted.
+/// Iterates over a log's entries from a given index. Corruption is counted and reported on standard error.
 pub struct Replay<'a> {
     log: &'a Log,
     keys: &'a Keys,
@@ -93,7 +93,7 @@ impl<'a> Replay<'a> {
         self.state.as_ref().is_some_and(|state| state.topics().get(topic).is_none())
     }
 
-    /// The runs of the archive that hold kept messages after the last entry, with their positions.
+    /// Returns the archive runs that hold retained messages as of the last entry, with their position ranges.
     pub fn tiers(&self) -> Vec<(String, Range<u64>)> {
         self.state
             .as_ref()

@@ -29,7 +29,7 @@ impl Terminal {
     ) -> Result<(), Unwritten> {
         let lines = match self.format {
             Format::Text => lines(),
-            // JSON has such characters only within strings, and reads this form of them.
+            // Escaping keeps JSON valid: control characters occur only in strings, and the escapes are JSON-compatible.
             Format::Json => vec![json().to_string()],
         };
         for line in lines {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-/// Copies the messages and offsets of a running cluster into another one.
+/// Copy messages and consumer offsets from a running cluster to another.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Accounts: RAFTMQ_FROM_ACCESS_KEY and RAFTMQ_FROM_SECRET_KEY for the source,\n\
@@ -15,31 +15,31 @@ pub struct MirrorArgs {
     /// The name servers of the target.
     #[arg(long, value_name = "ADDRS")]
     pub(super) to: String,
-    /// What copies call the source; its cluster name by default. Under another name, all is copied again.
+    /// Source name recorded in copies. Default: its cluster name. Changing it copies everything again.
     #[arg(long, value_name = "NAME")]
     pub(super) from_name: Option<String>,
-    /// What copies call the target; its cluster name by default.
+    /// Target name recorded in copies. Default: its cluster name.
     #[arg(long, value_name = "NAME")]
     pub(super) to_name: Option<String>,
-    /// Only these broker groups, each into the one named. By default all, into those of the same name.
+    /// Source and target broker group pairs to mirror. Default: all groups, paired by name.
     #[arg(long, value_name = "FROM=TO", value_delimiter = ',', value_parser = pair)]
     pub(super) brokers: Vec<(String, String)>,
     /// Only these topics. A name may end with *.
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     pub(super) topics: Vec<String>,
-    /// Counts these topics as complete, whatever the mirror has said that they lack. A name may end with *.
+    /// Treat these topics as complete despite reported omissions. A name may end with *.
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     pub(super) accept: Vec<String>,
-    /// Also from the target to the source, so that clients can move in any order, and back.
+    /// Mirror in both directions, so that clients can migrate in any order and roll back.
     #[arg(long)]
     pub(super) both_ways: bool,
-    /// Copies nothing: reads both sides, compares counts and checksums, and ends.
+    /// Compare counts and checksums on both sides and exit, without copying.
     #[arg(long)]
     pub(super) compare: bool,
-    /// The source counts as drained only after so long without a new message.
+    /// Time without new messages after which the source counts as drained.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     pub(super) quiet_seconds: u64,
-    /// Prints each line as JSON.
+    /// Print each line as JSON.
     #[arg(long, default_value_if("output", "json", "true"))]
     pub(super) json: bool,
     /// The format; json is the same as --json.

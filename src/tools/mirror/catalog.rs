@@ -1,7 +1,7 @@
 //! Creates the source's topics and groups at the target, and starts a copier for each queue.
 //!
-//! Invariant: nothing is deleted at the target, and no setting is changed there but to add queues. So two mirrors in
-//! opposite directions come to rest, and a mistake at one site does not destroy the other.
+//! Invariant: nothing is deleted at the target, and settings change only to add queues. Two mirrors in opposite
+//! directions therefore converge, and a mistake at one site does not destroy the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,9 +27,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Default)]
 struct Catalog {
     copiers: BTreeMap<Queue, JoinHandle<()>>,
-    /// Topics that the operator was told of.
+    /// Unreadable topics that have already been reported.
     unreadable: BTreeSet<String>,
-    /// Something that the target refused in this round. It does not hold up the rest.
+    /// A rejection by the target in this round. It does not block the other items.
     refused: Option<String>,
 }
 
@@ -47,8 +47,7 @@ pub(super) async fn topics(site: &Site) -> Result<BTreeMap<String, TopicConfig>,
     Ok(site.admin.all_topic_configs(&site.leader()).await?.topic_config_table)
 }
 
-/// The topics of the source that are copied, each with its omissions. Those that cannot be read are named, unless they
-/// are in `told`.
+/// Returns the source topics to mirror, each with its omissions. Reports unreadable topics that are not yet in `told`.
 pub(super) async fn copied_topics(
     link: &Link,
     told: &mut BTreeSet<String>,
@@ -119,7 +118,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Returns the groups of the source.
+    /// Creates missing consumer groups at the target. Returns the source's group names.
     async fn create_groups(&mut self, link: &Link) -> Result<BTreeSet<String>, ClientError> {
         let Link { source, target, .. } = link;
         let mut groups =
@@ -153,7 +152,7 @@ impl Catalog {
         created
     }
 
-    /// Has exactly these queues copied.
+    /// Starts and stops copiers so that exactly `queues` are mirrored.
     fn copy(&mut self, link: &Arc<Link>, queues: BTreeSet<Queue>) {
         let mut states = link.queues.lock();
         states.retain(|queue, _| queues.contains(queue));
@@ -173,7 +172,7 @@ impl Catalog {
     }
 }
 
-/// The attributes that a site takes. Its refusal of another one would keep the messages from being copied.
+/// Returns the attributes that the target accepts. A rejected attribute would block mirroring of the messages.
 fn taken_attributes<'a>(
     target: &'a Site,
     name: &'a str,
@@ -182,7 +181,7 @@ fn taken_attributes<'a>(
 ) -> impl Iterator<Item = (&'a String, &'a String)> {
     attributes.iter().filter(move |(key, value)| match known.check(key, value) {
         Ok(()) if target.is_raftmq && *key == RESERVE_TIME => {
-            // At the source it may have no effect, or mean only the tiered store.
+            // At the source this attribute may have no effect, or may apply only to tiered storage.
             tracing::warn!(
                 name,
                 value,

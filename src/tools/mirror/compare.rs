@@ -56,9 +56,9 @@ struct Tally<'a> {
     from_target: u64,
     source_checksum: u32,
     target_checksum: u32,
-    /// What the target lacks beside messages.
+    /// State other than messages that the target lacks.
     omissions: Vec<&'static str>,
-    /// Some queue of the target has other messages beside those of the source.
+    /// Whether a target queue also holds messages that did not come from the source.
     #[serde(skip)]
     is_mixed: bool,
 }
@@ -79,7 +79,7 @@ struct Reader<'a> {
     origin: &'a dyn Fn(&RecordView<'_>) -> Option<i64>,
     next: i64,
     end: i64,
-    /// Until then it reads on behind `end`.
+    /// Deadline until which the reader continues past `end`.
     waits_until: Option<Instant>,
     read: VecDeque<Seen>,
     passed_over: u64,
@@ -105,7 +105,7 @@ pub(super) async fn all(links: &[Arc<Link>], json: bool) -> Result<bool, MirrorE
             while let Some(part) = parts.next().await {
                 tally.merge(&part?);
             }
-            // A mirror in one direction meets that too, when it is started again after a failover.
+            // This also affects a one-way mirror that is restarted after a failover.
             if tally.is_mixed
                 && topic.is_compacted()
                 && !link.is_both_ways
@@ -222,7 +222,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The next message, unless its offset at the source is higher.
+    /// Returns the next message, unless its source offset exceeds `origin`.
     async fn next_up_to(&mut self, origin: i64) -> Result<Option<Seen>, MirrorError> {
         while self.read.is_empty() && (self.next < self.end || self.waits_until.is_some()) {
             self.read_page().await?;
@@ -254,7 +254,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Covers what a producer gave the message. RocketMQ stores properties in any order.
+/// Checksums the producer-supplied content. Sorts properties, because RocketMQ stores them in any order.
 fn checksum(record: &RecordView<'_>) -> u32 {
     let is_kept = |(name, _): &(&[u8], &[u8])| {
         OF_BROKERS.iter().chain(&WAITING_PROPERTIES).all(|other| other.as_bytes() != *name)

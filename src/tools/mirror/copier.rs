@@ -1,7 +1,7 @@
-//! Copies one queue, in order, with one batch under way.
+//! Copies one queue in order, with one batch in flight.
 //!
-//! Invariant: after any failure the target says where to go on. A message that can be neither copied nor parked holds
-//! its queue up, and is never passed over.
+//! Invariant: after any failure, copying resumes from the progress stored at the target. A message that can be neither
+//! copied nor parked blocks its queue and is never skipped.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,13 +24,13 @@ use super::site::{Page, Queue};
 use super::writer::{Batch, Writer};
 use super::{mark, parking};
 
-/// A mirror that is no further behind is in step.
+/// Maximum lag at which a mirror counts as caught up.
 pub(super) const IN_STEP: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(250);
 /// No further page is added to a batch of this size.
 const BATCH_BYTES: usize = 128 << 10;
 
-/// How far the copy of a queue is.
+/// Mirroring progress of one queue.
 #[derive(Default)]
 pub(super) struct QueueState {
     /// The offset of the source below which all is copied.
@@ -43,7 +43,7 @@ pub(super) struct QueueState {
     pub expired: i64,
     pub problem: Option<String>,
     pub ledgers: Ledgers,
-    /// An end of the source's queue that is not reached yet, and when it was seen. Its age needs no broker's clock.
+    /// A source end offset not yet reached, and when it was observed. Its age gives the lag without broker clocks.
     goal: Option<(i64, Instant)>,
     reached_in_time: bool,
     /// The last message below `next` that this process has read.
@@ -69,9 +69,9 @@ struct Copier<'a> {
     queue: &'a Queue,
     state: &'a Mutex<QueueState>,
     writer: Writer<'a>,
-    /// Falls when the target finds a batch too large.
+    /// Batch size limit. Reduced when the target rejects a batch as too large.
     messages_max: usize,
-    /// The parked messages of the batch under way. It may be tried many times.
+    /// Messages of the current batch that are already parked. The batch may be retried many times.
     parked: Vec<Fingerprint>,
 }
 
@@ -128,8 +128,8 @@ impl Copier<'_> {
         Ok(next)
     }
 
-    /// The source may have given copied offsets to other messages: its topic was created again, or it is RocketMQ and
-    /// has lost the end of the queue in a crash.
+    /// Checks that the source has not reassigned copied offsets. That happens if its topic is recreated, or if RocketMQ
+    /// loses the end of the queue in a crash.
     async fn check_source(&self, next: i64) -> Result<(), MirrorError> {
         let mut last = self.state.lock().last;
         if last.is_none() && next > 0 && !self.link.accepts(&self.queue.topic) {
@@ -152,7 +152,7 @@ impl Copier<'_> {
         }
     }
 
-    /// The next batch, and how many messages before it the source has removed since the last one.
+    /// Reads the next batch. Also returns how many messages expired at the source since the previous batch.
     async fn read(&mut self, from: i64, waits: bool) -> Result<(Batch, i64), MirrorError> {
         let mut batch =
             Batch { span: from..from, records: BytesMut::new(), origins: Vec::new(), last: None };

@@ -9,13 +9,13 @@ use super::link::Link;
 use super::mark;
 use super::site::Queue;
 
-/// So many messages at the end of the target's queue are searched for a copy, in this order.
+/// Successively larger windows at the end of the target queue in which to search for a copy.
 const LOOK_BACK_MESSAGES: [i64; 3] = [1, 32, 2048];
 
 /// What a message and its copy have in common.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Fingerprint {
-    /// At the source.
+    /// The message's offset at the source.
     pub offset: i64,
     born_timestamp_ms: i64,
     body_crc: i32,
@@ -26,13 +26,13 @@ impl Fingerprint {
         Fingerprint {
             offset,
             born_timestamp_ms: record.born_timestamp_ms,
-            // A record of RocketMQ may have none stored.
+            // A RocketMQ record may have no stored body CRC.
             body_crc: if record.body_crc == 0 { body_crc(record.body) } else { record.body_crc },
         }
     }
 }
 
-/// That of the newest copy at the target, if one is near the queue's end.
+/// Returns the fingerprint of the newest copy at the target, if there is one near the end of the queue.
 pub(super) async fn of_last_copy(
     link: &Link,
     queue: &Queue,
@@ -42,7 +42,7 @@ pub(super) async fn of_last_copy(
         let mut at = (end - count).max(0);
         while at < end {
             let page = match link.target.page(queue, at, COPIES_MAX, false).await {
-                // A target may refuse consumers, and still take copies.
+                // A target may deny reads and still accept copies.
                 Err(error) if error.code() == Some(response::NO_PERMISSION) => return Ok(None),
                 page => page?,
             };

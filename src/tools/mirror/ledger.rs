@@ -1,38 +1,38 @@
-//! Which messages of a queue are copies of which on the other side, and what a group's offset therefore means there.
+//! Maps messages to their copies in the other cluster, in order to translate consumer offsets.
 //!
-//! Once producers write to both sides, the two queues have their messages in different orders. A group has consumed a
-//! beginning of the source's queue. Its offset at the target is that of the first message which is not among them.
+//! Once producers write to both sides, the two queues order their messages differently. A group has consumed a prefix
+//! of the source queue. Its target offset is that of the first message outside that prefix.
 //!
-//! Invariant: a translated offset passes no message that the group has not consumed. Ledgers only repeat what the
-//! marks of messages say, so any part may be forgotten and read again.
+//! Invariant: a translated offset never skips an unconsumed message. Ledgers only cache the messages' origin marks, so
+//! any part may be dropped and read again.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// A ledger with more runs is forgotten. Each change between copies and other messages begins a run.
+/// Maximum runs before a ledger is cleared. Each switch between copies and local messages starts a run.
 const RUNS_MAX: usize = 8192;
 /// How far below a group's offset the source is read to find a copy from the target.
 const LOOK_BACK_MESSAGES: i64 = 2048;
-/// In steps of what RocketMQ returns at once.
+/// Step size of the backward search: the number of messages that RocketMQ returns per pull.
 const STEP_BACK_MESSAGES: i64 = 32;
 
-/// What neighbouring messages have in common.
+/// The kind of a run of consecutive offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Run {
-    /// They did not come from the other side.
+    /// Messages that did not come from the other side.
     Own,
-    /// They are copies, whose offsets on the other side are higher by `shift`.
+    /// Copies whose offsets on the other side are higher by `shift`.
     Copies { shift: i64 },
-    /// The queue no longer has them, as after compaction.
+    /// Messages that no longer exist, for example after compaction.
     Gap,
 }
 
-/// What is known of one side's queue.
+/// Cached origins of the messages in one side's queue.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// By first offset, each with the offset behind it.
+    /// Runs by start offset, each with its exclusive end offset.
     runs: BTreeMap<i64, (i64, Run)>,
-    /// Retention has removed the messages below.
+    /// Minimum offset. Retention has removed earlier messages.
     pub first: i64,
 }
 
@@ -43,7 +43,7 @@ impl Ledger {
         self.note_run(offset..offset + 1, run);
     }
 
-    /// Notes offsets without messages, up to the first one that is known.
+    /// Records a range without messages, up to the first offset already known.
     pub fn note_gap(&mut self, offsets: Range<i64>) {
         let known = self.runs.range(offsets.start..).next().map_or(i64::MAX, |(first, _)| *first);
         self.note_run(offsets.start..offsets.end.min(known), Run::Gap);
@@ -65,7 +65,7 @@ impl Ledger {
         }
     }
 
-    /// The run around an offset: its first offset, the one behind it, and its kind.
+    /// Returns the start, exclusive end and kind of the run that contains `offset`.
     fn around(&self, offset: i64) -> Option<(i64, i64, Run)> {
         let (first, (end, run)) = self.runs.range(..=offset).next_back()?;
         (offset < *end).then_some((*first, *end, *run))
@@ -91,7 +91,7 @@ pub(super) struct Ledgers {
 }
 
 impl Ledgers {
-    /// Moves an offset of the target over the messages that the source has below `consumed`.
+    /// Advances a target offset past the messages whose source offsets are below `consumed`.
     pub fn translate(&self, consumed: i64, offset: &mut i64) -> Stop {
         *offset = self.target.first.max(*offset);
         while let Some((_, end, run)) = self.target.around(*offset) {
@@ -111,8 +111,8 @@ impl Ledgers {
         Stop::ReadTarget
     }
 
-    /// The offset of the target below which its own messages are in the source below `consumed`. They were copied in
-    /// order, so the last one tells. The error is an offset of the source that must be read first.
+    /// Returns the target offset below which all target-originated messages have source copies below `consumed`.
+    /// Copying preserves order, so the last copy determines it. `Err` holds a source offset that must be read first.
     fn returned_below(&self, consumed: i64) -> Result<i64, i64> {
         let mut below = consumed;
         while below > self.source.first {
@@ -140,7 +140,7 @@ mod tests {
     /// Each message with its number, and its offset on the other side if it is a copy.
     type Messages = Vec<(usize, Option<i64>)>;
 
-    /// In each step a side gets a new message, or the mirror takes one from it.
+    /// Builds both queues. Each step adds a new message to a side, or mirrors one from that side.
     fn queues(steps: &[(usize, bool)]) -> [Messages; 2] {
         let (mut sides, mut copied) = ([Messages::new(), Messages::new()], [0, 0]);
         for (number, &(side, is_new)) in steps.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! What the tasks share that copy one broker group into another.
+//! State shared by the tasks that mirror one broker group to another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::copier::QueueState;
 use super::site::{Queue, Site};
 use super::{mark, parking};
 
-/// So many queues catch up at a time. This bounds memory, and the load on both clusters.
+/// Maximum number of queues that catch up concurrently. Bounds memory and the load on both clusters.
 const CATCHING_UP_MAX: usize = 8;
 
 pub(super) struct Link {
@@ -22,7 +22,7 @@ pub(super) struct Link {
     pub target: Arc<Site>,
     /// The patterns of `--topics`.
     topics: Vec<String>,
-    /// Those of `--accept`.
+    /// The patterns of `--accept`.
     accepted: Vec<String>,
     pub is_both_ways: bool,
     pub catching_up: Semaphore,
@@ -35,14 +35,14 @@ pub(super) struct LinkState {
     /// The consumer groups of the source; none until its topics and groups were first created at the target.
     pub groups: Option<Arc<BTreeSet<String>>>,
     pub catalog_problem: Option<String>,
-    /// What the target lacks although the copiers are in step, each with its topic.
+    /// State that the target lacks even when the copiers are caught up, each item with its topic.
     pub omissions: BTreeSet<String>,
-    /// When the offsets were read that have all been translated.
+    /// When the last fully translated set of offsets was read.
     pub offsets_read_at: Option<Instant>,
     pub offsets_problem: Option<String>,
     /// The groups that have offsets in the copied queues.
     pub consuming: BTreeSet<String>,
-    /// One of them that has popped messages and not acknowledged them.
+    /// A consumer group with unacked popped messages, if any.
     pub popping: Option<String>,
 }
 
@@ -82,8 +82,8 @@ impl Link {
         matches(&self.accepted, topic)
     }
 
-    /// Whether a message of the source is copied. One that has left the source before has gone round: that happens if
-    /// two mirrors call a site by different names.
+    /// Returns whether a source message should be copied. A message previously copied from the source has looped, which
+    /// happens if two mirrors use different names for a site.
     pub fn takes(&self, queue: &Queue, record: &RecordView<'_>) -> bool {
         ![&self.target, &self.source].iter().any(|site| mark::has_left(queue, record, &site.name))
     }

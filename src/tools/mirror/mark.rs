@@ -1,7 +1,7 @@
-//! The property by which a copy names its origin: `offset seal site…`, with the nearest site first.
+//! The origin mark: a property of each copy with the format `offset seal site…`, most recent site first.
 //!
-//! Properties are passed on to other messages: by a broker to a retry, by an application to what it forwards. Those
-//! are new messages and must be copied. So a mark counts only if its seal fits the message that carries it.
+//! Properties propagate to other messages, such as retries and messages that applications forward. Those are new
+//! messages and must be copied. A mark is therefore valid only if its seal (a checksum) matches its message.
 
 use bytes::BytesMut;
 use raftmq_protocol::exactly_once::FIRST_PLACE;
@@ -11,7 +11,7 @@ use raftmq_protocol::record::RecordView;
 
 use super::site::Queue;
 
-/// The offset at the nearest site, and all sites.
+/// Parses a valid mark into the offset at the most recent site and the list of sites.
 fn read<'a>(queue: &Queue, record: &RecordView<'a>) -> Option<(i64, &'a str)> {
     let (offset, rest) = record.property(MIRRORED_FROM)?.split_once(' ')?;
     let (sealed, sites) = rest.split_once(' ')?;
@@ -43,7 +43,7 @@ pub(super) fn has_left(queue: &Queue, record: &RecordView<'_>, site: &str) -> bo
 pub(super) fn marked(queue: &Queue, record: &RecordView<'_>, site: &str) -> BytesMut {
     let earlier = read(queue, record).map_or("", |(_, sites)| sites);
     let mark = format!("{} {:x} {site} {earlier}", record.queue_offset, seal(queue, record));
-    // At the other site, another message may lie at a retry's first place.
+    // Drop a retry's original location, which may refer to a different message at the other site.
     let mut text = properties::without(record.properties, &[MIRRORED_FROM, FIRST_PLACE]);
     properties::append(&mut text, MIRRORED_FROM, mark.trim_end());
     text

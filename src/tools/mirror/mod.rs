@@ -4,7 +4,7 @@
 //! creates topics and groups (`catalog`), one for the offsets of groups (`offsets`), and one that reports (`status`).
 //! Each copy names its origin in a property (`mark`).
 //!
-//! Invariant: the mirror keeps nothing that must survive it. The target knows how far each queue is copied.
+//! Invariant: the mirror has no persistent state of its own. The target stores each queue's progress.
 
 mod arguments;
 mod catalog;

@@ -1,7 +1,7 @@
-//! Carries the offsets of consumer groups to the target.
+//! Translates consumer offsets and commits them at the target.
 //!
-//! Invariant: an offset at the target is only raised, and only over messages that the group has consumed at the
-//! source. So it does not matter on which side the group runs, or whether it runs on both.
+//! Invariant: a target offset only advances, and only past messages that the group has consumed at the source. The
+//! group may therefore run on either side or on both.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use super::site::{Page, Queue, Site};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 const AT_ONCE: usize = 64;
-/// A translation that needs more pages goes on in the next round, so that it does not hold up the others.
+/// Maximum pages read per translation and round, so that one translation does not delay the others.
 const PAGES_MAX: usize = 32;
 
-/// The offsets at the source that are translated for good, by group and queue.
+/// Fully translated source offsets, by group and queue.
 type Settled = BTreeMap<(String, Queue), i64>;
 
 /// A group's progress in one queue.
@@ -40,11 +40,11 @@ struct Progress {
 
 /// How far a translation got.
 enum Carried {
-    /// Nothing is to do until the offset changes.
+    /// Complete until the source offset changes.
     Wholly,
     /// The group has consumed messages that are not copied yet.
     AsFarAsCopied,
-    /// More must be read.
+    /// More messages must be read to finish the translation.
     Partly,
 }
 
@@ -138,7 +138,7 @@ impl Progress {
         })
     }
 
-    /// Raises `offset`, and reads what the ledgers lack for that. Returns whether it cannot rise further.
+    /// Advances `offset`, reading messages that the ledgers lack. Returns whether it has advanced as far as possible.
     async fn translate(
         &self,
         link: &Link,

@@ -1,4 +1,4 @@
-//! Names the topics that a copy of their messages does not make whole.
+//! Identifies topics with state that copying their messages does not transfer.
 //!
 //! Invariant: neither the status nor a comparison calls such a topic complete, unless the operator has accepted it.
 

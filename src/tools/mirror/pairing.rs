@@ -1,6 +1,6 @@
-//! Finds the broker groups of both clusters, and which is copied into which.
+//! Discovers the broker groups of both clusters and pairs them.
 //!
-//! Invariant: a group has one partner, because a queue keeps its number and its offsets.
+//! Invariant: groups are paired one-to-one, because a queue keeps its id and offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

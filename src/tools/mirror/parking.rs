@@ -1,6 +1,6 @@
-//! Keeps the messages whose properties have no room for a mark. Without one, a copy could loop between sites.
+//! Sets aside messages whose properties are too long for an origin mark. Unmarked copies could loop between sites.
 //!
-//! Invariant: the copier passes such a message only after the target has stored all its bytes in [`TOPIC`].
+//! Invariant: the copier skips such a message only after the target has stored all its bytes in [`TOPIC`].
 
 use bytes::BytesMut;
 use raftmq_protocol::properties;
@@ -12,10 +12,10 @@ use super::link::Link;
 use super::site::Queue;
 use super::writer::{Batch, Writer};
 
-/// At the target. It exists from the first such message on, until an operator deletes it.
+/// Target topic for parked messages. Created on first use and kept until an operator deletes it.
 pub(super) const TOPIC: &str = "RAFTMQ_MIRROR_PARKED";
 
-/// Stores a record of the source as the body of a message, whose key names its place.
+/// Stores a source record as the body of a message whose key gives the record's source location.
 pub(super) async fn park(
     link: &Link,
     from: &Queue,

@@ -1,4 +1,4 @@
-//! One broker group, of raftmq or of RocketMQ, and the requests that both answer alike.
+//! Client for one raftmq or RocketMQ broker group, limited to requests that both handle alike.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use super::error::MirrorError;
 
 /// How long a broker may hold a pull that finds nothing.
 const HOLD: Duration = Duration::from_secs(3);
-/// RocketMQ looks for pulls whose time is over only every five seconds.
+/// Request timeout. Allows for RocketMQ expiring long polls only every five seconds.
 const REQUEST_LIMIT: Duration = Duration::from_secs(15);
 const LEADER_INTERVAL: Duration = Duration::from_millis(250);
-/// The name is a part of group names, which RocketMQ limits to 120 bytes.
+/// Maximum site name length. The name is embedded in group names, which RocketMQ limits to 120 bytes.
 const NAME_BYTES_MAX: usize = 90;
 
 /// A queue, which has the same name on both sides.
@@ -56,7 +56,7 @@ pub(super) struct Page {
 }
 
 pub(super) struct Site {
-    /// What copies call this group.
+    /// This group's name in origin marks.
     pub name: String,
     pub cluster: String,
     pub broker_name: String,
@@ -94,7 +94,7 @@ impl Site {
         Ok(site)
     }
 
-    /// While the name servers name no leader, the last one is asked.
+    /// Tracks the group's leader. Keeps the last known one while the name servers report none.
     async fn follow_leader(self: Arc<Site>) {
         loop {
             tokio::time::sleep(LEADER_INTERVAL).await;
@@ -111,12 +111,12 @@ impl Site {
         self.leader.lock().clone()
     }
 
-    /// The leader's answer, whatever its code.
+    /// Sends a request to the leader and returns the response, whatever its code.
     async fn ask(&self, ask: &Ask) -> Result<Answer, ClientError> {
         self.admin.ask_within(&self.leader(), ask, REQUEST_LIMIT).await
     }
 
-    /// The leader's answer, if it is a success.
+    /// Sends a request to the leader, and fails unless the response is a success.
     pub async fn call(&self, ask: &Ask) -> Result<Answer, ClientError> {
         self.ask(ask).await?.success()
     }
@@ -143,11 +143,11 @@ impl Site {
         let answer = self.ask(&ask).await?;
         let (records, next) = match answer.code() {
             response::SUCCESS => (answer.body().clone(), answer.number("nextBeginOffset")?),
-            // Every message matches, so these were compacted away or given up.
+            // There is no filter, so the skipped messages were compacted away or marked as lost.
             response::PULL_RETRY_IMMEDIATELY if self.is_raftmq => {
                 (Bytes::new(), answer.number("nextBeginOffset")?)
             }
-            // Otherwise only what retention has removed is passed over, whatever the broker suggests.
+            // Otherwise skip only what retention has removed, whatever offset the broker suggests.
             response::PULL_NOT_FOUND
             | response::PULL_RETRY_IMMEDIATELY
             | response::PULL_OFFSET_MOVED => (Bytes::new(), answer.number("minOffset")?),

@@ -1,4 +1,4 @@
-//! Tells the operator how far a link is, and when clients can move.
+//! Reports a link's progress, and when clients can migrate.
 
 use std::fmt;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const POLL_PERIOD: Duration = Duration::from_secs(1);
 const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 const DELAY_LEVELS: i32 = 18;
 const LEVEL_FIGURE: &str = "scheduleMessageOffset_";
-/// RocketMQ's checks of transactions keep their progress as this group.
+/// The consumer group under which RocketMQ stores the progress of its transaction checks.
 const CHECKING_GROUP: &str = "CID_RMQ_SYS_TRANS";
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -48,7 +48,7 @@ struct Status<'a> {
     reason: Option<String>,
 }
 
-/// A line for a person, or for a program.
+/// Formats a status line as text or JSON.
 pub(super) fn line(value: &(impl Serialize + fmt::Display), json: bool) -> String {
     if json { serde_json::to_string(value).unwrap_or_default() } else { value.to_string() }
 }
@@ -68,7 +68,7 @@ pub(super) async fn report(link: &Link, arguments: &MirrorArgs) {
         if is_quiet {
             status.reason = remaining(link).await.unwrap_or_else(|error| Some(error.to_string()));
         }
-        // Twice in a row, because the last message that waited, or a last offset, may just be on its way.
+        // Require two consecutive polls, because a last delayed message or offset may still be in flight.
         let is_empty = is_quiet && status.reason.is_none();
         if is_empty && was_empty {
             status.stage = Stage::Drained;
@@ -151,7 +151,7 @@ async fn remaining(link: &Link) -> Result<Option<String>, ClientError> {
     Ok((waiting > 0).then(|| format!("{waiting} delayed or half messages wait at the source")))
 }
 
-/// The number of messages that are not in their queues yet.
+/// Counts the pending delayed, timer and half messages.
 async fn waiting(source: &Site) -> Result<i64, ClientError> {
     let figures = source.admin.runtime_info(&source.leader()).await?;
     let number = |text: &str| text.parse::<i64>().unwrap_or(0);
@@ -163,7 +163,7 @@ async fn waiting(source: &Site) -> Result<i64, ClientError> {
         });
     let mut waiting = waiting.map(|count| count.max(0)).sum();
     if !source.is_raftmq {
-        // RocketMQ has no figure for a level that has not delivered yet, and none for transactions.
+        // RocketMQ has no statistic for transactions, or for a delay level that has not delivered yet.
         for id in (0..DELAY_LEVELS)
             .filter(|id| !figures.contains_key(&format!("{LEVEL_FIGURE}{}", id + 1)))
         {

@@ -1,7 +1,7 @@
-//! Stores copies in one queue of the target, and finds out how far that has got.
+//! Writes copies to one target queue and retrieves the mirroring progress.
 //!
-//! raftmq stores copies and progress in one entry. RocketMQ has only ordinary sends, so there the progress is read
-//! from the marks of the copies. A bookmark, kept as the offsets of two groups, says from where on to read them.
+//! raftmq stores copies and progress in one entry. RocketMQ supports only ordinary sends, so progress is recovered from
+//! the copies' origin marks. A bookmark, stored as the offsets of two groups, gives the start of that scan.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use super::site::Queue;
 const BOOKMARK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a pull that got nothing although there are messages.
 const PAUSE: Duration = Duration::from_millis(50);
-/// With these, a message that has waited at the source would wait again.
+/// Properties that would delay an already delivered message again at the target.
 pub(super) const WAITING_PROPERTIES: [&str; 5] = [
     properties::DELAY,
     properties::TRAN_MSG,
@@ -41,7 +41,7 @@ pub(super) const CONTENT_FLAGS: i32 = sysflag::COMPRESSED | sysflag::COMPRESSION
 pub(super) struct Batch {
     pub span: Range<i64>,
     pub records: BytesMut,
-    /// The offset of each at the source.
+    /// The source offset of each copy.
     pub origins: Vec<i64>,
     /// The last message in the span.
     pub last: Option<Fingerprint>,
@@ -76,7 +76,7 @@ impl<'a> Writer<'a> {
             .number("offset")?)
     }
 
-    /// Returns the offsets of the copies at the target; none if it does not tell them.
+    /// Stores a batch. Returns the copies' target offsets, or an empty list if the target does not report them.
     pub async fn store(&mut self, batch: &Batch) -> Result<Vec<i64>, MirrorError> {
         if !self.link.target.is_raftmq {
             return self.send_each(batch).await;
@@ -119,7 +119,7 @@ impl<'a> Writer<'a> {
         Ok(progress)
     }
 
-    /// One by one, because the messages of a batch would share their time of birth and their compression.
+    /// Sends the copies individually, because messages in a batch would share one born timestamp and compression.
     async fn send_each(&mut self, batch: &Batch) -> Result<Vec<i64>, MirrorError> {
         let target = &self.link.target;
         let mut offsets = Vec::with_capacity(batch.origins.len());
@@ -152,7 +152,7 @@ impl<'a> Writer<'a> {
             .with_body(Bytes::copy_from_slice(copy.body))
     }
 
-    /// The progress comes first. If the second commit is lost, more is read than needed.
+    /// Saves the bookmark, source progress first. Losing the second commit only causes extra reading.
     async fn bookmark(&mut self, progress: i64, read_until: i64) -> Result<(), ClientError> {
         let [from_group, to_group] = bookmark_groups(self.link);
         self.link.target.commit(&from_group, self.queue, progress).await?;

@@ -25,7 +25,7 @@ const QUEUES: i32 = 8;
 /// Slow enough that the leader dies while messages are sent.
 const SENDS_PER_SECOND: u32 = 2000;
 const BODY_BYTES: usize = 256;
-/// How long the consumer may receive nothing before the missing messages count as lost.
+/// How long the consumer may be idle before the missing messages count as lost.
 const CONSUMER_PATIENCE: Duration = Duration::from_secs(30);
 const ROUTE_LIMIT: Duration = Duration::from_secs(60);
 
@@ -49,7 +49,7 @@ pub(super) async fn run(layout: Layout, messages: u32) -> Result<ExitCode, Quick
     group.stop().await;
     let summary = summary?;
     output::announce(&summary);
-    // A group that refuses every send has lost none.
+    // Zero loss is not a success if the group rejected every send.
     let is_refused = summary.acknowledged == 0 && messages > 0;
     Ok(if summary.lost == 0 && !is_refused { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -176,7 +176,7 @@ async fn watch(group: &mut Group, board: &Board, messages: u32) -> Result<(), Qu
             killed = true;
             line.interrupt(&format!("kill -9 of the leader, broker n{leader}"));
         }
-        // A summary walks the whole ledger, so it is not made more often than eyes can follow.
+        // Throttle the updates, because each summary scans the whole ledger.
         let _ = timeout(Duration::from_millis(100), progress).await;
         sleep(Duration::from_millis(20)).await;
     }

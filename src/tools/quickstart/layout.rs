@@ -25,7 +25,7 @@ pub(super) const BASE_PORT_DEFAULT: u16 = 9876;
 /// The first line of each file.
 const HEADER: &str =
     "# Each start of the quickstart rewrites these lines. Add your own settings at the end.";
-/// The line behind which a file is the user's.
+/// Marker line after which the user's own settings start.
 const USER_SECTION: &str = "# The lines below are kept, and override those above.";
 
 /// The folder and ports of a quickstart.
@@ -55,7 +55,7 @@ impl Layout {
         })
     }
 
-    /// The same, with ports for these protocols.
+    /// Adds ports for the selected gateway protocols.
     pub(super) fn with_gateways(
         mut self,
         mqtt: bool,
@@ -72,13 +72,13 @@ impl Layout {
         Ok(self)
     }
 
-    /// The same, with ports that other machines reach too.
+    /// Binds to all interfaces, so that other machines can connect.
     pub(super) fn on_all_addresses(self) -> Layout {
         Layout { bind_address: Ipv4Addr::UNSPECIFIED, ..self }
     }
 
-    /// The same, with the ports after the console's for gRPC. With the default base port, the first member has
-    /// gRPC's default port if that is free. No port that is taken keeps the quickstart from starting.
+    /// Assigns the ports after the console's to gRPC. With the default base port, the first member gets the default
+    /// gRPC port if it is free. A port conflict here never prevents startup.
     pub(super) fn with_grpc_ports(mut self) -> Layout {
         let is_free = |port: &u16| TcpListener::bind((self.bind_address, *port)).is_ok();
         let ports = [0, 1, 2].map(|member| {
@@ -180,7 +180,7 @@ impl Layout {
         let store = dir.join(format!("store-n{member}"));
         let (watermark, percent) = WORKSTATION_DISK;
         let grpc = match self.grpc_ports[usize::from(member)] {
-            // Without the key, the member gives the port up to a process that is configured for it.
+            // Omit the key, so that the member yields the default port to a process explicitly configured for it.
             GRPC_PORT_DEFAULT => String::new(),
             port => format!("grpcServerPort={port}\n"),
         };

@@ -51,13 +51,13 @@ pub struct QuickstartArgs {
 pub struct QuickstartCommand {
     #[command(flatten)]
     arguments: QuickstartArgs,
-    /// Listen on all addresses of this machine, not only on loopback. Whoever reaches the ports may do everything.
+    /// Listen on all interfaces, not only loopback. Anyone who can reach the ports has full access.
     #[arg(long)]
     all_addresses: bool,
-    /// Serve MQTT too, from 21 ports above the base port.
+    /// Also serve MQTT, starting at the base port + 21.
     #[arg(long)]
     mqtt: bool,
-    /// Serve AMQP 0-9-1 too, from 31 ports above the base port.
+    /// Also serve AMQP 0-9-1, starting at the base port + 31.
     #[arg(long)]
     amqp: bool,
 }
@@ -129,7 +129,7 @@ async fn dispatch(command: &QuickstartCommand) -> Result<ExitCode, QuickstartErr
     serve(layout(arguments.dir.clone())?.with_grpc_ports()).await
 }
 
-/// Runs the group and its console. This process serves the console, so that it shows the end of any broker.
+/// Runs the group and its console. This process serves the console, so it stays available when any broker exits.
 async fn serve(layout: Layout) -> Result<ExitCode, QuickstartError> {
     let mut group = Group::start(layout).await?;
     let shown = group.await_leader().await?;

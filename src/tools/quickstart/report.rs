@@ -120,7 +120,7 @@ mod tests {
         ledger.acknowledged("c", at(3));
         ledger.acknowledged("d", at(250));
         ledger.acknowledged("e", at(260));
-        // A pause with another cause.
+        // A pause unrelated to the failover.
         ledger.acknowledged("f", at(9000));
         for id in ["a", "c", "c", "d", "e", "f", "unacknowledged"] {
             ledger.consumed(id);

@@ -13,10 +13,10 @@ use crate::admin::common::table::{Column, left, render, rows_of};
 use crate::admin::common::time::to_the_second;
 use crate::admin::common::{AdminError, brokers, print};
 
-/// How often new changes are asked for.
+/// Polling interval for new audit records.
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 
-/// A change, and the group that has it.
+/// An audit record and the broker it came from.
 struct Shown {
     broker: BrokerAddress,
     record: ChangeRecord,
@@ -59,7 +59,7 @@ pub async fn show(admin: &Admin, arguments: &AuditLogArgs) -> Result<(), AdminEr
     }
 }
 
-/// Adds the changes of a group from a number on, and returns the number of the next one.
+/// Appends a group's audit records from sequence number `from` to `changes`. Returns the next sequence number.
 async fn since(
     admin: &Admin,
     broker: &BrokerAddress,

@@ -1,6 +1,6 @@
-//! `importAcl`: takes the accounts of a RocketMQ 4 broker, which are in its file plain_acl.yml.
+//! `importAcl`: imports the accounts of a RocketMQ 4 broker from its `plain_acl.yml`.
 //!
-//! Invariant: nobody may do more afterwards than before. What cannot be expressed is named and left out.
+//! Invariant: the import never widens a user's permissions. Rules that cannot be expressed are reported and skipped.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +18,7 @@ use super::{on_each, put_user};
 use crate::admin::arguments::ImportAclArgs;
 use crate::admin::common::AdminError;
 
-/// The accounts of a file, and what was left out of them.
+/// The accounts parsed from a file, and the rules that were skipped.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Accounts {
     users: Vec<(UserInfo, AclInfo)>,
@@ -69,7 +69,7 @@ fn accounts(text: &str) -> Result<Accounts, String> {
             accounts.left_out.push(what);
         }
         let rights = Rights::of(account, &name, &mut accounts.left_out)?;
-        // RocketMQ 4 holds an admin to its entries, if it has any.
+        // RocketMQ 4 restricts an admin to its permission entries, if it has any.
         let is_super = rights.is_admin && !rights.has_entries;
         let user = UserInfo {
             password: Some(Secret::new(secret)),
@@ -96,11 +96,11 @@ type Actions = &'static [&'static str];
 /// What an account of RocketMQ 4 may do.
 struct Rights {
     is_admin: bool,
-    /// Whether the file has entries for it, also such that are left out.
+    /// Whether the file has permission entries for the account, including skipped ones.
     has_entries: bool,
-    /// By kind of resource and name. An entry replaces the default of its kind.
+    /// Allowed actions by resource kind and name. An entry overrides the default for its kind.
     entries: BTreeMap<(&'static str, String), Actions>,
-    /// By kind of resource.
+    /// Default allowed actions by resource kind.
     defaults: BTreeMap<&'static str, Actions>,
 }
 
@@ -144,7 +144,7 @@ impl Rights {
         for ((kind, name), allowed) in &self.entries {
             let resource = format!("{kind}:{name}");
             custom.push(self.rule(&resource, allowed));
-            // A rule says nothing about the actions that it does not name, so the default would decide about them.
+            // Actions that a rule does not list would fall through to the default, so deny them explicitly.
             let is_denial = allowed.is_empty() && !self.is_admin;
             if !is_denial && self.defaults[kind].iter().any(|action| !allowed.contains(action)) {
                 default.push(entry(&resource, &["All"], "Deny"));
@@ -167,7 +167,7 @@ impl Rights {
         let mut actions = allowed.to_vec();
         if self.is_admin {
             actions.extend(["Create", "Delete", "List"]);
-            // It shows messages too.
+            // `Get` also exposes messages, so it requires `Sub`.
             actions.extend(allowed.contains(&"Sub").then_some("Get"));
         }
         match actions.is_empty() {
@@ -177,7 +177,7 @@ impl Rights {
     }
 }
 
-/// What a permission such as `PUB|SUB` allows. `place` says where it stands.
+/// Parses a permission such as `PUB|SUB`. `place` is its location in the file, for error messages.
 fn actions(permission: &str, place: &str, left_out: &mut Vec<String>) -> Result<Actions, String> {
     Ok(match permission.trim() {
         "PUB" => &["Pub"],
@@ -266,7 +266,7 @@ accounts:
         assert_eq!(accounts.left_out.len(), 2);
     }
 
-    /// Whether the account of a file that has these keys too may do something.
+    /// Returns whether an account imported with the extra YAML `keys` may perform the action.
     fn may(keys: &str, action: Action, kind: ResourceKind, name: &str) -> bool {
         let file = format!("accounts:\n- {{accessKey: u, secretKey: 1, {keys}}}");
         let (user, acl) = accounts(&file).unwrap().users.remove(0);

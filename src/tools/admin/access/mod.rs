@@ -1,4 +1,4 @@
-//! Users, their rights, and the record of changes.
+//! Commands for users, ACLs and the audit log.
 //!
 //! Each broker group has its own users, so that a command for a cluster goes to the leader of each group.
 
@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::admin::arguments::{CommonArgs, WhereArgs};
 use crate::admin::common::{AdminError, brokers, print};
 
-/// Makes a change on the leader of each group, and says where.
+/// Applies a change on the leader of each group and prints their addresses.
 async fn on_each(
     admin: &Admin,
     common: &CommonArgs,
@@ -39,7 +39,7 @@ async fn put_user(admin: &Admin, address: &str, user: &UserInfo) -> Result<(), C
     }
 }
 
-/// The leaders of the groups that are asked. All groups of a cluster have the same users, so the first answer counts.
+/// Queries the group leaders in turn and returns the first result. All groups of a cluster have the same users.
 async fn first_answer<T>(
     admin: &Admin,
     place: &WhereArgs,

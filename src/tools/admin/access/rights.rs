@@ -12,10 +12,10 @@ use crate::admin::arguments::{
 use crate::admin::common::table::{left, render};
 use crate::admin::common::{AdminError, print};
 
-/// Room for a hundred addresses in each of a user's rules.
+/// Maximum total size of the rules in one command. Allows a hundred addresses in each of a user's rules.
 const RULES_BYTES_MAX: usize = 2 << 20;
 
-/// Both create and update, which are the same.
+/// Implements both `createAcl` and `updateAcl`, which behave identically.
 pub async fn update(
     admin: &Admin,
     arguments: &UpdateAclArgs,

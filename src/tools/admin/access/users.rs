@@ -71,7 +71,7 @@ pub async fn copy(admin: &Admin, arguments: &CopyUserArgs) -> Result<(), AdminEr
     print(common, || copied.iter().map(line).collect(), || json!({"users": copied}))
 }
 
-/// Passwords are not shown: whoever needs one sets a new one.
+/// Prints users with their passwords masked. A forgotten password has to be reset.
 fn show(common: &CommonArgs, users: &[UserInfo]) -> Result<(), AdminError> {
     let columns = [
         left("#UserName", 16),

@@ -1,4 +1,4 @@
-//! Arguments of the commands about users, their rights, and the record of changes.
+//! Arguments of the user, ACL and audit log commands.
 
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ pub struct CreateUserArgs {
     /// Password, which clients give as their secret key.
     #[arg(short = 'p', long = "password", env = "RAFTMQ_NEW_PASSWORD", hide_env_values = true)]
     pub password: String,
-    /// Super users may do everything, Normal ones what their rights allow.
+    /// Super (unrestricted) or Normal (restricted by ACLs).
     #[arg(short = 't', long = "userType", value_name = "TYPE")]
     pub kind: Option<String>,
 }
@@ -75,10 +75,10 @@ pub struct ListUserArgs {
 pub struct CopyUserArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Broker that has them.
+    /// Source broker.
     #[arg(short = 'f', long = "fromBroker", value_name = "ADDR")]
     pub from: String,
-    /// Broker that gets them.
+    /// Destination broker.
     #[arg(short = 't', long = "toBroker", value_name = "ADDR")]
     pub to: String,
     /// Names of the users, separated by commas; all if none is given.
@@ -96,13 +96,13 @@ pub struct UpdateAclArgs {
     /// The user: User:NAME.
     #[arg(short = 's', long = "subject")]
     pub subject: String,
-    /// What it is about, separated by commas: Topic:Orders, Group:shop*, Cluster:NAME or *.
+    /// Comma-separated resources: Topic:Orders, Group:shop*, Cluster:NAME or *.
     #[arg(short = 'r', long = "resources", value_delimiter = ',', required = true)]
     pub resources: Vec<String>,
     /// All, or some of Pub, Sub, Create, Update, Delete, Get, List, separated by commas.
     #[arg(short = 'a', long = "actions", value_delimiter = ',', required = true)]
     pub actions: Vec<String>,
-    /// From where: addresses or networks, separated by commas; from everywhere if none is given.
+    /// Comma-separated source addresses or networks. Default: any source.
     #[arg(short = 'i', long = "sourceIp", value_delimiter = ',', value_name = "ADDRS")]
     pub sources: Vec<String>,
     /// Allow or Deny.
@@ -120,7 +120,7 @@ pub struct DeleteAclArgs {
     /// The user: User:NAME.
     #[arg(short = 's', long = "subject")]
     pub subject: String,
-    /// Only its rights to this resource.
+    /// Only the rules for this resource.
     #[arg(short = 'r', long = "resources", value_name = "RESOURCE")]
     pub resource: Option<String>,
 }
@@ -147,7 +147,7 @@ pub struct ListAclArgs {
     /// Only users whose subject contains this.
     #[arg(short = 's', long = "subject", default_value = "")]
     pub subject: String,
-    /// Only rights to resources that contain this.
+    /// Only resources whose name contains this.
     #[arg(short = 'r', long = "resource", default_value = "")]
     pub resource: String,
 }
@@ -157,10 +157,10 @@ pub struct ListAclArgs {
 pub struct CopyAclArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Broker that has them.
+    /// Source broker.
     #[arg(short = 'f', long = "fromBroker", value_name = "ADDR")]
     pub from: String,
-    /// Broker that gets them.
+    /// Destination broker.
     #[arg(short = 't', long = "toBroker", value_name = "ADDR")]
     pub to: String,
     /// The users, User:NAME, separated by commas; all if none is given.
@@ -190,7 +190,7 @@ pub struct AuditLogArgs {
     /// Show this many of the newest changes of each group.
     #[arg(short = 'l', long = "last", default_value_t = 100, value_name = "COUNT")]
     pub last: u64,
-    /// Go on with new changes until Ctrl-C. With -o json, one line for each change.
+    /// Follow new changes until Ctrl-C. With -o json, one line per change.
     #[arg(short = 'w', long = "watch")]
     pub watch: bool,
 }

@@ -1,6 +1,6 @@
-//! How bodies are shown: as text in the charset that an operator names.
+//! Decodes message bodies for display, in the charset that the operator specifies.
 //!
-//! Invariant: bytes that are none of its text are shown as replacement characters, never left out.
+//! Invariant: invalid bytes are shown as replacement characters, never dropped.
 
 use std::borrow::Cow;
 use std::str::FromStr;
@@ -11,7 +11,7 @@ use encoding_rs::Encoding;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Charset(&'static Encoding);
 
-/// A name that no charset has.
+/// Error for an unknown charset name.
 #[derive(Debug, thiserror::Error)]
 #[error("{0} is not a known charset; use one such as UTF-8, GBK, Shift_JIS or ISO-8859-1")]
 pub struct NoCharset(String);
@@ -26,7 +26,7 @@ impl FromStr for Charset {
 }
 
 impl Charset {
-    /// Bytes as text.
+    /// Decodes `bytes` in this charset.
     pub fn text(self, bytes: &[u8]) -> Cow<'_, str> {
         self.0.decode_without_bom_handling(bytes).0
     }

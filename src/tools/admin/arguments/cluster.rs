@@ -4,12 +4,12 @@ use clap::Args;
 
 use super::CommonArgs;
 
-/// What the commands take that wait for members.
+/// Arguments shared by the wait commands.
 #[derive(Debug, Clone, Args)]
 pub struct WaitArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Exit with 1 after so many seconds, and say what is missing.
+    /// After this many seconds, print what is missing and exit with 1.
     #[arg(long = "timeout", value_name = "SECONDS", default_value_t = 600)]
     pub timeout_s: u32,
 }
@@ -22,7 +22,7 @@ pub struct StoppableArgs {
     /// Name of the broker group.
     #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
     pub broker_name: String,
-    /// The member that is to stop, such as n1.
+    /// Member to be stopped, such as n1.
     #[arg(short = 'm', long = "member", value_name = "MEMBER")]
     pub member: String,
 }
@@ -32,10 +32,10 @@ pub struct StoppableArgs {
 pub struct BackArgs {
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// Only this broker group. Without it, every name server must answer too.
+    /// Only this broker group. If omitted, also waits for every name server.
     #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
     pub broker_name: Option<String>,
-    /// Only this member of it, such as n1.
+    /// Only this member, such as n1.
     #[arg(short = 'm', long = "member", value_name = "MEMBER", requires = "broker_name")]
     pub member: Option<String>,
 }
@@ -48,10 +48,10 @@ pub struct AddBrokerGroupArgs {
     /// Name of the new broker group.
     #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
     pub broker_name: String,
-    /// Copy what this group has. Without it, the topics are those that all other groups of the cluster have.
+    /// Broker group to copy from. By default, only topics common to all other groups are copied.
     #[arg(short = 'f', long = "from", value_name = "NAME")]
     pub from: Option<String>,
-    /// Also the topics that are ordered, deduplicate or have lite topics. Their keys then move to other queues.
+    /// Include ordered, deduplicated and lite topics. Their keys will map to different queues.
     #[arg(long = "allTopics")]
     pub all_topics: bool,
 }
@@ -64,19 +64,19 @@ pub struct RetireBrokerGroupArgs {
     /// Name of the broker group.
     #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
     pub broker_name: String,
-    /// Return only when the group may go.
+    /// Wait until the group is drained.
     #[arg(short = 'w', long = "wait")]
     pub wait: bool,
-    /// Give up the messages of topics in which no consumer group has an offset, such as dead letters.
+    /// Abandon messages in topics that have no consumer offsets, such as dead letters.
     #[arg(long = "ignoreUnread")]
     pub ignore_unread: bool,
-    /// Give up compacted topics, those with a long reserve.time, logical queues, and the state of MQTT.
+    /// Abandon compacted topics, topics with a long reserve.time, logical queues and MQTT state.
     #[arg(long = "ignoreKept")]
     pub ignore_kept: bool,
-    /// Retire it although it has topics for which no other group takes sends.
+    /// Retire the group even if some topics are writable nowhere else.
     #[arg(long = "force")]
     pub force: bool,
-    /// Let the group take sends again.
+    /// Make the group writable again.
     #[arg(long = "undo", conflicts_with_all = ["wait", "ignore_unread", "ignore_kept", "force"])]
     pub undo: bool,
 }

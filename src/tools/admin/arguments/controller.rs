@@ -1,4 +1,4 @@
-//! Arguments of the commands about who leads: those of a controller, and of the terms in the logs.
+//! Arguments of the controller commands and of `getBrokerEpoch`.
 
 use clap::Args;
 
@@ -10,7 +10,7 @@ use super::CommonArgs;
 pub struct SyncStateSetArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Controllers, which every name server is.
+    /// Controller (name server) addresses.
     #[arg(short = 'a', long = "controllerAddress", value_name = "ADDRS")]
     pub controller: String,
     /// The groups of this cluster.
@@ -19,14 +19,14 @@ pub struct SyncStateSetArgs {
     /// Only this group.
     #[arg(short = 'b', long = "brokerName", value_name = "NAME")]
     pub broker_name: Option<String>,
-    /// Repeat every so many seconds.
+    /// Repeat interval in seconds.
     #[arg(short = 'i', long = "interval", value_name = "SECONDS")]
     pub interval_seconds: Option<u64>,
 }
 
-/// How mqadmin spells [`ElectMasterArgs::broker_name`]'s short flag, of two letters.
+/// mqadmin's two-letter short flag for [`ElectMasterArgs::broker_name`].
 pub const BROKER_NAME_FLAG: &str = "-bn";
-/// The same as this program's command line spells it.
+/// The long flag that replaces `-bn` before parsing.
 pub const BROKER_NAME_LONG_FLAG: &str = "--brokerName";
 
 /// Arguments of `electMaster`.
@@ -34,16 +34,16 @@ pub const BROKER_NAME_LONG_FLAG: &str = "--brokerName";
 pub struct ElectMasterArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Controllers, which every name server is.
+    /// Controller (name server) addresses.
     #[arg(short = 'a', long = "controllerAddress", value_name = "ADDRS")]
     pub controller: String,
-    /// The member that is to lead, by its number in the group as getSyncStateSet shows it.
+    /// Broker id of the new leader, as shown by getSyncStateSet.
     #[arg(short = 'b', long = "brokerId", value_name = "ID")]
     pub broker_id: i64,
     /// Name of the group; also `-bn`.
     #[arg(long = "brokerName", value_name = "NAME")]
     pub broker_name: String,
-    /// Its cluster.
+    /// Cluster name.
     #[arg(short = 'c', long = "clusterName", value_name = "CLUSTER")]
     pub cluster: String,
 }
@@ -53,7 +53,7 @@ pub struct ElectMasterArgs {
 pub struct ControllerArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Controllers, which every name server is.
+    /// Controller (name server) addresses.
     #[arg(short = 'a', long = "controllerAddress", value_name = "ADDRS")]
     pub controller: String,
 }
@@ -63,7 +63,7 @@ pub struct ControllerArgs {
 pub struct ControllersArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Controllers, which every name server is, `host:port;host:port`.
+    /// Controller (name server) addresses, `host:port;host:port`.
     #[arg(short = 'a', long = "controllerAddress", value_name = "ADDRS")]
     pub controllers: String,
 }
@@ -73,7 +73,7 @@ pub struct ControllersArgs {
 pub struct UpdateControllerArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Controllers, which every name server is, `host:port;host:port`.
+    /// Controller (name server) addresses, `host:port;host:port`.
     #[arg(short = 'a', long = "controllerAddress", value_name = "ADDRS")]
     pub controllers: String,
     /// Key.
@@ -96,7 +96,7 @@ pub struct BrokerEpochArgs {
     /// The members of this group.
     #[arg(short = 'b', long = "brokerName", value_name = "NAME")]
     pub broker_name: Option<String>,
-    /// Repeat every so many seconds.
+    /// Repeat interval in seconds.
     #[arg(short = 'i', long = "interval", value_name = "SECONDS")]
     pub interval_seconds: Option<u64>,
 }

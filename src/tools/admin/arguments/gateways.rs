@@ -13,7 +13,7 @@ pub struct GatewayStatusArgs {
     pub common: CommonArgs,
 }
 
-/// What all changes have.
+/// Arguments shared by the commands that modify gateway state.
 #[derive(Debug, Clone, Args)]
 pub struct GatewayGroupArgs {
     #[command(flatten)]
@@ -31,7 +31,7 @@ pub struct AmqpQueueArgs {
     /// The queue.
     #[arg(short = 'q', long = "queue")]
     pub queue: String,
-    /// Its virtual host.
+    /// Virtual host of the queue.
     #[arg(long = "virtualHost", default_value = "/")]
     pub virtual_host: String,
 }
@@ -61,10 +61,10 @@ pub struct DeleteRetainedArgs {
 pub struct ImportDefinitionsArgs {
     #[command(flatten)]
     pub group: GatewayGroupArgs,
-    /// The file of rabbitmqctl export_definitions.
+    /// Output of rabbitmqctl export_definitions.
     #[arg(short = 'f', long = "file")]
     pub file: PathBuf,
-    /// The virtual host of the entries that name none.
+    /// Virtual host for entries that specify none.
     #[arg(long = "virtualHost", default_value = "/")]
     pub virtual_host: String,
 }

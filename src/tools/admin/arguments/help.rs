@@ -1,13 +1,13 @@
-//! `raftmq admin --help`: the commands by what they are about.
+//! `raftmq admin --help`: lists the commands by category.
 //!
-//! Invariant: every command stands under one heading, with the words that it has everywhere.
+//! Invariant: every command appears under exactly one heading, with the same summary as in its own help.
 
 use std::fmt::Write as _;
 
 use clap::builder::StyledStr;
 use clap::{Command, Subcommand};
 
-/// The list of commands stands where clap would put its own.
+/// Help template that replaces clap's command list with the categorized one.
 pub(super) const TEMPLATE: &str =
     "{about-with-newline}\n{usage-heading} {usage}{after-help}\n{options}";
 
@@ -155,7 +155,7 @@ const HEADINGS: [(&str, &[&str]); 9] = [
     ),
 ];
 
-/// The commands under their headings, and the heading of what follows them.
+/// Renders the categorized command list, followed by the "Options" heading.
 pub(super) fn commands<C: Subcommand>() -> StyledStr {
     let known = C::augment_subcommands(Command::new("admin"));
     let heading = *known.get_styles().get_header();
@@ -179,7 +179,7 @@ mod tests {
     use super::super::AdminCommand;
     use super::*;
 
-    /// Where clap breaks lines.
+    /// Width at which clap wraps help text.
     const COLUMNS_MAX: usize = 100;
 
     #[test]

@@ -8,7 +8,7 @@ use super::*;
 #[derive(Debug, Clone, Args)]
 #[command(help_template = help::TEMPLATE, after_help = help::commands::<AdminCommand>())]
 pub struct AdminArgs {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: AdminCommand,
 }
@@ -17,208 +17,208 @@ pub struct AdminArgs {
 #[derive(Debug, Clone, Subcommand)]
 #[command(rename_all = "camelCase")]
 pub enum AdminCommand {
-    /// Brokers of every cluster with their load.
+    /// List all brokers and their load.
     ClusterList(ClusterListArgs),
-    /// Topics the NameServer knows.
+    /// List all topics.
     TopicList(TopicListArgs),
-    /// Route of a topic.
+    /// Show a topic's route.
     TopicRoute(TopicRouteArgs),
-    /// Minimum and maximum offset of every queue of a topic.
+    /// Show the minimum and maximum offsets of a topic's queues.
     TopicStatus(TopicStatusArgs),
-    /// Creates a topic or changes its configuration.
+    /// Create or update a topic.
     UpdateTopic(UpdateTopicArgs),
-    /// Changes whether a topic is read and written.
+    /// Set a topic's read and write permissions.
     UpdateTopicPerm(TopicPermissionArgs),
-    /// Deletes a topic from the brokers of a cluster and from the NameServers.
+    /// Delete a topic from a cluster's brokers and from the name servers.
     DeleteTopic(DeleteTopicArgs),
-    /// How far consumer groups are behind.
+    /// Show consumer group lag.
     ConsumerProgress(ConsumerProgressArgs),
-    /// Clusters that have a topic.
+    /// List the clusters that host a topic.
     TopicClusterList(TopicArgs),
-    /// What came in and went out, topic by topic and group by group.
+    /// Show throughput per topic and consumer group.
     StatsAll(StatsAllArgs),
-    /// How far every group of a broker is, queue by queue.
+    /// Show a broker's consumer lag per group and queue.
     BrokerConsumeStats(BrokerConsumeStatsArgs),
-    /// Creates a consumer group or changes its settings.
+    /// Create or update a consumer group.
     UpdateSubGroup(UpdateSubGroupArgs),
-    /// Deletes a consumer group; with -c its retry and dead letter topics too.
+    /// Delete a consumer group; with -c also its retry and dead-letter topics.
     DeleteSubGroup(DeleteSubGroupArgs),
-    /// Connected members of a consumer group, and what they subscribe to.
+    /// List a group's connected consumers and their subscriptions.
     ConsumerConnection(ConsumerConnectionArgs),
-    /// What the members of a consumer group are doing.
+    /// Show the runtime status of a group's consumers.
     ConsumerStatus(ConsumerStatusArgs),
-    /// Members of a producer group that are connected.
+    /// List a group's connected producers.
     ProducerConnection(ProducerConnectionArgs),
-    /// Puts a group at a time or an offset of a topic, at once.
+    /// Reset a consumer group to a time or offset, immediately.
     ResetOffsetByTime(ResetOffsetArgs),
-    /// Puts a group at the end of a topic.
+    /// Skip a consumer group's backlog in a topic.
     SkipAccumulatedMessage(SkipArgs),
-    /// Gives a group the offsets of another one.
+    /// Copy offsets between consumer groups.
     CloneGroupOffset(CloneOffsetArgs),
-    /// Figures of a broker, or of all members of a cluster.
+    /// Show runtime statistics of a broker or cluster.
     BrokerStatus(BrokersArgs),
-    /// How closely the followers follow a broker or a cluster's leaders.
+    /// Show follower replication lag for a broker or cluster.
     HaStatus(HaStatusArgs),
-    /// Settings in force of a broker, or of all members of a cluster.
+    /// Show the effective settings of a broker or cluster.
     GetBrokerConfig(BrokersArgs),
-    /// Changes a setting of a running broker, until its process ends.
+    /// Change a setting of a running broker until it restarts.
     UpdateBrokerConfig(UpdateBrokerConfigArgs),
-    /// Lets no producer write to a broker group any more.
+    /// Disable writes to a broker group.
     WipeWritePerm(BrokerNameArgs),
-    /// Lets producers write to a broker group again.
+    /// Re-enable writes to a broker group.
     AddWritePerm(BrokerNameArgs),
-    /// Settings in force of every name server.
+    /// Show each name server's effective settings.
     GetNamesrvConfig(NameServersArgs),
-    /// Changes a setting of every name server, for good.
+    /// Persistently change a setting on all name servers.
     UpdateNamesrvConfig(KeyValueArgs),
-    /// Has every name server keep a value.
+    /// Set a key-value pair on all name servers.
     UpdateKvConfig(UpdateKvArgs),
-    /// Has every name server forget a value.
+    /// Delete a key-value pair from all name servers.
     DeleteKvConfig(DeleteKvArgs),
-    /// Sends a message.
+    /// Send a message.
     SendMessage(SendMessageArgs),
-    /// Every message of a topic, queue by queue.
+    /// Print all messages of a topic, by queue.
     PrintMsg(PrintMsgArgs),
-    /// The messages of one queue, or how many there are of each tag.
+    /// Print the messages of one queue, or count them by tag.
     PrintMsgByQueue(PrintMsgByQueueArgs),
-    /// Looks a message up by its id.
+    /// Look up a message by id.
     QueryMsgById(QueryMsgByIdArgs),
-    /// Looks messages up by a key.
+    /// Look up messages by key.
     QueryMsgByKey(QueryMsgByKeyArgs),
-    /// Looks a message up by the id that its producer gave it.
+    /// Look up a message by its producer-assigned id.
     QueryMsgByUniqueKey(QueryMsgByUniqueKeyArgs),
-    /// The message at an offset of a queue.
+    /// Look up a message by queue offset.
     QueryMsgByOffset(QueryMsgByOffsetArgs),
-    /// When a message was sent and consumed, as far as clients wrote it down.
+    /// Show the send and consume trace that clients recorded for a message.
     #[command(alias = "QueryMsgTraceById")]
     QueryMsgTraceById(QueryMsgTraceByIdArgs),
-    /// Has producers asked again what became of a transaction that was given up.
+    /// Resume status checks for an abandoned transaction.
     ResumeCheckHalfMessage(ResumeCheckHalfMessageArgs),
-    /// Who leads each group and who follows closely, asked of a controller.
+    /// Show each group's leader and in-sync members, via a controller.
     GetSyncStateSet(SyncStateSetArgs),
-    /// Has a member lead its group, asked of a controller.
+    /// Make a member its group's leader, via a controller.
     ElectMaster(ElectMasterArgs),
-    /// Where the controller is.
+    /// Show the controller's address.
     GetControllerMetaData(ControllerArgs),
-    /// Settings in force of a controller, which is a name server.
+    /// Show the effective settings of a controller (name server).
     GetControllerConfig(ControllersArgs),
-    /// Changes a setting of a controller, which is a name server.
+    /// Change a setting of a controller (name server).
     UpdateControllerConfig(UpdateControllerArgs),
-    /// The terms in the logs of a group's members.
+    /// List the Raft terms in each member's log.
     GetBrokerEpoch(BrokerEpochArgs),
-    /// How long sends to each queue of a topic take.
+    /// Measure send latency to each queue of a topic.
     #[command(name = "checkMsgSendRT")]
     CheckMsgSendRt(CheckMsgSendRtArgs),
-    /// How long sends to each broker group take.
+    /// Measure send latency to each broker group.
     #[command(name = "clusterRT")]
     ClusterRt(ClusterRtArgs),
-    /// How long sends to one broker group take, one by one.
+    /// Time individual sends to one broker group.
     SendMsgStatus(SendMsgStatusArgs),
-    /// Some messages of a topic or of a queue.
+    /// Read messages from a topic or queue.
     ConsumeMessage(ConsumeMessageArgs),
-    /// What name servers keep of an ordered topic: the queues of each group.
+    /// Get, set or delete an ordered topic's queue counts per broker group.
     UpdateOrderConf(OrderConfArgs),
-    /// Which member of a group would get which queues of a topic.
+    /// Preview the assignment of a topic's queues to consumers.
     #[command(name = "allocateMQ")]
     AllocateMq(AllocateMqArgs),
-    /// Settings of a consumer group.
+    /// Show a consumer group's settings.
     GetConsumerConfig(ConsumerConfigArgs),
-    /// Sets how a group gets the messages of a topic.
+    /// Set a group's consume mode for a topic.
     SetConsumeMode(ConsumeModeArgs),
-    /// Producers of a broker, group by group.
+    /// List a broker's producers by group.
     Producer(ProducerArgs),
-    /// Entries of a queue as they are stored.
+    /// Show raw consume queue entries.
     QueryCq(QueryCqArgs),
-    /// Has brokers clean up queues whose messages are gone.
+    /// Clean up queues whose messages have expired.
     #[command(name = "cleanExpiredCQ")]
     CleanExpiredCq(UpkeepArgs),
-    /// Has brokers clean up queues whose topic is gone.
+    /// Clean up queues of deleted topics.
     CleanUnusedTopic(UpkeepArgs),
-    /// Has brokers give up expired messages now.
+    /// Delete expired messages now.
     DeleteExpiredCommitLog(UpkeepArgs),
-    /// Creates or changes the topics that a file lists.
+    /// Create or update topics from a file.
     UpdateTopicList(ListFileArgs),
-    /// Creates or changes the consumer groups that a file lists.
+    /// Create or update consumer groups from a file.
     UpdateSubGroupList(ListFileArgs),
-    /// Writes topics and groups to a file.
+    /// Export topics and groups to a file.
     ExportMetadata(ExportMetadataArgs),
-    /// Writes the settings of a cluster's brokers to a file.
+    /// Export a cluster's broker settings to a file.
     ExportConfigs(ExportConfigsArgs),
-    /// Members of a broker's Raft group: role, term, commit and lag.
+    /// Show each Raft member's role, term, commit index and lag.
     RaftStatus(RaftStatusArgs),
-    /// Hands a Raft group's leadership to another member.
+    /// Transfer Raft leadership to another member.
     TransferLeader(TransferLeaderArgs),
-    /// Lets groups whose members all run a newer version use its features.
+    /// Enable new features in groups whose members are all upgraded.
     ///
-    /// No member can go back to the earlier version after that.
+    /// Members cannot be downgraded afterwards.
     RaiseFeatureLevel(RaiseFeatureLevelArgs),
-    /// Adds members to a group while it serves.
+    /// Add members to a running group.
     ///
-    /// Start each new member with an empty directory and raftJoinsGroup=true. It votes once it has the log.
+    /// Start each new member with an empty directory and raftJoinsGroup=true. It votes once it has caught up.
     AddMember(AddMemberArgs),
-    /// Removes members from a group, whether they run or not.
+    /// Remove running or stopped members from a group.
     RemoveMember(RemoveMemberArgs),
-    /// Puts a new member in the place of one, as soon as the new one has the log.
+    /// Replace a member as soon as its replacement has caught up.
     ReplaceMember(ReplaceMemberArgs),
-    /// Adds members that get the whole log and have no vote, as for a second site.
+    /// Add non-voting replicas (standbys), for example at a second site.
     ///
-    /// Start each of them with an empty directory and raftJoinsGroup=true.
+    /// Start each standby with an empty directory and raftJoinsGroup=true.
     AddStandby(AddMemberArgs),
-    /// Makes standbys the voters of their group, and the voters standbys.
+    /// Promote standbys to voters and demote the voters to standbys.
     SwitchSite(SwitchSiteArgs),
-    /// Creates a user.
+    /// Create a user.
     CreateUser(CreateUserArgs),
-    /// Changes a user's password, type or status.
+    /// Change a user's password, type or status.
     UpdateUser(UpdateUserArgs),
-    /// Deletes a user with its rights.
+    /// Delete a user and its ACL.
     DeleteUser(UserArgs),
-    /// A user.
+    /// Show a user.
     GetUser(UserArgs),
-    /// All users, or some.
+    /// List users.
     ListUser(ListUserArgs),
-    /// Gives a broker group the users of another one.
+    /// Copy users between broker groups.
     CopyUser(CopyUserArgs),
-    /// Allows a user something, or denies it.
+    /// Add allow or deny rules for a user.
     CreateAcl(UpdateAclArgs),
     /// The same as createAcl.
     UpdateAcl(UpdateAclArgs),
-    /// Takes rights from a user.
+    /// Delete a user's ACL rules.
     DeleteAcl(DeleteAclArgs),
-    /// Rights of a user.
+    /// Show a user's ACL.
     GetAcl(GetAclArgs),
-    /// Rights of all users, or of some.
+    /// List ACLs.
     ListAcl(ListAclArgs),
-    /// Gives a broker group the rights that users have in another one.
+    /// Copy ACLs between broker groups.
     CopyAcl(CopyAclArgs),
-    /// Takes the users and rights of a RocketMQ 4 broker from its plain_acl.yml.
+    /// Import users and ACLs from a RocketMQ 4 plain_acl.yml.
     ImportAcl(ImportAclArgs),
-    /// What operators have changed: who, from where, when, before and after.
+    /// Show admin changes: user, address, time, old and new value.
     AuditLog(AuditLogArgs),
-    /// Whether all is well, on one screen.
+    /// Show cluster health on one screen.
     ///
-    /// Exits with 0 when it is, 1 with warnings, 2 with errors.
+    /// Exits with 0 if healthy, 1 on warnings, 2 on errors.
     Status(StatusArgs),
-    /// Looks a whole cluster over, and says what to do about what is wrong.
+    /// Diagnose a cluster and suggest fixes.
     ///
-    /// Exits with 0 when all is well, 1 with warnings, 2 with errors.
+    /// Exits with 0 if healthy, 1 on warnings, 2 on errors.
     Doctor(DoctorArgs),
-    /// Waits until a group keeps its majority without a member.
+    /// Wait until a member can stop without loss of quorum.
     WaitUntilStoppable(StoppableArgs),
-    /// Waits until a member, or every member, takes part and is in the routes.
+    /// Wait until one or all members have rejoined and appear in the routes.
     WaitUntilBack(BackArgs),
-    /// Gives a new broker group the cluster's users, rights, groups and topics.
+    /// Copy users, ACLs, consumer groups and topics to a new broker group.
     ///
-    /// What the group has already stays as it is, so the command can be repeated.
+    /// Existing items are left unchanged, so the command is safe to repeat.
     AddBrokerGroup(AddBrokerGroupArgs),
-    /// Stops the sends to a broker group for good, and says when it may go.
+    /// Permanently stop sends to a broker group; report when it is drained.
     ///
-    /// Exits with 0 when nothing is left in it, and with 1 before.
+    /// Exits with 0 if the group is drained, otherwise with 1.
     RetireBrokerGroup(RetireBrokerGroupArgs),
-    /// Finds messages by a text in their bodies or by SQL92, or exports them.
+    /// Search messages by body text or SQL92, or export them.
     ///
     /// Prints each message when it is found; with -o json as one line of JSON.
     SearchMsg(SearchMsgArgs),
-    /// The clients and queues of MQTT and AMQP.
+    /// Show MQTT and AMQP clients and queues.
     GatewayStatus(GatewayStatusArgs),
     /// Drop the waiting messages and dead letters of an AMQP queue.
     PurgeQueue(AmqpQueueArgs),
@@ -233,7 +233,7 @@ pub enum AdminCommand {
 }
 
 impl AdminCommand {
-    /// A name server or, for a command that asks one broker only, that broker.
+    /// Returns the address to connect to: the name servers, or the broker for a single-broker command.
     pub(in crate::admin) fn target_address(&self) -> Option<String> {
         use AdminCommand as C;
         let (name_servers, broker) = match self {
@@ -334,7 +334,7 @@ impl AdminCommand {
         name_servers.clone().or_else(|| broker.clone())
     }
 
-    /// Of which unit the command's client is.
+    /// Returns the RocketMQ unit name for the command's client.
     pub(in crate::admin) fn unit_name(&self) -> Option<&str> {
         match self {
             AdminCommand::QueryMsgById(a) => a.unit_name.as_deref(),

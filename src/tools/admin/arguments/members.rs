@@ -4,7 +4,7 @@ use clap::Args;
 
 use super::CommonArgs;
 
-/// What all of these commands take.
+/// Arguments shared by the membership commands.
 #[derive(Debug, Clone, Args)]
 pub struct ChangeArgs {
     #[command(flatten)]
@@ -12,7 +12,7 @@ pub struct ChangeArgs {
     /// Name of the broker group.
     #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
     pub broker_name: String,
-    /// Return when the change has begun. The group finishes it in any case.
+    /// Return once the change has started. It completes in the background.
     #[arg(long = "noWait")]
     pub no_wait: bool,
 }
@@ -22,7 +22,7 @@ pub struct ChangeArgs {
 pub struct AddMemberArgs {
     #[command(flatten)]
     pub change: ChangeArgs,
-    /// The new member with its Raft address, such as n3-host:40911; several with semicolons.
+    /// New members with Raft addresses, such as n3-host:40911, separated by semicolons.
     #[arg(short = 'm', long = "member", value_name = "MEMBER-ADDR")]
     pub member: String,
 }
@@ -32,7 +32,7 @@ pub struct AddMemberArgs {
 pub struct RemoveMemberArgs {
     #[command(flatten)]
     pub change: ChangeArgs,
-    /// The member that leaves, such as n1; several with semicolons.
+    /// Members to remove, such as n1, separated by semicolons.
     #[arg(short = 'm', long = "member", value_name = "MEMBER")]
     pub member: String,
 }
@@ -42,7 +42,7 @@ pub struct RemoveMemberArgs {
 pub struct ReplaceMemberArgs {
     #[command(flatten)]
     pub old: RemoveMemberArgs,
-    /// The new member with its Raft address, such as n3-host:40911; several with semicolons.
+    /// New members with Raft addresses, such as n3-host:40911, separated by semicolons.
     #[arg(long = "with", value_name = "MEMBER-ADDR")]
     pub with: String,
 }
@@ -52,7 +52,7 @@ pub struct ReplaceMemberArgs {
 pub struct SwitchSiteArgs {
     #[command(flatten)]
     pub change: ChangeArgs,
-    /// The members that vote afterwards, such as 'n3;n4;n5'.
+    /// The new voters, such as 'n3;n4;n5'.
     #[arg(long = "to", value_name = "MEMBERS")]
     pub to: String,
 }

@@ -1,4 +1,4 @@
-//! Arguments of the commands about single messages and about who is connected.
+//! Arguments of the message and client connection commands.
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgAction, Args};
@@ -7,7 +7,7 @@ use raftmq_protocol::names::TRACE_TOPIC;
 use super::charset::Charset;
 use super::{CommonArgs, LongArgs};
 
-/// Where a message is looked up by a key or by a unique id.
+/// Scope of a lookup by key or unique id.
 #[derive(Debug, Clone, Args)]
 pub struct LookedInArgs {
     /// Only in this cluster.
@@ -15,25 +15,25 @@ pub struct LookedInArgs {
     pub cluster: Option<String>,
 }
 
-/// Which member of which group is to consume the message at once, instead of it being shown.
+/// Selects a consumer that receives the message directly. The message is then not printed.
 #[derive(Debug, Clone, Args)]
 pub struct MemberArgs {
-    /// With -d: have a member of this group consume the message now.
+    /// With -d: deliver the message to a consumer in this group now.
     #[arg(short = 'g', long = "consumerGroup", value_name = "GROUP", requires = "client_id")]
     group: Option<String>,
-    /// Which member.
+    /// Client id of the consumer.
     #[arg(short = 'd', long = "clientId", value_name = "ID", requires = "group")]
     client_id: Option<String>,
 }
 
 impl MemberArgs {
-    /// Its group and its id.
+    /// Returns the consumer group and client id, if given.
     pub(in crate::admin) fn named(&self) -> Option<(&str, &str)> {
         self.group.as_deref().zip(self.client_id.as_deref())
     }
 }
 
-/// How a body is shown.
+/// Display options for message bodies.
 #[derive(Debug, Clone, Args)]
 pub struct BodyArgs {
     /// Charset in which bodies are shown.
@@ -46,17 +46,16 @@ pub struct BodyArgs {
 pub struct QueryMsgByIdArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Message ids: offset ids that brokers answered, or unique ids that producers gave; one after the
-    /// other, however many.
+    /// Comma-separated message ids: broker-assigned offset ids or producer-assigned unique ids.
     #[arg(short = 'i', long = "msgId", value_name = "ID,ID", required = true, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     pub ids: Vec<String>,
     /// Topic; needed for a unique id.
     #[arg(short = 't', long = "topic")]
     pub topic: Option<String>,
-    /// Whether the message is sent to its topic again, with the same unique id, instead of being shown.
+    /// Resend the message to its topic with the same unique id, instead of printing it.
     #[arg(short = 's', long = "sendMessage", value_name = "BOOL", default_value_t = false, action = ArgAction::Set)]
     pub resend: bool,
-    /// Unit whose client sends it.
+    /// Unit name used for resending.
     #[arg(short = 'u', long = "unitName", value_name = "NAME")]
     pub unit_name: Option<String>,
     #[command(flatten)]
@@ -84,7 +83,7 @@ pub struct QueryMsgByKeyArgs {
     /// Stored at or before this time.
     #[arg(short = 'e', long = "endTimestamp", value_name = "MS", default_value_t = i64::MAX)]
     pub end_ms: i64,
-    /// Messages at most, of each broker group.
+    /// Maximum messages per broker group.
     #[arg(short = 'm', long = "maxNum", value_name = "COUNT", default_value_t = 64)]
     pub messages_max: i32,
     #[command(flatten)]
@@ -102,7 +101,7 @@ pub struct QueryMsgByUniqueKeyArgs {
     /// Unique id.
     #[arg(short = 'i', long = "msgId", value_name = "ID")]
     pub id: String,
-    /// Every copy, not only the first.
+    /// Also show duplicates.
     #[arg(short = 'a', long = "showAll")]
     pub all: bool,
     #[command(flatten)]
@@ -137,7 +136,7 @@ pub struct QueryMsgByOffsetArgs {
 pub struct ResumeCheckHalfMessageArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Ids of messages in TRANS_CHECK_MAX_TIME_TOPIC: unique ids that producers gave, or offset ids.
+    /// Unique ids or offset ids of messages in TRANS_CHECK_MAX_TIME_TOPIC.
     #[arg(short = 'i', long = "msgId", value_name = "ID,ID", required = true, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     pub ids: Vec<String>,
 }
@@ -159,7 +158,7 @@ pub struct QueryMsgTraceByIdArgs {
     /// Written at or before this time.
     #[arg(short = 'e', long = "endTimestamp", value_name = "MS", default_value_t = i64::MAX)]
     pub end_ms: i64,
-    /// Messages of the trace topic at most, of each broker group.
+    /// Maximum trace messages per broker group.
     #[arg(short = 'c', long = "maxNum", value_name = "COUNT", default_value_t = 64)]
     pub messages_max: i32,
 }
@@ -187,7 +186,7 @@ pub struct SendMessageArgs {
     /// Queue to send to.
     #[arg(short = 'i', long = "qid", value_name = "ID", requires = "broker_name")]
     pub queue_id: Option<i32>,
-    /// Whether the trace topic gets a record of it.
+    /// Record the send in the trace topic.
     #[arg(short = 'm', long = "msgTraceEnable", value_name = "BOOL", default_value_t = false, action = ArgAction::Set)]
     pub trace: bool,
 }
@@ -200,7 +199,7 @@ pub struct ConsumerConnectionArgs {
     /// Group.
     #[arg(short = 'g', long = "consumerGroup", value_name = "GROUP")]
     pub group: String,
-    /// Ask only this broker.
+    /// Query only this broker.
     #[arg(short = 'b', long = "brokerAddr", value_name = "ADDR")]
     pub broker: Option<String>,
 }
@@ -213,13 +212,13 @@ pub struct ConsumerStatusArgs {
     /// Group.
     #[arg(short = 'g', long = "consumerGroup", value_name = "GROUP")]
     pub group: String,
-    /// Everything that this member tells.
+    /// Show full details of this consumer.
     #[arg(short = 'i', long = "clientId", value_name = "ID")]
     pub client_id: Option<String>,
-    /// Ask only this broker.
+    /// Query only this broker.
     #[arg(short = 'b', long = "brokerAddr", value_name = "ADDR")]
     pub broker: Option<String>,
-    /// With the stacks of its threads.
+    /// Include thread stack traces.
     #[arg(short = 's', long = "jstack")]
     pub jstack: bool,
 }
@@ -250,7 +249,7 @@ pub struct StatsAllArgs {
     pub active: bool,
 }
 
-/// What of a queue is read.
+/// Selects the messages to read from a queue.
 #[derive(Debug, Clone, Args)]
 pub struct ReadArgs {
     /// Topic.
@@ -277,7 +276,7 @@ pub struct PrintMsgArgs {
     pub common: CommonArgs,
     #[command(flatten)]
     pub read: ReadArgs,
-    /// Taken and not used: it leads mqadmin to light queues.
+    /// Accepted but ignored. mqadmin uses it to locate light queues.
     #[arg(short = 'l', long = "lmqParentTopic", value_name = "TOPIC", hide = true)]
     pub light_parent: Option<String>,
     /// Whether bodies are shown.
@@ -301,10 +300,10 @@ pub struct PrintMsgByQueueArgs {
     /// Whether messages are shown.
     #[arg(short = 'p', long = "printMsg", default_value_t = false, action = ArgAction::Set)]
     pub messages: bool,
-    /// Whether bodies are shown with them.
+    /// Whether bodies are shown.
     #[arg(short = 'd', long = "printBody", default_value_t = false, action = ArgAction::Set)]
     pub body: bool,
-    /// Whether it is counted how many there are of each tag.
+    /// Count the messages by tag.
     #[arg(short = 'f', long = "calculate", default_value_t = false, action = ArgAction::Set)]
     pub count_tags: bool,
 }
@@ -317,10 +316,10 @@ pub struct CheckMsgSendRtArgs {
     /// Topic.
     #[arg(short = 't', long = "topic")]
     pub topic: String,
-    /// How many messages.
+    /// Number of messages.
     #[arg(short = 'a', long = "amount", value_name = "COUNT", default_value_t = 100)]
     pub amount: usize,
-    /// Bytes of each body.
+    /// Body size in bytes.
     #[arg(short = 's', long = "size", value_name = "BYTES", default_value_t = 128)]
     pub size: usize,
 }
@@ -330,10 +329,10 @@ pub struct CheckMsgSendRtArgs {
 pub struct ClusterRtArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// How many messages to each group.
+    /// Messages per broker group.
     #[arg(short = 'a', long = "amount", value_name = "COUNT", default_value_t = 50)]
     pub amount: usize,
-    /// Bytes of each body.
+    /// Body size in bytes.
     #[arg(short = 's', long = "size", value_name = "BYTES", default_value_t = 128)]
     pub size: usize,
     /// Only this cluster.
@@ -342,10 +341,10 @@ pub struct ClusterRtArgs {
     /// Print lines for a log: time, machine room, cluster, group, milliseconds.
     #[arg(short = 'p', long = "printLog", value_name = "BOOL", default_value_t = false, action = ArgAction::Set)]
     pub as_log: bool,
-    /// Machine room that those lines name.
+    /// Machine room name for --printLog.
     #[arg(short = 'm', long = "machineRoom", value_name = "NAME", default_value = "noname")]
     pub machine_room: String,
-    /// Repeat every so many seconds; once without it.
+    /// Repeat interval in seconds. Default: run once.
     #[arg(short = 'i', long = "interval", value_name = "SECONDS")]
     pub interval_seconds: Option<u64>,
 }
@@ -358,10 +357,10 @@ pub struct SendMsgStatusArgs {
     /// Name of the broker group.
     #[arg(short = 'b', long = "brokerName", value_name = "NAME")]
     pub broker_name: String,
-    /// Bytes of each body, at least.
+    /// Minimum body size in bytes.
     #[arg(short = 's', long = "messageSize", value_name = "BYTES", default_value_t = 128)]
     pub size: usize,
-    /// How many messages.
+    /// Number of messages.
     #[arg(short = 'c', long = "count", value_name = "COUNT", default_value_t = 50)]
     pub count: usize,
 }
@@ -380,10 +379,10 @@ pub struct ConsumeMessageArgs {
     /// Only this queue.
     #[arg(short = 'i', long = "queueId", value_name = "ID", requires = "broker_name")]
     pub queue_id: Option<i32>,
-    /// From this offset on.
+    /// Start offset.
     #[arg(short = 'o', long = "offset", requires = "queue_id")]
     pub offset: Option<i64>,
-    /// Taken and not used: nothing is committed.
+    /// Accepted but ignored: no offsets are committed.
     #[arg(short = 'g', long = "consumerGroup", value_name = "GROUP", hide = true)]
     pub group: Option<String>,
     /// Stored at or after this time: `now`, milliseconds since 1970, or `yyyy-MM-dd#HH:mm:ss:SSS` in UTC.
@@ -392,7 +391,7 @@ pub struct ConsumeMessageArgs {
     /// Stored before this time.
     #[arg(short = 'e', long = "endTimestamp", value_name = "TIME")]
     pub end: Option<String>,
-    /// Messages at most.
+    /// Maximum message count.
     #[arg(short = 'c', long = "messageNumber", value_name = "COUNT", default_value_t = 128)]
     pub count: usize,
     /// Send these dead letters again, instead of showing them. They also stay in the dead letter topic.
@@ -400,12 +399,12 @@ pub struct ConsumeMessageArgs {
     pub resend_to: Option<ResendTo>,
 }
 
-/// Who gets a dead letter that is sent again.
+/// Destination of a resent dead letter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ResendTo {
-    /// The consumer group that gave it up, through its retry topic.
+    /// The consumer group that dead-lettered it, via its retry topic.
     Group,
-    /// All groups of the topic to which it was first sent. It gets a new id.
+    /// All groups of the original topic. The message gets a new id.
     Topic,
 }
 
@@ -429,7 +428,7 @@ pub struct SearchMsgArgs {
     /// Stored before this time.
     #[arg(short = 'e', long = "endTimestamp", value_name = "TIME")]
     pub end: Option<String>,
-    /// Stop after so many messages were found.
+    /// Stop after this many matches.
     #[arg(short = 'm', long = "maxNum", value_name = "COUNT")]
     pub messages_max: Option<u64>,
 }

@@ -28,7 +28,7 @@ pub use operate::*;
 use settings::changes;
 pub use settings::*;
 
-/// How a command prints its answer.
+/// Output format of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum OutputFormat {
     /// Columns, as mqadmin prints them.
@@ -44,26 +44,26 @@ pub struct CommonArgs {
     /// NameServer addresses, `host:port;host:port`.
     #[arg(short = 'n', long = "namesrvAddr", env = "NAMESRV_ADDR", value_name = "ADDRS")]
     pub namesrv: Option<String>,
-    /// How to print the answer.
+    /// Output format.
     #[arg(short = 'o', long = "output", value_enum, default_value_t)]
     pub output: OutputFormat,
 }
 
-/// The same for a command in which `-o` means something else.
+/// The common flags for commands in which `-o` has another meaning.
 #[derive(Debug, Clone, Args)]
 pub struct LongArgs {
     /// NameServer addresses, `host:port;host:port`.
     #[arg(short = 'n', long = "namesrvAddr", env = "NAMESRV_ADDR", value_name = "ADDRS")]
     pub namesrv: Option<String>,
-    /// How to print the answer.
+    /// Output format.
     #[arg(long = "output", value_enum, default_value_t)]
     pub output: OutputFormat,
 }
 
-/// What mqadmin finds light queues by, which there are none of here.
+/// The flag that mqadmin uses to locate light queues. Accepted for compatibility.
 #[derive(Debug, Clone, Args)]
 pub struct LightQueueArgs {
-    /// Taken and not used.
+    /// Accepted but ignored.
     #[arg(short = 'c', long = "cluster", value_name = "CLUSTER", hide = true)]
     pub cluster: Option<String>,
 }
@@ -89,7 +89,7 @@ pub enum Language {
 pub struct StatusArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Look again every so many seconds, 2 if none are said.
+    /// Refresh at this interval (2 seconds if no value is given).
     #[arg(short = 'w', long = "watch", value_name = "SECONDS", num_args = 0..=1, default_missing_value = "2")]
     pub watch_seconds: Option<u64>,
     /// Language of the findings in JSON.
@@ -118,7 +118,7 @@ pub struct ClusterListArgs {
     /// Print message totals instead of load.
     #[arg(short = 'm', long = "moreStats")]
     pub more_stats: bool,
-    /// Repeat every so many seconds.
+    /// Repeat interval in seconds.
     #[arg(short = 'i', long = "interval", value_name = "SECONDS")]
     pub interval_seconds: Option<u64>,
 }
@@ -172,30 +172,30 @@ pub struct TopicArgs {
 #[derive(Debug, Clone, Args)]
 #[command(group = clap::ArgGroup::new("where").required(true).args(["broker", "cluster"]))]
 pub struct UpdateTopicArgs {
-    // It comes first, because the other fields remove their flags from the matches.
+    // Must be the first field, because parsing the other fields removes their flags from the matches.
     #[command(flatten)]
     pub(super) named: named::NamedFlags,
     #[command(flatten)]
     pub common: LongArgs,
-    /// Create it on this broker only.
+    /// Apply to this broker only.
     #[arg(short = 'b', long = "brokerAddr", value_name = "ADDR")]
     pub broker: Option<String>,
-    /// Create it on every broker group of this cluster.
+    /// Apply to every broker group of this cluster.
     #[arg(short = 'c', long = "clusterName", value_name = "CLUSTER")]
     pub cluster: Option<String>,
     /// Topic.
     #[arg(short = 't', long = "topic")]
     pub topic: String,
-    /// Queues that consumers read.
+    /// Number of read queues.
     #[arg(short = 'r', long = "readQueueNums", default_value_t = 8, value_name = "COUNT")]
     pub read_queues: i32,
-    /// Queues that producers write.
+    /// Number of write queues.
     #[arg(short = 'w', long = "writeQueueNums", default_value_t = 8, value_name = "COUNT")]
     pub write_queues: i32,
     /// Permission: 2 write, 4 read, 6 both.
     #[arg(short = 'p', long = "perm", default_value_t = 6)]
     pub permission: i32,
-    /// Whether the topic is ordered; the name servers then keep how many queues each group has of it.
+    /// Whether the topic is ordered. Name servers then store its queue count per broker group.
     #[arg(short = 'o', long = "order", default_value_t = false, action = ArgAction::Set)]
     pub order: bool,
     /// Whether the topic belongs to a unit.
@@ -210,7 +210,7 @@ pub struct UpdateTopicArgs {
 }
 
 impl UpdateTopicArgs {
-    /// The changes of attributes as they are sent.
+    /// Returns the attribute changes in wire format.
     pub(super) fn attributes_text(&self) -> Option<String> {
         let change = |(key, value): (&String, &String)| match value.is_empty() {
             true => key.clone(),
@@ -226,7 +226,7 @@ impl UpdateTopicArgs {
 pub struct DeleteTopicArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Cluster to delete it from.
+    /// Cluster that hosts the topic.
     #[arg(short = 'c', long = "clusterName", value_name = "CLUSTER")]
     pub cluster: String,
     /// Topic.
@@ -245,7 +245,7 @@ pub struct ConsumerProgressArgs {
     /// Only this topic.
     #[arg(short = 't', long = "topicName", value_name = "TOPIC")]
     pub topic: Option<String>,
-    /// With -g: show who reads each queue.
+    /// With -g: show each queue's consumer.
     #[arg(short = 's', long = "showClientIP", value_name = "BOOL", default_value_t = false, action = ArgAction::Set)]
     pub client_ips: bool,
     #[command(flatten)]
@@ -257,7 +257,7 @@ pub struct ConsumerProgressArgs {
 pub struct RaftStatusArgs {
     #[command(flatten)]
     pub common: CommonArgs,
-    /// Ask only this broker.
+    /// Query only this broker.
     #[arg(short = 'b', long = "brokerAddr", value_name = "ADDR", conflicts_with = "cluster")]
     pub broker: Option<String>,
     /// Only this cluster.
@@ -277,7 +277,7 @@ pub struct TransferLeaderArgs {
     /// Name of the broker group.
     #[arg(short = 'g', long = "brokerName", value_name = "NAME")]
     pub broker_name: Option<String>,
-    /// Member to lead next, such as n1; without it the group picks its most advanced member.
+    /// New leader, such as n1. Default: the most up-to-date member.
     #[arg(short = 'm', long = "member", value_name = "MEMBER")]
     pub member: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Tells the flags that a command line names from those that have their defaults.
+//! Distinguishes flags given on the command line from flags left at their defaults.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};

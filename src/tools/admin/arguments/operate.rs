@@ -1,5 +1,4 @@
-//! Arguments of the commands about name servers' settings, replication, permissions and upkeep, and of
-//! those that read or write files.
+//! Arguments of the commands for name server settings, replication, permissions, maintenance, import and export.
 
 use std::path::PathBuf;
 
@@ -8,7 +7,7 @@ use raftmq_client::ConsumeMode;
 
 use super::{CommonArgs, LongArgs, WhereArgs};
 
-/// What name servers keep a value by.
+/// Identifies an entry in the name servers' key-value store.
 #[derive(Debug, Clone, Args)]
 pub struct KeptArgs {
     /// Namespace.
@@ -67,7 +66,7 @@ pub struct HaStatusArgs {
     pub common: CommonArgs,
     #[command(flatten)]
     pub place: WhereArgs,
-    /// Repeat every so many seconds.
+    /// Repeat interval in seconds.
     #[arg(short = 'i', long = "interval", value_name = "SECONDS")]
     pub interval_seconds: Option<u64>,
 }
@@ -95,10 +94,10 @@ pub struct BrokerConsumeStatsArgs {
     /// Broker.
     #[arg(short = 'b', long = "brokerAddr", value_name = "ADDR")]
     pub broker: String,
-    /// How long to wait for its answer.
+    /// Request timeout.
     #[arg(short = 't', long = "timeoutMillis", value_name = "MS", default_value_t = 50_000)]
     pub timeout_ms: u64,
-    /// Only queues with at least so many messages left.
+    /// Only queues with a lag of at least this many messages.
     #[arg(short = 'l', long = "level", value_name = "COUNT", default_value_t = 0)]
     pub level: i64,
     /// Only ordered topics.
@@ -106,14 +105,14 @@ pub struct BrokerConsumeStatsArgs {
     pub order: bool,
 }
 
-/// What is done with what the name servers keep of an ordered topic.
+/// Operation on an ordered topic's configuration in the name servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OrderConfMethod {
-    /// Keep it.
+    /// Set the queue counts.
     Put,
-    /// Show it.
+    /// Show the queue counts.
     Get,
-    /// Forget it.
+    /// Delete the queue counts.
     Delete,
 }
 
@@ -125,10 +124,10 @@ pub struct OrderConfArgs {
     /// Topic.
     #[arg(short = 't', long = "topic")]
     pub topic: String,
-    /// How many queues each group has of it, `group:count;group:count`.
+    /// Queue count per broker group, `group:count;group:count`.
     #[arg(short = 'v', long = "orderConf", value_name = "QUEUES", required_if_eq("method", "put"))]
     pub queues: Option<String>,
-    /// What to do.
+    /// Operation.
     #[arg(short = 'm', long = "method", value_enum)]
     pub method: OrderConfMethod,
 }
@@ -141,7 +140,7 @@ pub struct AllocateMqArgs {
     /// Topic.
     #[arg(short = 't', long = "topic")]
     pub topic: String,
-    /// Members by client id or address, one after the other.
+    /// Comma-separated consumer client ids or addresses.
     #[arg(short = 'i', long = "ipList", value_name = "ID,ID", value_delimiter = ',')]
     pub members: Vec<String>,
 }
@@ -172,7 +171,7 @@ pub struct ConsumeModeArgs {
     /// PULL or POP.
     #[arg(short = 'm', long = "mode", value_parser = consume_mode)]
     pub mode: ConsumeMode,
-    /// With POP: how many members share a queue.
+    /// With POP: how many consumers share a queue.
     #[arg(short = 'q', long = "popShareQueueNum", value_name = "COUNT", default_value_t = 0)]
     pub sharing_members: i32,
 }
@@ -207,13 +206,13 @@ pub struct QueryCqArgs {
     /// Offset of the first entry.
     #[arg(short = 'i', long = "index", value_name = "OFFSET")]
     pub index: i64,
-    /// How many entries.
+    /// Number of entries.
     #[arg(short = 'c', long = "count", default_value_t = 10)]
     pub count: i32,
-    /// Broker to ask; without it the leader of the topic's first group.
+    /// Broker to query. Default: the leader of the topic's first group.
     #[arg(short = 'b', long = "broker", value_name = "ADDR")]
     pub broker: Option<String>,
-    /// Say which entries this group's filter takes.
+    /// Show which entries match this group's filter.
     #[arg(short = 'g', long = "consumer", value_name = "GROUP")]
     pub group: Option<String>,
 }
@@ -226,7 +225,7 @@ pub struct UpkeepArgs {
     /// Only this broker.
     #[arg(short = 'b', long = "brokerAddr", value_name = "ADDR", conflicts_with = "cluster")]
     pub broker: Option<String>,
-    /// The leaders of this cluster; without both, of every cluster.
+    /// Only this cluster's leaders. Default: all clusters.
     #[arg(short = 'c', long = "cluster", value_name = "CLUSTER")]
     pub cluster: Option<String>,
 }
@@ -238,12 +237,12 @@ pub struct ListFileArgs {
     pub common: CommonArgs,
     #[command(flatten)]
     pub place: WhereArgs,
-    /// File with a JSON list of their settings, or one that exportMetadata wrote.
+    /// JSON file with a list of configs, or the output of exportMetadata.
     #[arg(short = 'f', long = "filename", value_name = "FILE")]
     pub file: PathBuf,
 }
 
-/// Where RocketMQ's tools put what they export.
+/// Default export directory, the same as in RocketMQ's tools.
 const EXPORT_DIRECTORY: &str = "/tmp/rocketmq/export";
 
 /// Arguments of `exportMetadata`.

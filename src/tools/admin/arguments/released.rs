@@ -1,6 +1,6 @@
-//! The commands of `raftmq admin` in their released shape. Programs match on every variant, so the enum cannot grow.
+//! The `raftmq admin` commands as published in the Rust API. Callers match exhaustively, so the enum cannot grow.
 //!
-//! Invariant: the shapes never change, and the program itself uses none of this.
+//! Invariant: these types never change, and the binary itself does not use them.
 
 use std::process::ExitCode;
 
@@ -9,12 +9,12 @@ use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 
 use super::{AdminCommand as Current, *};
 
-/// The released shape of [`super::AdminArgs`].
+/// Frozen public API version of [`super::AdminArgs`].
 #[derive(Debug, Clone, Args)]
 #[command(about = "Arguments of `raftmq admin`", help_template = help::TEMPLATE)]
 #[command(after_help = help::commands::<AdminCommand>())]
 pub struct AdminArgs {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: AdminCommand,
 }
@@ -26,7 +26,7 @@ pub fn run(arguments: AdminArgs) -> ExitCode {
 
 macro_rules! released_commands {
     ($($name:ident($arguments:ty),)*) => {
-        /// The released shape of [`Current`].
+        /// Frozen public API version of [`Current`].
         #[derive(Debug, Clone)]
         pub enum AdminCommand {
             $($name($arguments),)*

@@ -1,6 +1,6 @@
-//! How long a failed message waits before each attempt, as `updateSubGroup` is told it.
+//! The retry policy argument of `updateSubGroup`: the backoff before each redelivery of a failed message.
 //!
-//! Invariant: what is not said is what RocketMQ takes for it, so that the same words store the same.
+//! Invariant: omitted fields get RocketMQ's defaults, so the same input stores the same policy.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +8,7 @@ use std::str::FromStr;
 use raftmq_protocol::group::GroupRetryPolicy;
 use serde::{Deserialize, Serialize};
 
-/// The policy in force, and its settings.
+/// The selected retry policy and its parameters.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RetryPolicy {
@@ -28,7 +28,7 @@ enum PolicyType {
     Customized,
 }
 
-/// Each wait is longer than the last one.
+/// Exponential backoff.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct Exponential {
@@ -45,7 +45,7 @@ impl Default for Exponential {
     }
 }
 
-/// Each wait is named.
+/// An explicit list of retry delays.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct Customized {
@@ -71,13 +71,13 @@ impl FromStr for RetryPolicy {
 }
 
 impl RetryPolicy {
-    /// As a broker keeps it.
+    /// Converts the policy to the form that brokers store.
     pub fn stored(&self) -> Result<GroupRetryPolicy, serde_json::Error> {
         serde_json::from_value(serde_json::to_value(self)?)
     }
 }
 
-/// As Java writes it.
+/// Matches Java's `toString` output.
 impl fmt::Display for RetryPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let policy_type = match self.policy_type {

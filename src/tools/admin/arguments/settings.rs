@@ -66,19 +66,19 @@ pub struct UpdateSubGroupArgs {
     /// Group.
     #[arg(short = 'g', long = "groupName", value_name = "GROUP")]
     pub group: String,
-    /// Whether it may consume.
+    /// Allow the group to consume.
     #[arg(short = 's', long = "consumeEnable", value_name = "BOOL")]
     pub consume: Option<bool>,
-    /// Whether it may begin at the minimum offset.
+    /// Allow starting from the minimum offset.
     #[arg(short = 'm', long = "consumeFromMinEnable", value_name = "BOOL")]
     pub from_min: Option<bool>,
-    /// Whether it may consume by broadcast.
+    /// Allow broadcast consumption.
     #[arg(short = 'd', long = "consumeBroadcastEnable", value_name = "BOOL")]
     pub broadcast: Option<bool>,
-    /// Whether it consumes in order.
+    /// Consume messages in order.
     #[arg(short = 'o', long = "consumeMessageOrderly", value_name = "BOOL")]
     pub orderly: Option<bool>,
-    /// Queues of its retry topic.
+    /// Number of retry queues.
     #[arg(short = 'q', long = "retryQueueNums", value_name = "COUNT")]
     pub retry_queues: Option<i32>,
     /// Attempts before a message goes to the dead letter topic.
@@ -95,7 +95,7 @@ pub struct UpdateSubGroupArgs {
     /// Broker id to consume from when far behind.
     #[arg(short = 'w', long = "whichBrokerWhenConsumeSlowly", value_name = "ID")]
     pub which_slow: Option<i64>,
-    /// Whether members are told when others come or go.
+    /// Notify consumers when others join or leave.
     #[arg(short = 'a', long = "notifyConsumerIdsChanged", value_name = "BOOL")]
     pub notify: Option<bool>,
     /// Attributes, `+key=value,-key`.
@@ -131,7 +131,7 @@ pub struct DeleteSubGroupArgs {
     /// Group.
     #[arg(short = 'g', long = "groupName", value_name = "GROUP")]
     pub group: String,
-    /// Whether its offsets go too.
+    /// Also delete the group's offsets.
     #[arg(short = 'r', long = "removeOffset", default_value_t = false, action = ArgAction::Set)]
     pub remove_offset: bool,
 }
@@ -150,7 +150,7 @@ pub struct ResetOffsetArgs {
     /// `now`, milliseconds since 1970, or `yyyy-MM-dd#HH:mm:ss:SSS` in UTC.
     #[arg(short = 's', long = "timestamp", value_name = "TIME", allow_hyphen_values = true)]
     pub timestamp: String,
-    /// Also forwards.
+    /// Allow moving offsets forward.
     #[arg(short = 'f', long = "force", default_value_t = true, action = ArgAction::Set)]
     pub force: bool,
     /// Only on this broker.
@@ -159,7 +159,7 @@ pub struct ResetOffsetArgs {
     /// Only this queue.
     #[arg(short = 'q', long = "queue", value_name = "ID", requires = "broker")]
     pub queue: Option<i32>,
-    /// This offset of the queue instead of one by time.
+    /// Reset to this offset instead of a time.
     #[arg(short = 'o', long = "offset", requires = "queue")]
     pub offset: Option<i64>,
     #[command(flatten)]
@@ -179,26 +179,26 @@ pub struct SkipArgs {
     /// Topic.
     #[arg(short = 't', long = "topic")]
     pub topic: String,
-    /// Also forwards.
+    /// Allow moving offsets forward.
     #[arg(short = 'f', long = "force", default_value_t = true, action = ArgAction::Set)]
     pub force: bool,
 }
 
-/// Arguments of `cloneGroupOffset`. `-o` means nothing here; mqadmin takes it.
+/// Arguments of `cloneGroupOffset`. `-o` is accepted for mqadmin compatibility and ignored.
 #[derive(Debug, Clone, Args)]
 pub struct CloneOffsetArgs {
     #[command(flatten)]
     pub common: LongArgs,
-    /// Group to take the offsets of.
+    /// Source consumer group.
     #[arg(short = 's', long = "srcGroup", value_name = "GROUP")]
     pub from: String,
-    /// Group to give them to.
+    /// Destination consumer group.
     #[arg(short = 'd', long = "destGroup", value_name = "GROUP")]
     pub to: String,
     /// Topic.
     #[arg(short = 't', long = "topic")]
     pub topic: String,
-    /// Taken and not used.
+    /// Accepted but ignored.
     #[arg(short = 'o', long = "offline", value_name = "BOOL", hide = true)]
     pub offline: Option<String>,
 }

@@ -1,6 +1,6 @@
-//! `addBrokerGroup`: gives a new broker group what the others of its cluster have.
+//! `addBrokerGroup`: copies the cluster's users, ACLs, consumer groups and topics to a new broker group.
 //!
-//! Invariant: topics come last, because they put the group into clients' routes. Nothing that the group has is changed.
+//! Invariant: topics come last, because they put the group into clients' routes. Existing items are never changed.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::admin::arguments::AddBrokerGroupArgs;
 use crate::admin::common::{AdminError, print};
 use crate::admin::settings::lists::as_changes;
 
-/// The most topics or groups in one request.
+/// Maximum number of topics or groups per request.
 const LIST_MAX: usize = 1_000;
 
 pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), AdminError> {
@@ -80,7 +80,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
         admin.update_groups(to, &GroupConfigList { group_config_list: list.to_vec() }).await?;
     }
     for topic in &mut topics {
-        // An earlier release took attributes without effect, which are refused now.
+        // Drop attributes that an earlier release accepted and ignored, because they are now rejected.
         topic.attributes.retain(|key, value| {
             OF_TOPICS.check(key, value).is_ok() || Attributes::is_label(key, value)
         });
@@ -89,7 +89,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
     for list in topics.chunks(LIST_MAX) {
         admin.update_topics(to, &TopicConfigList { topic_config_list: list.to_vec() }).await?;
     }
-    // A mode needs its topic.
+    // A consume mode can only be set for an existing topic.
     let (there, set) = (topics_of(admin, to).await?, self::popped(admin, to).await?);
     popped.retain(|key, _| there.contains_key(&key.1) && !set.contains_key(key));
     for ((group, topic), sharing) in &popped {
@@ -131,7 +131,7 @@ fn absent<T>(wanted: BTreeMap<String, T>, present: &BTreeMap<String, T>) -> Vec<
     wanted.into_iter().filter(|(name, _)| !present.contains_key(name)).map(|(_, it)| it).collect()
 }
 
-/// Whether a topic promises something that holds only while each key stays in its group.
+/// Returns whether the topic's guarantees depend on each key staying in the same broker group.
 fn depends_on_its_groups(topic: &TopicConfig) -> bool {
     let has = |key: &str, value: &str| {
         topic.attributes.get(key).is_some_and(|known| known.eq_ignore_ascii_case(value))
@@ -143,7 +143,7 @@ fn depends_on_its_groups(topic: &TopicConfig) -> bool {
         || topic.is_compacted()
 }
 
-/// With how many others a consumer shares its queues, by the groups and topics that are popped.
+/// Returns the queue sharing count for each (group, topic) pair in POP mode.
 async fn popped(
     admin: &Admin,
     address: &str,
@@ -158,7 +158,7 @@ async fn popped(
     Ok(rows.into_iter().map(|(group, topic, sharing)| ((group, topic), sharing)).collect())
 }
 
-/// The input and the output topic of each exactly-once stage. An earlier release does not tell them.
+/// Returns the input and output topic of each exactly-once stage. Empty for an earlier release.
 async fn stages(admin: &Admin, address: &str) -> Result<Vec<(String, String)>, AdminError> {
     match admin.table(address, "STAGE_TABLE", "").await {
         Err(ClientError::Refused { code: response::SYSTEM_ERROR, .. }) => Ok(Vec::new()),
@@ -166,7 +166,8 @@ async fn stages(admin: &Admin, address: &str) -> Result<Vec<(String, String)>, A
     }
 }
 
-/// Takes out the topics whose stage could not finish in the new group: an output is stored beside its input.
+/// Removes and returns the input topics whose output topic the new group would lack. An exactly-once stage stores its
+/// output in the same broker group as its input.
 fn inputs_without_outputs(
     topics: &mut Vec<TopicConfig>,
     stages: &[(String, String)],

@@ -1,4 +1,4 @@
-//! What the broker groups of a cluster should agree on: users, rights, consumer groups and topics.
+//! Metadata that should match across a cluster's broker groups: users, ACLs, consumer groups and topics.
 
 use std::collections::BTreeMap;
 
@@ -11,18 +11,18 @@ use raftmq_protocol::topic::TopicConfig;
 
 use crate::admin::common::AdminError;
 
-/// What one group has of that, by name, without what every broker makes by itself.
+/// One broker group's metadata by name, excluding system topics and groups.
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
     pub users: BTreeMap<String, UserInfo>,
-    /// By subject.
+    /// ACLs by subject.
     pub rights: BTreeMap<String, AclInfo>,
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
     pub topics: BTreeMap<String, TopicConfig>,
 }
 
 impl Catalog {
-    /// Asks a member of the group.
+    /// Fetches the catalog from the member at `address`.
     pub async fn of(admin: &Admin, address: &str) -> Result<Catalog, ClientError> {
         let users = admin.users(address, "").await?.into_iter();
         let rights = admin.acls(address, "", "").await?.into_iter();
@@ -36,7 +36,7 @@ impl Catalog {
     }
 }
 
-/// The ordinary topics of applications on a broker. Static ones differ from group to group.
+/// Returns a broker's application topics. Static topics are excluded, because they differ between groups.
 pub async fn topics_of(
     admin: &Admin,
     address: &str,
@@ -54,7 +54,7 @@ pub async fn topics_of(
     Ok(topics)
 }
 
-/// The leader of a group, and those of the other groups of its cluster that are not retired.
+/// Returns the leader of a group, and the leaders of the cluster's other non-retired groups.
 pub async fn leader_and_others(
     admin: &Admin,
     broker_name: &str,
@@ -76,7 +76,7 @@ pub async fn leader_and_others(
     Ok((own, others))
 }
 
-/// Some names of a list that may be long.
+/// Joins the first few names, followed by the number omitted.
 pub fn some_of(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     const SHOWN_MAX: usize = 10;
     let mut names = names.into_iter();

@@ -1,4 +1,4 @@
-//! What a cluster does and how quickly, and its upkeep. Here is `clusterList`: brokers and their load.
+//! Cluster statistics, latency probes and maintenance. This file implements `clusterList`: brokers and their load.
 
 pub mod add_group;
 pub mod catalog;
@@ -57,7 +57,7 @@ pub(super) async fn list(admin: &Admin, arguments: &ClusterListArgs) -> Result<(
     }
 }
 
-/// How many brokers did not answer, and whether the list could be printed.
+/// Prints the list once. Returns the number of unresponsive brokers and the result of printing.
 async fn list_once(
     admin: &Admin,
     arguments: &ClusterListArgs,
@@ -104,7 +104,7 @@ async fn list_once(
 fn load_row(broker: &BrokerAddress, info: &Info) -> Vec<String> {
     let text = |key: &str| info.get(key).cloned().unwrap_or_default();
     let number = |key: &str| info.get(key).and_then(|v| v.parse::<f64>().ok()).unwrap_or(0.0);
-    // Three rates: of the last ten seconds, of a minute, of ten.
+    // The value holds three rates: over the last ten seconds, one minute and ten minutes.
     let rate = |key: &str| {
         let first = info.get(key).and_then(|v| v.split(' ').next()?.parse::<f64>().ok());
         first.unwrap_or(0.0)

@@ -18,7 +18,7 @@ use crate::admin::message::{resend, send};
 
 const SENDS: [Column; 4] =
     [left("#Broker Name", 32), left("#QID", 4), left("#Send Result", 20).then(4), left("#RT", 0)];
-/// The head of `clusterRT` is narrower than its rows.
+/// Header columns of `clusterRT`, which are narrower than its row columns.
 const CLUSTERS_HEAD: [Column; 5] = [
     left("#Cluster Name", 24),
     left("#Broker Name", 24),
@@ -33,9 +33,9 @@ const CLUSTERS: [Column; 5] = [
     left("#successCount", 16),
     left("#failCount", 16),
 ];
-/// As which it is sent.
+/// Producer group of the probe messages.
 const GROUP: &str = "SendRtProbe";
-/// What `sendMsgStatus` fills messages with.
+/// Filler text for the bodies that `sendMsgStatus` sends.
 const FILLING: &str = "hello jodie";
 
 /// The sends of one round.
@@ -43,7 +43,7 @@ const FILLING: &str = "hello jodie";
 struct Taken {
     succeeded: u64,
     failed: u64,
-    /// All but the first.
+    /// Latencies of all sends except the first.
     later: Vec<Duration>,
 }
 
@@ -132,7 +132,7 @@ pub async fn of_clusters(admin: &Admin, arguments: &ClusterRtArgs) -> Result<(),
     Ok(())
 }
 
-/// To the topic that each group has by its own name.
+/// Probes each broker group once, using the topic named after the group.
 async fn clusters_once(
     admin: &Admin,
     producer: &Producer,
@@ -179,7 +179,7 @@ pub async fn of_group(admin: &Admin, arguments: &SendMsgStatusArgs) -> Result<()
     let body = FILLING.repeat(arguments.size.div_ceil(FILLING.len()));
     let message = Message::new(&*arguments.broker_name, body);
     let producer = producer(admin)?;
-    // It connects, and is not shown.
+    // Warm-up send that opens the connection. Its latency is not reported.
     producer.send(&Message::new(&*arguments.broker_name, FILLING.repeat(2))).await?;
     let mut shown = Vec::new();
     for _ in 0..arguments.count {

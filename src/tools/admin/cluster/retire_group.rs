@@ -1,6 +1,6 @@
 //! `retireBrokerGroup`: stops the sends to a broker group, and shows what it still holds.
 //!
-//! Invariant: the exit code is 0 only if the group takes no more sends and nothing would be lost with it.
+//! Invariant: the exit code is 0 only if the group rejects sends and removing it would lose no data.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! `statsAll`: what came in and went out, topic by topic and group by group.
+//! `statsAll`: inbound and outbound throughput per topic and consumer group.
 
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::body::BrokerStatsData;
@@ -19,10 +19,10 @@ const STATS: [Column; 7] = [
     right("#InMsg24Hour", 14).then(1),
     right("#OutMsg24Hour", 14),
 ];
-/// In the last column of a topic that no group reads.
+/// Shown in the last column for a topic without consumer groups.
 const NO_CONSUMER: &str = "NO_CONSUMER";
 
-/// A topic as one group consumes it; without a group, as nobody does.
+/// Statistics of one topic and consumer group. `group` is `None` if the topic has no consumers.
 struct Row {
     topic: String,
     group: Option<String>,

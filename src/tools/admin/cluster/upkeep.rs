@@ -1,4 +1,4 @@
-//! `cleanExpiredCQ`, `cleanUnusedTopic` and `deleteExpiredCommitLog`: brokers clean up when asked.
+//! `cleanExpiredCQ`, `cleanUnusedTopic` and `deleteExpiredCommitLog`: trigger cleanup on brokers.
 
 use raftmq_client::{Admin, Upkeep};
 use serde_json::json;

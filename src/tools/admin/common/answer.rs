@@ -1,4 +1,4 @@
-//! How a command answers: once or again and again, in the format asked for, and whether that is all of it.
+//! Command output: periodic repetition, output formats and reporting of incomplete results.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use raftmq_client::Admin;
 use super::AdminError;
 use crate::admin::arguments::{CommonArgs, OutputFormat};
 
-/// Runs a command once, or again and again with pauses between; each time it is a command of its own.
+/// Runs a command once, or repeatedly at an interval. Each run gets a fresh timeout budget.
 pub async fn repeat(
     admin: &Admin,
     interval_seconds: Option<u64>,
@@ -28,10 +28,10 @@ pub fn complete(silent: usize) -> Result<(), AdminError> {
     if silent > 0 { Err(AdminError::Incomplete(silent)) } else { Ok(()) }
 }
 
-/// Prints an answer in the format asked for.
+/// Prints a result in the requested format.
 ///
 /// # Errors
-/// When it cannot be written; whoever has a verdict to give gives that first.
+/// When the output cannot be written. Callers should give their own error precedence over this one.
 pub fn print(
     common: &CommonArgs,
     table: impl FnOnce() -> String,

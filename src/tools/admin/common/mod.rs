@@ -1,4 +1,4 @@
-//! What all commands share: how they answer, how they fail, which brokers they are about.
+//! Code shared by all admin commands: output, errors and broker selection.
 
 mod answer;
 mod error;
@@ -10,8 +10,8 @@ pub use answer::{complete, print, repeat};
 pub use error::AdminError;
 pub use place::brokers;
 
-/// The present settings of a topic or group, which an update keeps. A user who may change them need not have the right
-/// to read them, and then gets the defaults, as from mqadmin.
+/// Returns the current settings of a topic or group, for an update to preserve. A user may have update permission
+/// without read permission. The update then uses defaults, as mqadmin does.
 pub fn if_readable<T>(
     read: Result<Option<T>, raftmq_client::ClientError>,
 ) -> Result<Option<T>, AdminError> {
@@ -28,7 +28,7 @@ pub fn if_readable<T>(
     }
 }
 
-/// Says which of the attributes that a command has set are only labels.
+/// Warns about unknown attributes, which are stored as labels and have no effect.
 pub fn warn_of_labels(changes: &std::collections::BTreeMap<String, String>) {
     for (change, value) in changes {
         if let Some(key) = change

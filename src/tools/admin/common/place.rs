@@ -1,4 +1,4 @@
-//! The brokers that a command is about.
+//! Resolves the brokers that a command targets.
 
 use raftmq_client::{Admin, BrokerAddress};
 use raftmq_protocol::route::MASTER_ID;
@@ -6,7 +6,7 @@ use raftmq_protocol::route::MASTER_ID;
 use super::AdminError;
 use crate::admin::arguments::WhereArgs;
 
-/// The brokers that are meant, the leaders of a cluster's groups or all of its members.
+/// Returns the given broker, or the cluster's leaders (all members with `followers_too`).
 pub async fn brokers(
     admin: &Admin,
     place: &WhereArgs,

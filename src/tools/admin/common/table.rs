@@ -1,7 +1,7 @@
 //! Columns as mqadmin prints them: each padded to its width, blanks between.
 //!
-//! Invariant: a value wider than its column pushes the rest to the right and is never cut: scripts
-//! split these lines on blanks.
+//! Invariant: a value wider than its column shifts the rest to the right and is never truncated, because scripts split
+//! these lines on spaces.
 
 /// A column.
 #[derive(Debug, Clone, Copy)]
@@ -13,29 +13,29 @@ pub struct Column {
 }
 
 impl Column {
-    /// With so many blanks before the next one, where mqadmin does not leave two.
+    /// Sets the number of spaces after this column, for cases where mqadmin does not use two.
     pub const fn then(self, blanks: usize) -> Column {
         Column { blanks, ..self }
     }
 }
 
-/// Flush left.
+/// Returns a left-aligned column.
 pub const fn left(title: &'static str, width: usize) -> Column {
     Column { title, width, right: false, blanks: 2 }
 }
 
-/// Flush right.
+/// Returns a right-aligned column.
 pub const fn right(title: &'static str, width: usize) -> Column {
     Column { title, width, right: true, blanks: 2 }
 }
 
-/// Head and rows as text.
+/// Renders the header and the rows.
 pub fn render(columns: &[Column], rows: &[Vec<String>]) -> String {
     let titles = columns.iter().map(|column| column.title.to_owned()).collect();
     rows_of(columns, &[titles]) + &rows_of(columns, rows)
 }
 
-/// Rows without a head.
+/// Renders rows without a header.
 pub fn rows_of(columns: &[Column], rows: &[Vec<String>]) -> String {
     let mut text = String::new();
     for row in rows {

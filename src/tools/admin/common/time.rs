@@ -26,12 +26,12 @@ fn written(timestamp_ms: i64, form: &str) -> String {
     }
     match EPOCH.checked_add(SignedDuration::from_millis(timestamp_ms)) {
         Ok(time) => time.strftime(form).to_string(),
-        // Nobody's clock is there: a client wrote something else than a time.
+        // Not a plausible timestamp, so print the raw value that the client stored.
         Err(_beyond_year_9999) => timestamp_ms.to_string(),
     }
 }
 
-/// Milliseconds since 1970 of what an operator calls a time: `now`, that number, or `yyyy-MM-dd#HH:mm:ss:SSS`.
+/// Parses `now`, epoch milliseconds or `yyyy-MM-dd#HH:mm:ss:SSS` into epoch milliseconds.
 pub fn moment(text: &str) -> Result<i64, AdminError> {
     let moment = match text {
         "now" => Some(clock::now_ms()),

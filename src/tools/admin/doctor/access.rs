@@ -1,6 +1,6 @@
-//! Findings about access: ports open to everybody, certificates that end, accounts that nobody uses.
+//! Security findings: unauthenticated ports, expiring certificates and unused accounts.
 //!
-//! Invariant: times are compared with the clock of the member that says them.
+//! Invariant: timestamps are compared with the clock of the member that reported them.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -9,9 +9,9 @@ use super::Said;
 use super::examine::{Finding, Group, error, information, warning};
 
 const DAY_MS: i64 = 86_400_000;
-/// Time enough to have a certificate renewed.
+/// How long before a certificate expires the warning starts. Leaves time for renewal.
 const CERTIFICATE_ENDS_SOON_MS: i64 = 30 * DAY_MS;
-/// An account counts as unused if nobody has signed with it for this long.
+/// An account counts as unused if it has not authenticated for this long.
 const UNUSED_AFTER_MS: i64 = 30 * DAY_MS;
 
 impl Group<'_> {
@@ -48,7 +48,7 @@ impl Group<'_> {
         }
     }
 
-    /// Members remember who has signed only since their own start, so each must have started long ago.
+    /// Reports unused accounts. Members track usage only since startup, so all must have enough uptime.
     fn unused_accounts(&self, findings: &mut Vec<Finding>) {
         let is_long = |said: &Said| {
             let started_ms = number(said, "bootTimestamp");
@@ -78,7 +78,7 @@ impl Group<'_> {
 }
 
 fn is_open(address: &str, said: &Said) -> bool {
-    // What a broker tells its clients may be loopback while it listens on all addresses.
+    // A broker may advertise a loopback address while listening on all interfaces.
     let bound = said.config.get("bindAddress").and_then(|address| address.parse().ok());
     let ip = bound.or_else(|| Some(address.parse::<SocketAddr>().ok()?.ip()));
     said.config.get("authenticationEnabled").is_some_and(|value| value == "false")
@@ -89,7 +89,7 @@ fn number(said: &Said, key: &str) -> Option<i64> {
     said.runtime.get(key)?.parse().ok()
 }
 
-/// The keys under which a member has certificates, and how long these are still valid.
+/// Returns the configuration key and remaining validity of each of a member's certificates.
 fn certificates(said: &Said) -> impl Iterator<Item = (&str, i64)> {
     let text = said.runtime.get("certificatesEndMs").map_or("", String::as_str);
     text.split(',').filter_map(|entry| {

@@ -9,7 +9,7 @@ fn pairs() -> impl Iterator<Item = (&'static str, &'static str)> {
     PAIRS.trim_end().split("\n\n").filter_map(|pair| pair.split_once('\n'))
 }
 
-/// The translation of a finding's text. A value in it is translated too, if it is such a text.
+/// Translates a finding's text. Substituted values are translated recursively where possible.
 pub(super) fn of(english: &str) -> Option<String> {
     let (values, chinese) =
         pairs().find_map(|(pattern, chinese)| Some((values(pattern, english)?, chinese)))?;
@@ -22,14 +22,14 @@ pub(super) fn of(english: &str) -> Option<String> {
     Some(text + rest)
 }
 
-/// The text before the first place for a value, its number, and the text after it.
+/// Splits `pattern` at its first placeholder into prefix, placeholder number and suffix.
 fn first_place(pattern: &str) -> Option<(&str, usize, &str)> {
     let (before, rest) = pattern.split_once('{')?;
     let (number, after) = rest.split_once('}')?;
     Some((before, number.parse().ok()?, after))
 }
 
-/// What stands in `text` at the places of `pattern`.
+/// Matches `text` against `pattern` and returns the placeholder values.
 fn values<'a>(pattern: &str, text: &'a str) -> Option<Vec<&'a str>> {
     let Some((before, _, mut pattern)) = first_place(pattern) else {
         return (pattern == text).then(Vec::new);

@@ -1,11 +1,11 @@
-//! Findings about what differs between the broker groups of a cluster. A client may be sent to any of them.
+//! Findings about metadata that differs between a cluster's broker groups. A client may be routed to any group.
 
 use std::collections::BTreeMap;
 
 use super::examine::{Finding, Group, information, warning};
 use crate::admin::cluster::catalog::{Catalog, some_of};
 
-/// A group whose leader has told its catalog.
+/// A broker group whose leader returned its catalog.
 struct Known<'a> {
     name: &'a str,
     cluster: Option<&'a String>,
@@ -34,7 +34,7 @@ pub(super) fn between(groups: &[Group<'_>]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (at, own) in known.iter().enumerate() {
         let peers = || known.iter().filter(|it| it.cluster == own.cluster && it.name != own.name);
-        // Each kind is named once, by the first group that shows it.
+        // Report each kind of difference once, for the first peer group that shows it.
         findings.extend(peers().find_map(|other| own.lacks_users_of(other)));
         findings.extend(peers().find_map(|other| own.lacks_groups_of(other)));
         findings.extend(peers().find_map(|other| own.lacks_topics_of(other)));
@@ -51,7 +51,7 @@ fn lacking<T>(own: &BTreeMap<String, T>, other: &BTreeMap<String, T>) -> Option<
     Some(some_of(other.keys().filter(|name| !own.contains_key(*name)))).filter(|it| !it.is_empty())
 }
 
-/// The names that both have, and for which `differs` holds.
+/// Returns the names present in both maps for which `differs` holds.
 fn differing<T>(
     (own, other): (&BTreeMap<String, T>, &BTreeMap<String, T>),
     differs: impl Fn(&str, &T, &T) -> bool,
@@ -113,7 +113,7 @@ impl Known<'_> {
             a != b || rights(own, name) != rights(theirs, name)
         });
         let groups = differing((&own.groups, &theirs.groups), |_, a, b| a != b);
-        // The numbers of queues, and the permissions, are how operators share out the load.
+        // Ignore queue counts and permissions: operators vary them to distribute load.
         let topics = differing((&own.topics, &theirs.topics), |_, a, b| {
             (a.order, &a.attributes) != (b.order, &b.attributes)
         });
@@ -133,7 +133,7 @@ impl Known<'_> {
     }
 }
 
-/// A user's rules, whose order means nothing.
+/// Returns a user's rules, sorted for order-independent comparison.
 fn rules(acl: &raftmq_protocol::body::AclInfo) -> Vec<String> {
     let entries = acl
         .policies

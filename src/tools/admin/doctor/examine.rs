@@ -1,6 +1,6 @@
-//! From facts to findings: what each means, and what to do about it.
+//! Turns the collected cluster state into findings, each with a diagnosis and advice.
 //!
-//! Invariant: facts in, findings out; nothing is asked here.
+//! Invariant: this module sends no requests. Findings depend only on the collected state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,14 +11,14 @@ use serde_json::json;
 use super::{Broker, Facts, Said, chinese, silence};
 use crate::admin::arguments::Language;
 
-/// A member this many entries behind is not about to have them in a moment.
+/// Lag in entries at which a member is reported. It will not catch up immediately.
 const LAG_ENTRIES: u64 = 10_000;
-/// Clocks that follow NTP differ by less.
+/// Clock skew threshold. Clocks synchronized by NTP differ by less.
 const CLOCK_APART_MS: i64 = 1_000;
-/// Busy members know each other's clocks to a second.
+/// Skew at which a clock counts as wrong. Under load, members estimate each other's clocks to within a second.
 const CLOCK_WRONG_MS: i64 = 2_000;
 
-/// Clients that were refused longer ago than this are past.
+/// Client rejections older than this are not reported.
 const REFUSED_LATELY_S: u64 = 600;
 const MORE_ROOM: &str = "raise the hard limit on open files (LimitNOFILE of systemd, ulimit -Hn) or \
                          serverConnectionsMax, or spread the clients over more groups";
@@ -27,15 +27,15 @@ const ONE_CLOCK: &str =
     "synchronize it with NTP: the group uses the other members' clocks, until one more is wrong";
 const ALL_CLOCKS: &str =
     "synchronize both clocks with NTP: delays and retention depend on the clocks of most members";
-/// A connection between members that was lost is back within this time.
+/// Downtime after which a peer link counts as broken. A normal reconnect takes less.
 const CUT_AFTER_S: u64 = 3;
 
-/// How bad it is.
+/// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
     /// Nothing is wrong; the operator may want to know.
     Information,
-    /// The cluster works, with less in reserve than it should have.
+    /// The cluster works, but with a reduced safety margin.
     Warning,
     /// Something does not work.
     Error,
@@ -51,16 +51,16 @@ impl Severity {
     }
 }
 
-/// Something wrong, or worth knowing.
+/// A problem or notice that `doctor` reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Finding {
     pub severity: Severity,
     pub place: String,
     pub what: String,
     pub advice: String,
-    /// Where the message lies that it is about, if it is about one.
+    /// Location of the affected message, if any.
     pub message: Option<serde_json::Value>,
-    /// It takes a look at every topic, so `status` does not have it.
+    /// Whether the finding requires scanning every topic, which `status` does not do.
     pub is_doctor_only: bool,
 }
 
@@ -103,7 +103,7 @@ pub(super) fn groups(facts: &Facts) -> Vec<Group<'_>> {
     groups.into_iter().map(|(name, brokers)| Group::of(name, &brokers)).collect()
 }
 
-/// Judges a cluster; the worst first.
+/// Returns the findings for a cluster, most severe first.
 pub(super) fn examine(facts: &Facts) -> Vec<Finding> {
     let mut findings = silence::name_servers(facts);
     findings.extend(silence::vanished_groups(facts));
@@ -173,10 +173,10 @@ pub(super) fn information(
 /// The members of one group.
 pub(super) struct Group<'a> {
     pub(super) name: &'a str,
-    /// Those who answered, by raft id.
+    /// Members that responded, by Raft id.
     pub(super) said: BTreeMap<u64, (&'a str, &'a Said)>,
     pub(super) silent: Vec<(&'a str, &'a str)>,
-    /// Raft ids that anybody named.
+    /// Raft ids reported by any member.
     pub(super) members: BTreeSet<u64>,
 }
 
@@ -214,7 +214,7 @@ impl<'a> Group<'a> {
         self.voters_among(self.members.iter()) / 2 + 1
     }
 
-    /// Whether two members have answered, and each has its connection to the other.
+    /// Returns whether both members responded and each is connected to the other.
     pub(super) fn are_linked(&self, one: u64, other: u64) -> bool {
         let reaches = |from: u64, to: u64| {
             let peers = self.said.get(&from).map_or(&[][..], |(_, said)| &said.status.peers);
@@ -251,7 +251,7 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Members that both answer, and have lost each other.
+    /// Reports pairs of responsive members that cannot reach each other.
     fn links(&self, findings: &mut Vec<Finding>) {
         let misses = |one: u64, other: u64| {
             let absent_s =
@@ -278,7 +278,7 @@ impl<'a> Group<'a> {
         self.said.values().map(|(_, said)| said.status.term).max().unwrap_or(0)
     }
 
-    /// Whoever leads and serves in the newest term: one, if all is right.
+    /// Returns the serving leaders of the highest term. A healthy group has exactly one.
     pub(super) fn leaders(&self) -> impl Iterator<Item = MemberName> {
         let newest = self.newest_term();
         let serves = move |said: &Said| said.status.serving && said.status.term == newest;
@@ -290,7 +290,7 @@ impl<'a> Group<'a> {
         self.said.values().map(|(_, said)| said.status.commit).max().unwrap_or(0)
     }
 
-    /// Entries that the member furthest behind lacks; of one that does not answer, its leader knows.
+    /// Returns the largest member lag in entries. Uses the leader's match index for unresponsive members.
     pub(super) fn lag(&self) -> u64 {
         let committed = self.committed();
         let applied = self.said.values().map(|(_, said)| said.status.applied);
@@ -389,7 +389,8 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// The members of a consumer group share the queues of all its topics, so each has to want the same messages.
+    /// Reports consumer groups with inconsistent subscriptions. Consumers share the queues of all the group's topics,
+    /// so their subscriptions must match.
     fn subscriptions(&self, findings: &mut Vec<Finding>) {
         let named =
             self.said.values().filter_map(|(_, said)| said.runtime.get("groupsThatDisagree"));
@@ -403,7 +404,7 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Too many keys shorten the time for which copies are recognised.
+    /// Reports deduplication windows that have shrunk because there are too many keys.
     fn copies(&self, findings: &mut Vec<Finding>) {
         for (member, (_, said)) in &self.said {
             let number = |text: Option<&String>| text.and_then(|text| text.parse::<u64>().ok());
@@ -424,7 +425,7 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Whatever does not belong to one member should be the same for all: anybody may lead.
+    /// Reports settings that differ between members, except per-member ones. Any member may become leader.
     fn configurations(&self, findings: &mut Vec<Finding>) {
         // For the group's settings, `config` has the values in effect and not those of the file.
         let files = Vec::from_iter(self.said.iter().map(|(member, (_, said))| {
@@ -442,7 +443,7 @@ impl<'a> Group<'a> {
         for key in keys.into_iter().filter(|key| !own(key)) {
             let mut members: BTreeMap<&str, Vec<String>> = BTreeMap::new();
             for (member, file) in &files {
-                // A program of an earlier version does not have the key.
+                // An earlier version does not have the key.
                 let Some(value) = file.get(key) else { continue };
                 members.entry(value).or_default().push(MemberName(**member).to_string());
             }
@@ -458,7 +459,7 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// While a group is upgraded, and until it can no longer go back.
+    /// Reports an upgrade in progress, until the feature level is raised.
     fn versions(&self, findings: &mut Vec<Finding>) {
         let levels = || self.said.values().map(|(_, said)| &said.status);
         let newest = levels().map(|status| status.known_feature_level).max().unwrap_or(0);

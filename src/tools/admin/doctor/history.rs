@@ -1,4 +1,4 @@
-//! Findings about two histories under one broker name.
+//! Findings about brokers that share a broker name but have different log histories.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::examine::{Finding, Group, error, warning};
 const CHOOSE: &str = "compare the directories with raftmq inspect, stop the members that are not \
                       wanted, and start those with empty directories";
 
-/// A broker that a name server keeps out of the routes.
+/// Returns the finding for a fenced broker, which a name server excludes from the routes.
 pub(super) fn fenced((name, address): &(String, String)) -> Finding {
     let what = "is fenced: its log belongs to another history than the group in the routes";
     let advice = "stop it; raftmq inspect reads its messages. To use the machine again, start it \
@@ -17,7 +17,7 @@ pub(super) fn fenced((name, address): &(String, String)) -> Finding {
 
 impl Group<'_> {
     pub(super) fn histories(&self, findings: &mut Vec<Finding>) {
-        // Two name servers may each list one of them.
+        // Two name servers may each list a different history.
         let ids: BTreeSet<&str> = self.reported("raftHistory").map(String::as_str).collect();
         if ids.len() > 1 {
             let what = format!("has the histories {}", Vec::from_iter(ids).join(" and "));

@@ -1,12 +1,12 @@
-//! Findings about changes of members: one that is under way, and one that is due. Also those about standbys.
+//! Findings about standbys, and about membership changes that are in progress or needed.
 
 use raftmq_replication::MemberName;
 
 use super::examine::{Finding, Group, information, warning};
 
-/// A restart of a machine takes less.
+/// Absence after which replacing a member is advised. A reboot takes less.
 const GONE_AFTER_S: u64 = 15 * 60;
-/// A standby that keeps up lacks about one round trip.
+/// Lag at which a standby is reported. A healthy standby lags by about one round trip.
 const STANDBY_LATE_MS: u64 = 10_000;
 
 impl Group<'_> {
@@ -15,12 +15,13 @@ impl Group<'_> {
         self.said.values().filter_map(move |(_, said)| said.runtime.get(key))
     }
 
-    /// Whether the log names the members, and `dLegerPeers` no longer does.
+    /// Returns whether the membership comes from the log rather than from `dLegerPeers`.
     pub(super) fn has_changed(&self) -> bool {
         self.reported("raftMembersVersion").any(|version| version != "0")
     }
 
-    /// Whether a list names a member. A member that is cut off may not know of a switch, so the newest list counts.
+    /// Returns whether the list under `key` contains `member`. Uses the newest membership version, because a
+    /// partitioned member may have missed a site switch.
     fn is_among(&self, key: &str, member: u64) -> bool {
         let all = self.said.values().map(|(_, said)| &said.runtime);
         let newest = all.max_by_key(|it| {
@@ -35,7 +36,7 @@ impl Group<'_> {
         self.is_among("raftStandbys", member)
     }
 
-    /// Whether a member does not count for a majority.
+    /// Returns whether a member is non-voting.
     pub(super) fn is_learner(&self, member: u64) -> bool {
         self.is_among("raftLearners", member) || self.is_standby(member)
     }
@@ -76,7 +77,7 @@ impl Group<'_> {
         }
     }
 
-    /// The advice for a voter that has been gone for long.
+    /// Returns replacement advice for a voter that has been absent for a long time.
     pub(super) fn replacement(&self, member: u64) -> Option<String> {
         let name = MemberName(member);
         let key = format!("raftAbsentSeconds.{name}");

@@ -6,12 +6,12 @@ use serde_json::json;
 
 use super::examine::{Finding, Group, error, information, warning};
 
-/// Consumer group, topic, queue, offset, and for how many seconds the group has stood there.
+/// Consumer group, topic, queue, offset, and the seconds for which the group has been stuck there.
 pub(super) type Stuck = (String, String, i32, i64, u64);
 /// Topic, queue and reason.
 pub(super) type Unreadable = (String, i32, String);
 
-/// The most unreadable topics that are named for a member.
+/// Maximum number of unreadable topics reported per member.
 const UNREADABLE_MAX: usize = 10;
 
 #[derive(Default, Deserialize)]
@@ -20,13 +20,13 @@ struct Checked {
     next: Option<String>,
 }
 
-/// None from a broker of an earlier version, and for a user who may not list topics and groups.
+/// Fetches the stuck queues. Empty if the broker runs an earlier version or the user may not list topics and groups.
 pub(super) async fn stuck(admin: &Admin, leader: &str) -> Vec<Stuck> {
     let rows = admin.table(leader, "STUCK_TABLE", "").await.unwrap_or_default();
     serde_json::from_slice(&rows).unwrap_or_default()
 }
 
-/// Has a member read the newest messages of all its topics.
+/// Asks a member to read the newest messages of all its topics, and returns the failures.
 pub(super) async fn unreadable(
     admin: &Admin,
     address: &str,

@@ -1,8 +1,8 @@
-//! `doctor`: looks a whole cluster over, and says what is wrong with it and what to do.
+//! `doctor`: diagnoses a whole cluster and suggests fixes.
 //!
-//! Invariant: everything that can be asked is asked before anything is judged, so one broker that does
-//! not answer hides nothing. The exit code is 0 when all is well, 1 when something should be mended
-//! while the cluster works, 2 when something does not work. Information does not change it.
+//! Invariant: all servers are queried before anything is evaluated, so one unresponsive broker hides no other problem.
+//! The exit code is 0 if the cluster is healthy, 1 if it works but needs attention, and 2 if something is broken.
+//! Informational findings do not affect the exit code.
 
 mod access;
 mod chinese;
@@ -34,56 +34,56 @@ use super::common::{AdminError, print};
 use crate::progress;
 use examine::{Finding, Severity, examine};
 
-/// What was found out.
+/// Cluster state collected from name servers and brokers.
 #[derive(Debug, Default)]
 struct Facts {
-    /// Each name server, and why it did not answer.
+    /// Each name server's address, with the error if it did not respond.
     name_servers: Vec<(String, Option<String>)>,
     /// The addresses that each name server lists, if it has answered.
     listed: Vec<BTreeSet<String>>,
-    /// By address.
+    /// Brokers by address.
     brokers: BTreeMap<String, Broker>,
     /// The names and addresses of the brokers that name servers keep out of the routes.
     fenced: BTreeSet<(String, String)>,
-    /// The brokers that have left a name server without an orderly stop.
+    /// Brokers that disappeared from a name server without a clean shutdown.
     ended: Vec<EndedBroker>,
 }
 
-/// One broker, or what others say of one.
+/// A broker, possibly known only through its peers.
 #[derive(Debug)]
 struct Broker {
-    /// Its group.
+    /// Name of the broker group.
     group: String,
-    /// What it said, or why it said nothing.
+    /// The broker's report, or the error from querying it.
     said: Result<Said, String>,
 }
 
-/// What a broker says of itself.
+/// The state that a broker reports about itself.
 #[derive(Debug, Default, Clone)]
 struct Said {
     status: RaftStatus,
     runtime: BTreeMap<String, String>,
     config: BTreeMap<String, String>,
-    /// How far its clock is ahead of this machine's, and how exactly that is known.
+    /// Offset of the broker's clock ahead of the local clock, and the measurement uncertainty.
     clock_ahead_ms: i64,
     clock_error_ms: i64,
-    /// Of a leader.
+    /// Stuck consumer queues. Only leaders report them.
     stuck: Vec<messages::Stuck>,
-    /// What [`look_closer`] has found, or why it was refused.
+    /// Results of [`look_closer`], or the reason its requests were rejected.
     unreadable: Vec<messages::Unreadable>,
     catalog: Option<Box<Catalog>>,
     unchecked: Option<String>,
 }
 
 impl Said {
-    /// Whether the broker was told to stop, and serves its clients meanwhile.
+    /// Returns whether the broker is shutting down while still serving clients.
     fn is_stopping(&self) -> bool {
         self.runtime.get("brokerActive").is_some_and(|is_active| is_active == "false")
     }
 }
 
 pub(super) async fn run(admin: &Admin, arguments: &DoctorArgs) -> Result<(), AdminError> {
-    // Whoever does not answer is waited for.
+    // Show progress, because unresponsive servers delay the result.
     let line = || "admin: asking name servers and brokers".to_owned();
     let facts =
         progress::during(async { look_closer(admin, gather(admin).await).await }, line).await;
@@ -127,7 +127,7 @@ fn report(facts: &Facts, findings: &[Finding]) -> String {
     text
 }
 
-/// Asks name servers and brokers, and the brokers of whom only their peers speak.
+/// Queries all name servers and brokers, including brokers known only to their peers.
 async fn gather(admin: &Admin) -> Facts {
     let asked = admin
         .name_servers()
@@ -169,7 +169,7 @@ async fn gather(admin: &Admin) -> Facts {
     facts
 }
 
-/// Adds what takes a look at every topic, and is too much for `status`.
+/// Adds the checks that scan every topic, which are too expensive for `status`.
 async fn look_closer(admin: &Admin, mut facts: Facts) -> Facts {
     let groups: BTreeSet<_> = facts.brokers.values().map(|broker| &broker.group).collect();
     let has_several = groups.len() > 1;
@@ -183,7 +183,7 @@ async fn look_closer(admin: &Admin, mut facts: Facts) -> Facts {
             if has_several && said.status.serving && !is_retired {
                 said.catalog = Some(Catalog::of(admin, address).await?.into());
             }
-            // A member without a leader does not know who may ask.
+            // A member without a leader cannot authorize the request.
             if said.status.leader.is_some() {
                 said.unreadable = messages::unreadable(admin, address).await?;
             }

@@ -1,4 +1,4 @@
-//! Findings about name servers and members that do not answer: the cause, as far as anybody knows it.
+//! Findings about unresponsive name servers and members, with the cause where it is known.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) const SENDS_AWAY: &str =
 pub(super) const ROOM_OR_TLS: &str = "with tls.server.mode=enforcing, add --tls; otherwise raise the hard limit on open \
                                       files (LimitNOFILE of systemd, ulimit -Hn) or serverConnectionsMax";
 
-/// What an error says about the server that was asked.
+/// Likely cause of a failed request, inferred from the error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Cause {
     NotRunning,
@@ -35,7 +35,7 @@ enum Cause {
 
 impl Cause {
     fn of(why: &str) -> Cause {
-        // The reset may be here before the connection is in use.
+        // The TCP reset may arrive before the connection is first used.
         let reset = std::io::Error::from(Errno::CONNRESET).to_string();
         match why {
             _ if why.ends_with(NO_JUDGE) => Cause::HasNoJudge,
@@ -53,7 +53,7 @@ impl Cause {
         }
     }
 
-    /// What is wrong and what to do, if the server runs.
+    /// Returns the problem and the advice if the cause implies that the server is running.
     fn of_running(self, why: &str) -> Option<(String, &'static str)> {
         Some(match self {
             Cause::NotRunning | Cause::NoAnswerInTime => return None,
@@ -87,7 +87,7 @@ pub(super) fn name_servers(facts: &Facts) -> Vec<Finding> {
     silent.map(finding).collect()
 }
 
-/// The groups of which name servers have known members, and know none any more.
+/// Reports groups whose members have all disappeared from the name servers.
 pub(super) fn vanished_groups(facts: &Facts) -> Vec<Finding> {
     let mut groups: BTreeMap<&str, &EndedBroker> = BTreeMap::new();
     for ended in &facts.ended {
@@ -121,7 +121,7 @@ fn after_last_words(LastWords { exit_code, reason, .. }: &LastWords) -> String {
 }
 
 impl Group<'_> {
-    /// Why a member did not answer that others know.
+    /// Returns the request error for an unresponsive member whose address its peers know.
     fn why_silent(&self, member: u64) -> Option<&str> {
         let mut peers = self.said.values().flat_map(|(_, said)| &said.status.peers);
         let peer = peers.find(|peer| peer.member == member && peer.client_addr.is_some())?;

@@ -1,7 +1,7 @@
-//! `status`: whether all is well, on one screen.
+//! `status`: cluster health on one screen.
 //!
-//! Invariant: it says what `doctor` says, but for the findings that take a look at every topic; and it never needs more
-//! than 80 columns, or more lines than a small terminal has.
+//! Invariant: reports the same findings as `doctor`, except those that require scanning every topic. The output fits 80
+//! columns and the height of a small terminal.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;
@@ -33,17 +33,17 @@ const GROUPS: [Column; 8] = [
     right("IN/S", 6),
     right("OUT/S", 6),
 ];
-/// How finding and verdict are indented.
+/// Indentation of the findings and the summary.
 const INDENT: &str = "        ";
 
-/// One group in figures; none where nobody could tell.
+/// Statistics of one group. A field is `None` if no member reported it.
 #[derive(Debug, PartialEq)]
 struct Row {
     name: String,
     leader: Option<String>,
     answered: usize,
     members: usize,
-    /// Entries that the member furthest behind lacks.
+    /// Largest member lag, in entries.
     lag: u64,
     disk_used_percent: Option<f64>,
     clients: Option<u64>,
@@ -54,7 +54,7 @@ struct Row {
 impl Row {
     fn of(group: &Group<'_>) -> Row {
         let all = || group.said.values().map(|(_, said)| *said);
-        // The first of three rates: of the last ten seconds.
+        // Use the first of the three rates, which covers the last ten seconds.
         let figure = |key: &str| {
             let numbers = all().filter_map(move |said| {
                 said.runtime.get(key)?.split(' ').next()?.parse::<f64>().ok()
@@ -111,7 +111,7 @@ pub(in crate::admin) async fn run(admin: &Admin, arguments: &StatusArgs) -> Resu
         admin.renew_patience();
         let line = || "admin: asking name servers and brokers".to_owned();
         let facts = match arguments.watch_seconds {
-            // The last screen stays until the next one is there.
+            // No progress line in watch mode: the previous screen stays until the next is ready.
             Some(_) => gather(admin).await,
             None => progress::during(gather(admin), line).await,
         };
@@ -151,7 +151,7 @@ fn as_json(rows: &[Row], findings: &[Finding]) -> serde_json::Value {
     })
 }
 
-/// The verdict, the groups, and what is wrong as far as there is room.
+/// Renders the summary, the groups and as many problems as fit.
 fn screen(facts: &Facts, rows: &[Row], findings: &[Finding], colours: bool) -> String {
     let wrong: Vec<&Finding> =
         findings.iter().filter(|finding| finding.severity > Severity::Information).collect();
@@ -187,7 +187,7 @@ fn screen(facts: &Facts, rows: &[Row], findings: &[Finding], colours: bool) -> S
     }
     for (at, finding) in wrong.iter().enumerate() {
         let text = wrapped(&output::escaped(&format!("{}: {}", finding.place, finding.what)));
-        // One line stays for what follows.
+        // Reserve one line for the footer.
         if lines.len() + text.len() >= LINES_MAX {
             let left = wrong.len() - at;
             lines.push(format!("{INDENT}{left} more; what to do about them: raftmq admin doctor"));
@@ -203,13 +203,13 @@ fn screen(facts: &Facts, rows: &[Row], findings: &[Finding], colours: bool) -> S
     lines.join("\n") + "\n"
 }
 
-/// Over the screen before, without a moment in which nothing is there.
+/// Adds escape codes that overwrite the previous screen without flicker.
 fn in_place(screen: &str) -> String {
     let lines: String = screen.lines().map(|line| format!("{line}\x1b[K\n")).collect();
     format!("\x1b[H{lines}\x1b[J")
 }
 
-/// In lines that fit beside the indent; a word that is longer is broken.
+/// Wraps text to the width left by the indent, splitting overlong words.
 fn wrapped(text: &str) -> Vec<String> {
     let room = COLUMNS_MAX - INDENT.len();
     let mut lines = vec![String::new()];
@@ -241,7 +241,7 @@ fn cut(name: &str, columns: usize) -> String {
     }
 }
 
-/// In five characters at most, up to a thousand million million.
+/// Formats a number up to 10^15 in at most five characters.
 fn short(number: f64) -> String {
     const UNITS: [&str; 5] = ["", "k", "M", "G", "T"];
     let (mut number, mut unit) = (number, 0);

@@ -2,10 +2,10 @@
 
 use super::examine::{Finding, Group, error, information, warning};
 
-/// An archive that is so many intervals and seconds behind does not keep up.
+/// Archive lag, in intervals and seconds, at which the archive is reported as falling behind.
 const BEHIND_INTERVALS: u64 = 3;
 const BEHIND_SECONDS: u64 = 30;
-/// A member has missed two looks at the archive by then.
+/// Number of intervals after which a member has missed two archive checks.
 const UNSEEN_INTERVALS: u64 = 60;
 
 impl Group<'_> {

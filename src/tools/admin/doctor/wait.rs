@@ -1,8 +1,8 @@
 //! `waitUntilStoppable` and `waitUntilBack`: the two waits of a rolling restart.
 //!
-//! Unlike `status`, they do not care that members differ in their files or versions, as they do during such a round.
+//! Unlike `status`, these commands ignore configuration and version differences, which are normal in a rolling restart.
 //!
-//! Invariant: a member counts only if it votes, has what its group had committed a moment ago, and is in the routes.
+//! Invariant: a member counts as ready only if it votes, has reached a recent commit index, and is in the routes.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +35,8 @@ impl From<String> for Missing {
     }
 }
 
-/// What was found out, and what each group had committed at the look before. Under load no member has all that is
-/// committed at this very moment.
+/// The polled cluster state, and each group's commit index at the previous poll. Under load no member has reached the
+/// very latest commit index.
 struct Look<'a> {
     facts: &'a Facts,
     committed_before: &'a BTreeMap<String, u64>,
@@ -180,7 +180,7 @@ impl<'a> Look<'a> {
             .into())
     }
 
-    /// Whether a member does its part, or why not.
+    /// Checks that a member is ready. The error gives the reason if it is not.
     fn counts(&self, group: &Group<'_>, leader: u64, member: u64) -> Result<(), String> {
         let lacks = |what: &str| Err(format!("{} {what}", group.place(member)));
         let Some((address, said)) = group.said.get(&member) else {

@@ -1,6 +1,6 @@
 //! `importDefinitions`: declares the exchanges, queues and bindings of RabbitMQ's `definitions.json`.
 //!
-//! Invariant: whatever is left out is named. The command fails if that could change where messages go.
+//! Invariant: every skipped definition is reported. The command fails if skipping it could change message routing.
 
 use std::io;
 
@@ -13,9 +13,9 @@ use super::operate;
 use crate::admin::arguments::ImportDefinitionsArgs;
 use crate::admin::common::{AdminError, print};
 
-/// In the order in which they are declared.
+/// The definition lists, in the order in which they must be declared.
 const LISTS: [&str; 3] = ["exchanges", "queues", "bindings"];
-/// So many fit one request, also with the longest arguments of a binding.
+/// Definitions per request. They fit even with the largest binding arguments.
 const PER_REQUEST: usize = 25;
 
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ pub async fn import(admin: &Admin, arguments: &ImportDefinitionsArgs) -> Result<
     }
 }
 
-/// The export of one virtual host does not name it, so `virtual_host` is the default.
+/// Parses an export. A single-vhost export omits the vhost name, so `virtual_host` is the default.
 fn parse(text: &str, virtual_host: &str) -> io::Result<Export> {
     let mut file: Map<String, Value> = serde_json::from_str(text)?;
     if !LISTS.iter().any(|list| file.contains_key(*list)) {

@@ -17,7 +17,7 @@ use super::arguments::GatewayStatusArgs;
 use super::common::table::{left, render, right};
 use super::common::{AdminError, complete, print};
 
-/// Carries an operation out in a broker group.
+/// Executes a gateway operation on a broker group.
 async fn operate(
     admin: &Admin,
     broker_name: &str,
@@ -59,7 +59,7 @@ pub async fn status(admin: &Admin, arguments: &GatewayStatusArgs) -> Result<(), 
     complete(silent)
 }
 
-/// Clients choose these names, so no character of them may act on a terminal.
+/// Escapes a client-chosen name, so that it cannot inject terminal control characters.
 fn cell(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { text.escape_debug().to_string() }
 }

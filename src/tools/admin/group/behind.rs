@@ -1,4 +1,4 @@
-//! `brokerConsumeStats`: how far every group of one broker is, queue by queue.
+//! `brokerConsumeStats`: a broker's consumer lag per group and queue.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub async fn all(admin: &Admin, arguments: &BrokerConsumeStatsArgs) -> Result<()
         let queues = tables.iter().flat_map(|table| table.offset_table.0.iter());
         queues.map(move |(queue, offset)| (group.as_str(), queue, offset))
     });
-    // Where nothing was consumed, there is no time to tell.
+    // Queues from which nothing was consumed have no timestamp.
     let begun = |(_, _, offset): &Row<'_>| offset.last_timestamp > 0;
     let rows: Vec<Row<'_>> =
         of_groups.filter(begun).filter(|row| diff(row.2) >= arguments.level).collect();

@@ -1,4 +1,4 @@
-//! `consumerConnection`, `producerConnection` and `producer`: who is connected.
+//! `consumerConnection`, `producerConnection` and `producer`: list connected clients.
 
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::body::{ClientConnection, ConsumerConnection, ProducerInfo};
@@ -29,7 +29,7 @@ pub async fn consumers(
     print(&arguments.common, || text(&found), || json!(found))
 }
 
-/// The members of a group, as one broker knows them or the first that knows any.
+/// Returns a group's consumers from `broker`, or else from the first broker that has any.
 pub async fn of_group(
     admin: &Admin,
     group: &str,
@@ -38,7 +38,7 @@ pub async fn of_group(
     known_to(admin, &brokers_of_group(admin, group, broker).await?, group).await
 }
 
-/// The members of a group, as the first of these brokers that knows any knows them.
+/// Returns a group's consumers from the first of `brokers` that has any.
 pub async fn known_to(
     admin: &Admin,
     brokers: &[String],
@@ -87,12 +87,12 @@ pub async fn producers(
     for address in addresses {
         match admin.producer_connection(&address, &arguments.group).await {
             Ok(connection) => found.extend(connection.connection_set),
-            // That broker has none of them.
+            // No producer of the group is connected to this broker.
             Err(error) if error.code() == Some(response::SYSTEM_ERROR) => {}
             Err(error) => return Err(error.into()),
         }
     }
-    // Each leader has a connection of its own.
+    // A producer connects to every leader, so remove duplicates.
     found.sort_by(|a, b| a.client_id.cmp(&b.client_id));
     found.dedup_by(|a, b| a.client_id == b.client_id);
     if found.is_empty() {
@@ -127,7 +127,7 @@ pub async fn all_producers(admin: &Admin, arguments: &ProducerArgs) -> Result<()
     print(&arguments.common, || table.iter().map(of_group).collect(), || json!(table))
 }
 
-/// The brokers to ask about a group: the one that was named, or the leaders of what it retries.
+/// Returns the brokers to query about a group: `named`, or else the leaders of the group's retry topic.
 pub async fn brokers_of_group(
     admin: &Admin,
     group: &str,

@@ -1,4 +1,4 @@
-//! Consumer groups, and producers: who they are and how far. Here are `updateSubGroup` and `deleteSubGroup`.
+//! Commands for consumer groups and producers. This file implements `updateSubGroup` and `deleteSubGroup`.
 
 pub mod behind;
 pub mod connection;
@@ -44,12 +44,12 @@ pub(super) async fn update(
     print(&arguments.common.common(), table, || json!({"brokers": stored, "config": group}))
 }
 
-/// What the command does not name stays as it is.
+/// Builds the group's configuration. Settings not given on the command line keep their values.
 fn config(
     arguments: &UpdateSubGroupArgs,
     known: Option<SubscriptionGroupConfig>,
 ) -> Result<SubscriptionGroupConfig, AdminError> {
-    // mqadmin's defaults, unlike the broker's.
+    // Use mqadmin's defaults, which differ from the broker's.
     let usual = known.unwrap_or(SubscriptionGroupConfig {
         consume_from_min_enable: false,
         consume_broadcast_enable: false,

@@ -1,7 +1,7 @@
-//! `resetOffsetByTime`, `skipAccumulatedMessage` and `cloneGroupOffset`: where a group goes on.
+//! `resetOffsetByTime`, `skipAccumulatedMessage` and `cloneGroupOffset`: change a consumer group's offsets.
 //!
-//! Invariant: nothing is moved before the time is understood and every broker group of the topic has a
-//! leader, so that a mistake does not move a part.
+//! Invariant: no offset changes until the time is parsed and every broker group of the topic has a leader. This avoids
+//! a partial reset.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::admin::common::time::moment;
 use crate::admin::common::{AdminError, print};
 
 const OFFSETS: [Column; 3] = [left("#brokerName", 40), left("#queueId", 40), left("#offset", 40)];
-/// The end of a queue in place of a time.
+/// Sentinel timestamp that means the end of the queue.
 const TO_THE_END: i64 = -1;
 
 pub async fn reset(admin: &Admin, arguments: &ResetOffsetArgs) -> Result<(), AdminError> {
@@ -65,7 +65,7 @@ pub async fn skip(admin: &Admin, arguments: &SkipArgs) -> Result<(), AdminError>
 
 type Offsets = BTreeMap<MessageQueue, i64>;
 
-/// Where the group is then.
+/// Resets the offsets on each broker and returns the new offsets.
 async fn move_to(
     admin: &Admin,
     addresses: &[String],
@@ -100,7 +100,7 @@ pub async fn clone(admin: &Admin, arguments: &CloneOffsetArgs) -> Result<(), Adm
     print(&arguments.common.common(), || done, || json!({"from": from, "to": to, "topic": topic}))
 }
 
-/// Of every broker group that has the topic.
+/// Returns the leader of every broker group that hosts the topic.
 async fn leaders(admin: &Admin, topic: &str) -> Result<Vec<String>, AdminError> {
     let route = admin.route(topic).await?;
     let leader = |broker: &raftmq_protocol::route::BrokerData| broker.master().map(str::to_owned);

@@ -1,4 +1,4 @@
-//! `consumerProgress`: how far groups are behind.
+//! `consumerProgress`: consumer group lag.
 
 use std::cell::Cell;
 
@@ -24,11 +24,11 @@ const QUEUES: [Column; 8] = [
     left("#Broker Offset", 20),
     left("#Consumer Offset", 20),
     left("#Diff", 20).then(1),
-    // What follows is one to the right of its title, as in mqadmin.
+    // The following values are printed one character to the right of their titles, as in mqadmin.
     left("#Inflight", 20).then(0),
     left("#LastTime", 0),
 ];
-/// Of who reads the queue, where that was asked for.
+/// Optional column with the IP address of the queue's consumer.
 const CLIENT_IP: Column = left("#Client IP", 20).then(1);
 const CLIENT_IP_AT: usize = 5;
 const GROUPS: [Column; 7] = [
@@ -48,7 +48,7 @@ pub async fn progress(admin: &Admin, arguments: &ConsumerProgressArgs) -> Result
     }
 }
 
-/// What every broker of the group says, in one table.
+/// Merges a consumer group's statistics from all its brokers.
 async fn stats(
     admin: &Admin,
     group: &str,
@@ -71,11 +71,11 @@ async fn stats(
     Ok((total, connection))
 }
 
-/// How far a group is in its queues.
+/// A consumer group's progress in each queue.
 struct Progress<'g> {
     group: &'g str,
     stats: ConsumeStats,
-    /// Who reads them, where that was asked for.
+    /// The consumer of each queue, if requested.
     readers: Option<Readers>,
 }
 

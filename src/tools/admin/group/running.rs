@@ -1,6 +1,6 @@
-//! `consumerStatus`: what the members of a group are doing, as they tell it themselves.
+//! `consumerStatus`: the runtime status that a group's consumers report.
 //!
-//! Invariant: a member that does not answer is named on standard error, and the command fails.
+//! Invariant: an unresponsive consumer is reported on standard error, and the command fails.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -38,9 +38,9 @@ const RATES: [Column; 7] = [
     right("#ConsumeFailed TPS", 18).then(1),
     right("#ConsumeFailedMsgsInHour", 25),
 ];
-/// Younger members may not have heard of a change yet.
+/// Uptime after which a consumer counts as settled. Newer consumers may not have seen a change yet.
 const SETTLED_MS: i64 = 120_000;
-/// With messages in hand and nothing consumed for so long, a member hangs.
+/// A consumer that holds messages but consumes none for this long counts as blocked.
 const BLOCKED_MS: i64 = 60_000;
 
 pub async fn status(admin: &Admin, arguments: &ConsumerStatusArgs) -> Result<(), AdminError> {
@@ -60,10 +60,10 @@ pub async fn status(admin: &Admin, arguments: &ConsumerStatusArgs) -> Result<(),
     told.complete().and(print(&arguments.common, || overview(&told.infos), json))
 }
 
-/// A member's version, and what it says.
+/// A consumer's client version and runtime status.
 type Told = (i32, ConsumerRunningInfo);
 
-/// What the members of a group say, by their ids.
+/// The status of a group's consumers, by client id.
 struct Answers {
     infos: BTreeMap<String, Told>,
     silent: usize,
@@ -97,7 +97,7 @@ async fn ask_all(
     answers
 }
 
-/// Where the members of a group are, by the queues that they read.
+/// The IP address of each queue's consumer.
 pub struct Readers {
     pub ips: BTreeMap<MessageQueue, String>,
     answers: Answers,
@@ -117,13 +117,13 @@ impl Readers {
     }
 
     /// # Errors
-    /// When a member did not answer, and its queues look as if nobody read them.
+    /// When a consumer did not respond, so that its queues appear unassigned.
     pub fn complete(&self) -> Result<(), AdminError> {
         self.answers.complete()
     }
 }
 
-/// A member is connected to some brokers of its group.
+/// Fetches a consumer's status. Tries each broker, because the consumer may be connected to only some.
 pub async fn ask(
     admin: &Admin,
     brokers: &[String],
@@ -180,7 +180,7 @@ fn same_subscription<'i>(mut infos: impl Iterator<Item = &'i ConsumerRunningInfo
     infos.all(|info| reads(info) == reads(first))
 }
 
-/// Queues that a push consumer does not get on with.
+/// Describes the queues on which a push consumer makes no progress.
 fn problems(client_id: &str, info: &ConsumerRunningInfo) -> String {
     let in_order = info.property("PROP_CONSUMEORDERLY") == "true";
     let now_ms = clock::now_ms();
@@ -205,7 +205,7 @@ fn problems(client_id: &str, info: &ConsumerRunningInfo) -> String {
     text
 }
 
-/// By topic first.
+/// Returns the consumer's queues, sorted by topic, broker name and queue id.
 fn queues(info: &ConsumerRunningInfo) -> Vec<(&MessageQueue, &ProcessQueueInfo)> {
     let mut queues: Vec<_> = info.mq_table.0.iter().collect();
     queues.sort_by_key(|(queue, _)| (&queue.topic, &queue.broker_name, queue.queue_id));
@@ -270,7 +270,7 @@ fn rates((topic, status): (&String, &ConsumeStatus)) -> Vec<String> {
     [topic.clone()].into_iter().chain(figures).chain([failed]).collect()
 }
 
-/// As Java writes it.
+/// Formats the queue state like Java's `toString`.
 fn process_queue(held: &ProcessQueueInfo) -> String {
     format!(
         "ProcessQueueInfo [commitOffset={}, cachedMsgMinOffset={}, cachedMsgMaxOffset={}, \

@@ -1,6 +1,6 @@
-//! `consumeMessage`: some messages of a topic or of a queue, without a group that would have consumed them.
+//! `consumeMessage`: reads messages from a topic or queue without joining a consumer group.
 //!
-//! Invariant: no more messages than were asked for, and no offset is committed.
+//! Invariant: reads at most the requested number of messages and commits no offset.
 
 use raftmq_base::output;
 use raftmq_client::{Admin, STRETCH_MESSAGES, StretchStatus};
@@ -32,7 +32,7 @@ pub async fn some(admin: &Admin, arguments: &ConsumeMessageArgs) -> Result<(), A
                 queue.queue_id
             ))?;
         }
-        // At the queue's end one more is asked for, which says that this is the end.
+        // Pull once past the last message, so that the broker reports the end of the queue.
         let last = if arguments.end.is_none() { end } else { end - 1 };
         while left > 0 && offset <= last {
             let ahead = usize::try_from(end - offset).unwrap_or(0);
@@ -86,7 +86,7 @@ pub(super) async fn queues(
     Ok(queues)
 }
 
-/// From where to where, by time and by offset.
+/// Returns the offset range selected by the time and offset arguments.
 pub(super) async fn span(
     admin: &Admin,
     queue: &MessageQueue,

@@ -1,6 +1,6 @@
 //! `printMsg` and `printMsgByQueue`: the messages of a topic, or of one of its queues.
 //!
-//! Invariant: as a table a queue is printed while it is read, so that its length does not matter.
+//! Invariant: table output is streamed, so memory use does not depend on the queue's length.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ pub async fn of_topic(admin: &Admin, arguments: &PrintMsgArgs) -> Result<(), Adm
     print(&arguments.common, String::new, || json!(listed))
 }
 
-/// Says where it ended, unless there may be more of the same.
+/// Returns the status line for a pull, or an empty string if the pull found messages.
 fn status_line(name: &str, stretch: &Stretch) -> String {
     let what = match stretch.status {
         StretchStatus::Found => return String::new(),
@@ -89,7 +89,7 @@ pub async fn of_queue(admin: &Admin, arguments: &PrintMsgByQueueArgs) -> Result<
     print(&arguments.common, table, || json!({"messages": shown.messages, "tags": counts}))
 }
 
-/// What is still to be read of a queue.
+/// The offset range of a queue that remains to be read.
 struct Span<'r> {
     admin: &'r Admin,
     queue: &'r MessageQueue,
@@ -114,7 +114,7 @@ impl Span<'_> {
         Ok(Span { admin, queue, tags: &read.tags, offset, end })
     }
 
-    /// As much as its broker gives at once; none behind the end.
+    /// Pulls the next batch. Returns `None` at the end of the range.
     async fn next(&mut self) -> Result<Option<Stretch>, AdminError> {
         if self.offset >= self.end {
             return Ok(None);
@@ -129,7 +129,7 @@ impl Span<'_> {
     }
 }
 
-/// Messages on their way to whoever asked: printed at once as a table, kept for one JSON document.
+/// Output sink: prints messages immediately as a table, or buffers them for one JSON document.
 struct Shown {
     as_table: bool,
     with_body: bool,
@@ -158,7 +158,7 @@ pub fn name_of(queue: &MessageQueue) -> String {
     format!("MessageQueue [topic={topic}, brokerName={broker_name}, queueId={queue_id}]")
 }
 
-/// As Java writes a message; its body in this charset, if at all.
+/// Formats a message like Java's `toString`. Includes the body text if a charset is given.
 pub fn line(stored: &StoredMessage, body: Option<Charset>) -> String {
     let message = &stored.message;
     let pairs = message.properties().map(|(name, value)| format!("{name}={value}"));

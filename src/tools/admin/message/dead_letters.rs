@@ -1,7 +1,7 @@
-//! `consumeMessage --resendTo`: gives dead letters another chance.
+//! `consumeMessage --resendTo`: resends dead letters.
 //!
-//! Invariant: a dead letter is copied, never removed. The answer says how far each queue got, after an error too, so
-//! that the next attempt sends no letter twice that was acknowledged.
+//! Invariant: a dead letter is copied, never removed. The output gives each queue's progress, even after an error, so
+//! that a retry need not resend acknowledged messages.
 
 use raftmq_client::{Admin, ClientError, Producer, StoredMessage, StretchStatus};
 use raftmq_protocol::exactly_once::{FIRST_PLACE, FirstPlace};
@@ -14,7 +14,7 @@ use super::{consume, resend};
 use crate::admin::arguments::{ConsumeMessageArgs, ResendTo};
 use crate::admin::common::{AdminError, print};
 
-/// What a message's first way has left in it. With these it would wait, or be given up, once more.
+/// Properties left by the original delivery. If kept, they would delay or dead-letter the message again.
 const OF_THE_FIRST_WAY: &[&str] = &[
     properties::DELAY,
     properties::DLQ_ORIGIN_MESSAGE_ID,
@@ -32,7 +32,7 @@ const OF_THE_FIRST_WAY: &[&str] = &[
     properties::TIMER_OUT_MS,
 ];
 
-/// How far one queue got.
+/// Resend progress of one queue.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Progress {
@@ -130,7 +130,7 @@ impl Sender<'_> {
             first.filter(|it| it.topic == letter.topic).map(|it| (it.broker_name, it.queue_id));
         let sent = resend::to_former_queue(&self.producer, &letter, former).await?;
         if self.to == ResendTo::Group {
-            // A broker answers with success although it makes a dead letter of each retry of a group in order.
+            // For an ordered group, the broker dead-letters each retry but still reports success.
             let topic = names::dead_letter_topic(self.group);
             let dead = self.admin.query_by_unique_id(&topic, None, &sent.message_id).await?;
             if dead.iter().any(|dead| dead.message.offset_message_id() == sent.offset_message_id) {

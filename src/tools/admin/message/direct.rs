@@ -1,6 +1,6 @@
-//! A message that one member of a group is told to consume at once, whoever consumed it before.
+//! Delivers a message directly to one consumer, even if it was already consumed.
 //!
-//! Invariant: only a member with a listener is told.
+//! Invariant: only push consumers are targeted, because delivery needs a listener.
 
 use raftmq_client::{Admin, ClientError, ReceivedMessage};
 use raftmq_protocol::body::ConsumedDirectly;
@@ -10,7 +10,7 @@ use crate::admin::common::AdminError;
 use crate::admin::group::connection::brokers_of_group;
 use crate::admin::group::running;
 
-/// What became of it. The member is a group and a client's id.
+/// Delivers the message to the consumer identified by group and client id, and returns the result.
 pub async fn consume(
     admin: &Admin,
     message: &ReceivedMessage,

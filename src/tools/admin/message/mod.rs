@@ -1,4 +1,4 @@
-//! Messages. Here they are looked up: by offset id or unique id, by key, by their place in a queue.
+//! Message commands. This file implements lookups by offset id, unique id, key and queue offset.
 
 pub mod consume;
 pub mod contents;
@@ -34,7 +34,7 @@ const BODY_BYTES_SHOWN: usize = 4096;
 const BY_KEY: [Column; 3] =
     [left("#Message ID", 50).then(1), right("#QID", 4).then(1), right("#Offset", 40)];
 
-/// A message, what became of it, and how its body is shown.
+/// A message with its consumption status and display charset.
 struct Looked {
     stored: StoredMessage,
     tracks: Vec<Track>,
@@ -52,13 +52,13 @@ impl Looked {
     }
 }
 
-/// What was done about a message, in both formats.
+/// The output for one message, as text and as JSON.
 struct Told {
     text: String,
     json: Value,
 }
 
-/// Each id by itself: one that is not found does not keep the others from being told.
+/// Processes each id independently, so that a missing message does not suppress the other results.
 pub(super) async fn query_by_id(
     admin: &Admin,
     arguments: &QueryMsgByIdArgs,
@@ -66,7 +66,7 @@ pub(super) async fn query_by_id(
     let producer = arguments.resend.then(|| resend::producer(admin)).transpose()?;
     let mut told = Vec::new();
     let mut failed = Ok(());
-    // What is to be sent again is, whether or not somebody reads about it.
+    // Keep resending even if the output cannot be written.
     let mut printed = Ok(());
     for id in &arguments.ids {
         match tell(admin, arguments, producer.as_ref(), id.trim()).await {
@@ -94,7 +94,7 @@ pub(super) async fn query_by_id(
     failed.and(printed.map_err(AdminError::from))
 }
 
-/// Has a member consume it, sends it again, or looks it up: what was asked for, in this order.
+/// Delivers a message to a consumer, resends it or displays it, in that order of precedence.
 async fn tell(
     admin: &Admin,
     arguments: &QueryMsgByIdArgs,
@@ -186,7 +186,7 @@ pub(super) async fn query_by_key(
     print(&arguments.common, table, json)
 }
 
-/// The lines of commands that know the message by its place.
+/// Formats a message, preceded by its offset id.
 fn with_offset_id(looked: &Looked) -> String {
     let id = looked.stored.message.offset_message_id();
     format!("{:<20} {id}\n{}", "OffsetID:", text(looked))
@@ -234,7 +234,7 @@ pub(crate) fn json(stored: &StoredMessage, charset: Charset) -> Value {
     })
 }
 
-/// A 32-digit id may be either kind: the broker it would name as an offset id is asked first.
+/// Finds a message by id. A 32-digit id may be either a unique id or an offset id.
 async fn find(
     admin: &Admin,
     topic: Option<&str>,

@@ -1,5 +1,5 @@
-//! A message that is sent again, with its own id and properties, to the topic that it is stored in. If the topic
-//! drops it as a duplicate, it gets a new id.
+//! Resends a message to its topic with the original id and properties. If the topic drops it as a duplicate, the
+//! message gets a new id.
 
 use raftmq_client::{Admin, Producer, ProducerOptions, SendResult, StoredMessage};
 use raftmq_protocol::exactly_once::DEDUP_KEY;
@@ -10,7 +10,7 @@ use super::contents::name_of;
 use super::send;
 use crate::admin::common::AdminError;
 
-/// As which it is sent.
+/// Producer group used for resending.
 const GROUP: &str = "ReSendMsgById";
 
 pub fn producer(admin: &Admin) -> Result<Producer, AdminError> {
@@ -20,8 +20,8 @@ pub fn producer(admin: &Admin) -> Result<Producer, AdminError> {
 /// With these properties, a topic that deduplicates would drop the message.
 pub const DEDUP_KEYS: &[&str] = &[UNIQ_KEY, DEDUP_KEY];
 
-/// Sends a message to its former queue, because order and compaction go by the queue. If that takes no sends any more,
-/// another one does.
+/// Sends a message to its original queue, because ordering and compaction are per queue. Falls back to another queue if
+/// the original is no longer writable.
 pub async fn to_former_queue(
     producer: &Producer,
     stored: &StoredMessage,
@@ -34,7 +34,7 @@ pub async fn to_former_queue(
     })
 }
 
-/// A message by the id that was asked for, and what became of it.
+/// The requested message id and the result of resending it.
 pub struct SentAgain {
     id: String,
     sent: SendResult,
@@ -62,7 +62,7 @@ impl SentAgain {
         Ok(SentAgain { id: id.to_owned(), sent })
     }
 
-    /// As mqadmin prints it, which says the first half before it sends.
+    /// Formats the result like mqadmin, which prints the first half before sending.
     pub fn line(&self) -> String {
         format!("prepare resend msg. originalMsgId={}{}\n", self.id, as_java(&self.sent))
     }
@@ -74,7 +74,7 @@ impl SentAgain {
     }
 }
 
-/// As Java writes what became of a send.
+/// Formats a send result like Java's `toString`.
 pub fn as_java(sent: &SendResult) -> String {
     format!(
         "SendResult [sendStatus={}, msgId={}, offsetMsgId={}, messageQueue={}, queueOffset={}, \

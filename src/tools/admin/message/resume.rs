@@ -1,6 +1,6 @@
-//! Transactions that were given up, because no producer said what became of them: their producers are asked again.
+//! Resumes status checks for transactions that were abandoned because no producer reported their outcome.
 //!
-//! Invariant: each is resumed once. What it was about is committed once or never, however often this is asked for.
+//! Invariant: each transaction is resumed once. Its message is committed at most once, even if the command is repeated.
 
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::names::TRANSACTION_GIVEN_UP_TOPIC;
@@ -11,7 +11,7 @@ use super::track::stored_at;
 use crate::admin::arguments::ResumeCheckHalfMessageArgs;
 use crate::admin::common::{AdminError, print};
 
-/// Each message in turn, up to one that cannot be resumed.
+/// Resumes the transactions in order, and stops at the first failure.
 pub async fn resume(
     admin: &Admin,
     arguments: &ResumeCheckHalfMessageArgs,

@@ -1,6 +1,6 @@
-//! `searchMsg`: the messages of a topic with a text in their body, or with properties that an expression selects.
+//! `searchMsg`: searches a topic by body text or by an SQL92 expression on properties.
 //!
-//! Invariant: a message is printed when it is found, so that memory does not grow and a stop loses nothing.
+//! Invariant: matches are printed immediately, so memory does not grow and an interruption loses no results.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 

@@ -1,4 +1,4 @@
-//! `sendMessage`: one message, to see whether it gets through.
+//! `sendMessage`: sends one test message.
 
 use raftmq_client::{Admin, Message, Producer, ProducerOptions, SendResult, Tracer};
 use serde_json::json;
@@ -13,7 +13,7 @@ const SENT: [Column; 4] = [
     left("#Send Result", 20).then(4),
     left("#MsgId", 0),
 ];
-/// As which it is sent.
+/// Producer group used for the send.
 const GROUP: &str = "CLIENT_INNER_PRODUCER";
 
 pub async fn send(admin: &Admin, arguments: &SendMessageArgs) -> Result<(), AdminError> {

@@ -1,6 +1,6 @@
-//! Traces of messages: what producers and consumers wrote down about each in the trace topic.
+//! Message traces, which producers and consumers record in the trace topic.
 //!
-//! Invariant: a record that is not understood is left out alone; the others of its message are shown.
+//! Invariant: an unparsable record is skipped without affecting the message's other records.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -43,7 +43,7 @@ impl Kind {
     }
 }
 
-/// What one client wrote down about one message.
+/// One client's trace record for one message.
 #[derive(Debug, PartialEq, Eq)]
 struct Trace {
     kind: Kind,
@@ -55,7 +55,7 @@ struct Trace {
 }
 
 impl Trace {
-    /// None of what is no end of a message's sending or consuming.
+    /// Parses a record. Returns `None` unless it describes a completed send or consumption.
     fn decode(record: &str) -> Option<Trace> {
         let fields: Vec<&str> = record.split(FIELD_END).collect();
         let number = |index: usize| fields.get(index)?.parse::<i64>().ok();
@@ -68,13 +68,13 @@ impl Trace {
                 group: text(3)?,
                 time_ms: number(1)?,
                 cost_ms: number(10)?,
-                // Older clients do not tell the message's place.
+                // Older clients omit the offset id.
                 success: is_true(if fields.len() == 13 { 12 } else { 13 })?,
             }),
             "SubAfter" => Some(Trace {
                 kind: Kind::Consumed,
                 message_id: text(2)?,
-                // Older clients do not tell when, nor who.
+                // Older clients omit the time and the group.
                 group: text(8).unwrap_or_else(|| ABSENT.to_owned()),
                 time_ms: number(7).unwrap_or(0),
                 cost_ms: number(3)?,
@@ -134,7 +134,7 @@ pub async fn query(admin: &Admin, arguments: &QueryMsgTraceByIdArgs) -> Result<(
     print(&arguments.common, || table(&traces), json)
 }
 
-/// A table for each time it was sent, and one for each group that consumed it.
+/// Renders one table per send and one per consumer group.
 fn table(traces: &[(Trace, &ReceivedMessage)]) -> String {
     let mut text = String::new();
     let mut consumed: BTreeMap<&str, Vec<Vec<String>>> = BTreeMap::new();

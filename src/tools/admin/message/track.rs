@@ -1,6 +1,6 @@
-//! What became of a message: of each group that reads its topic, whether it is past it.
+//! Determines whether each consumer group of a topic has consumed a given message.
 //!
-//! Invariant: a group that cannot be asked is listed with the reason, never left out.
+//! Invariant: a group that cannot be queried is listed with the reason, never omitted.
 
 use raftmq_client::{Admin, ClientError, ReceivedMessage};
 use raftmq_protocol::body::ConsumerConnection;
@@ -13,16 +13,16 @@ use serde_json::json;
 use crate::admin::group::connection::of_group;
 use crate::admin::topic::route_if_any;
 
-/// A group and a message.
+/// One group's consumption status for a message.
 pub struct Track {
     group: String,
     state: &'static str,
-    /// Why it is not known.
+    /// Why the status is unknown.
     problem: Option<String>,
 }
 
 impl Track {
-    /// As mqadmin prints it.
+    /// Formats the status like mqadmin.
     pub fn line(&self) -> String {
         let problem = self.problem.as_deref().unwrap_or("null");
         format!(
@@ -36,7 +36,7 @@ impl Track {
     }
 }
 
-/// By group.
+/// Returns the message's consumption status for each group.
 pub async fn of_message(
     admin: &Admin,
     message: &ReceivedMessage,
@@ -63,7 +63,7 @@ fn not_online(group: &str) -> String {
     format!("CODE:{code} DESC:the consumer group[{group}] not online")
 }
 
-/// None where nobody of the group is connected.
+/// Returns the group's status for the message, or `None` if no consumer is connected.
 async fn state(
     admin: &Admin,
     route: &TopicRouteData,
@@ -96,7 +96,7 @@ async fn state(
     }))
 }
 
-/// A message that was looked up by its position has no broker's name, only an address.
+/// Finds the broker group that stores a message. A lookup by position yields only an address, no broker name.
 pub fn stored_at<'r>(
     route: &'r TopicRouteData,
     message: &ReceivedMessage,

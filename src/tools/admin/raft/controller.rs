@@ -1,5 +1,5 @@
-//! `getSyncStateSet`, `electMaster`, `getControllerMetaData`, `getControllerConfig` and
-//! `updateControllerConfig`: what RocketMQ's operators ask of a controller, and any name server here.
+//! RocketMQ's controller commands: `getSyncStateSet`, `electMaster`, `getControllerMetaData`, `getControllerConfig` and
+//! `updateControllerConfig`. Every name server acts as a controller.
 
 use raftmq_client::{Admin, Elected};
 use raftmq_protocol::body::{ReplicaIdentity, ReplicasInfo};
@@ -136,7 +136,7 @@ pub async fn update(admin: &Admin, arguments: &UpdateControllerArgs) -> Result<(
     )
 }
 
-/// Any controller tells of the one that leads.
+/// Returns the first address. Any controller can report the leading one.
 fn first(addresses: &str) -> &str {
     all(addresses).next().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! `haStatus`: how closely followers follow.
+//! `haStatus`: follower replication lag.
 
 use raftmq_client::Admin;
 use raftmq_protocol::body::{HaConnectionInfo, HaRuntimeInfo};

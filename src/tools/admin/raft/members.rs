@@ -1,4 +1,4 @@
-//! The commands that begin a change of members, and wait for its end.
+//! Commands that start a membership change and wait for it to complete.
 
 use parking_lot::Mutex;
 use raft_log::GroupMembers;
@@ -15,7 +15,7 @@ use crate::admin::common::{AdminError, print};
 use crate::progress;
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
-/// How long a group may be without a leader that answers. It is enough for several elections.
+/// How long to wait for a responsive leader. Allows for several elections.
 const LEADER_PATIENCE: Duration = Duration::from_secs(30);
 
 pub(in crate::admin) async fn change(
@@ -82,7 +82,7 @@ async fn carry_out<F: Future<Output = Result<GroupMembers, ClientError>>>(
     print(&arguments.common, text, json)
 }
 
-/// Waits as long as new members need for the log. `doing` says how far they are.
+/// Waits, without a deadline, for new members to catch up. Writes their progress to `doing`.
 async fn await_end(
     admin: &Admin,
     group: &str,
@@ -94,7 +94,7 @@ async fn await_end(
         sleep(POLL_PERIOD).await;
         let look = |leader: String| async move { admin.group_members(&leader).await };
         let (status, told) = at_leader(admin, group, look).await?;
-        // During an election a follower answers, which may be behind.
+        // During an election the response comes from a follower and may be stale.
         if told.version > members.version {
             members = told;
         }
@@ -106,7 +106,7 @@ async fn await_end(
     Ok(members)
 }
 
-/// Calls the group's leader, and again if the call may have met a failover.
+/// Calls the group's leader, and retries on errors that a failover may cause.
 pub(in crate::admin) async fn at_leader<T, F: Future<Output = Result<T, ClientError>>>(
     admin: &Admin,
     group: &str,

@@ -1,5 +1,5 @@
-//! Who leads and who follows. Here are `raftStatus`, `transferLeader` and `raiseFeatureLevel`: the Raft group behind
-//! a broker name.
+//! Commands for the Raft group of a broker name. This file implements `raftStatus`, `transferLeader` and
+//! `raiseFeatureLevel`.
 
 pub mod controller;
 pub mod ha;
@@ -29,11 +29,11 @@ const STATUS: [Column; 11] = [
     right("#Last Index", 12),
     right("#Lag", 8),
     left("#Leader", 7),
-    // The group's feature level, and the highest that the member's program knows.
+    // The group's feature level, and the highest level that the member's binary supports.
     right("#Level", 6),
 ];
 
-/// A member and what it says of itself.
+/// A member's address and reported status.
 struct Member {
     address: String,
     status: RaftStatus,
@@ -83,7 +83,7 @@ pub(super) async fn status(admin: &Admin, arguments: &RaftStatusArgs) -> Result<
     complete(silent).and(print(&arguments.common, || render(&STATUS, &rows), json))
 }
 
-/// Name servers list no standbys, so their leaders say where they are.
+/// Queries the standbys. Name servers do not list them, so their addresses come from the leaders.
 async fn standbys_of(admin: &Admin, listed: &[Member]) -> Vec<Member> {
     let peers = listed
         .iter()
@@ -101,7 +101,7 @@ async fn standbys_of(admin: &Admin, listed: &[Member]) -> Vec<Member> {
     standbys
 }
 
-/// Every member that answered, and those that only their leader speaks of.
+/// Returns a row for every member that responded or that its leader reports.
 fn rows(members: &[Member]) -> Vec<Vec<String>> {
     let mut rows: Vec<Vec<String>> = members.iter().map(|member| row(members, member)).collect();
     for leader in members.iter().filter(|member| leads(&member.status)) {
@@ -204,7 +204,7 @@ pub(super) async fn raise_feature_level(
     for broker in brokers(admin, &arguments.place, false).await? {
         match admin.raise_feature_level(&broker.address).await {
             Ok(level) => raised.push((broker.address, level)),
-            // It does not know the request.
+            // The broker is too old to support the request.
             Err(ClientError::Refused { code: response::REQUEST_CODE_NOT_SUPPORTED, .. }) => {
                 return Err(AdminError::EarlierVersion(broker.address));
             }

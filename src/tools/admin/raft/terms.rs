@@ -32,7 +32,7 @@ async fn once(admin: &Admin, arguments: &BrokerEpochArgs) -> Result<(), AdminErr
     print(&arguments.common, table, json)
 }
 
-/// The newest term goes on to the end of the log.
+/// Formats a member's terms. The latest term extends to the end of the log.
 fn text(address: &str, terms: &EpochEntryCache) -> String {
     let EpochEntryCache { broker_id, broker_name, cluster_name, epoch_list, max_offset } = terms;
     let mut text = format!(

@@ -1,6 +1,6 @@
-//! `exportMetadata` and `exportConfigs`: what a cluster has, in a file.
+//! `exportMetadata` and `exportConfigs`: write a cluster's metadata and settings to files.
 //!
-//! Invariant: the files have the names and the keys of mqadmin's, so that what reads those reads these.
+//! Invariant: file names and keys match mqadmin's, so existing tools can read the files.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -49,7 +49,7 @@ pub async fn metadata(admin: &Admin, arguments: &ExportMetadataArgs) -> Result<(
     print(&arguments.common, || format!("export {file} success\n"), || json!({"file": file}))
 }
 
-/// One broker's tables as they are.
+/// Exports one broker's tables unchanged.
 async fn of_broker(
     admin: &Admin,
     address: &str,
@@ -66,10 +66,10 @@ async fn of_broker(
         let exported = json!({"dataVersion": version, "subscriptionGroupTable": table});
         return Ok(("subscriptionGroup.json", exported));
     }
-    // mqadmin writes nothing then.
+    // Export both tables. mqadmin writes nothing in this case.
     let topics = user_topics(admin, address, arguments.special).await?;
     let both = json!({
-        // Only what one broker said has it: its queues are not those of a cluster.
+        // `dataVersion` marks a single-broker export, whose queue counts are not cluster totals.
         "dataVersion": topics.data_version,
         "topicConfigTable": topics.topic_config_table,
         "subscriptionGroupTable": user_groups(admin, address).await?.subscription_group_table,
@@ -78,7 +78,7 @@ async fn of_broker(
     Ok(("metadata.json", both))
 }
 
-/// Each topic with its queues on all leaders together, and each group likewise.
+/// Exports topics and groups with their queue counts summed over all leaders.
 async fn of_cluster(
     admin: &Admin,
     arguments: &ExportMetadataArgs,
@@ -117,7 +117,7 @@ async fn of_cluster(
     if !arguments.topics {
         exported[GROUPS.table] = json!(groups);
     }
-    // One broker group has what the tables say.
+    // With one broker group, the per-group counts would repeat the tables.
     if of_brokers.len() > 1 {
         exported[BROKERS] = json!(of_brokers);
     }
@@ -129,7 +129,7 @@ async fn of_cluster(
     Ok((name, exported))
 }
 
-/// Without what belongs to the machinery and, unless `special`, to groups.
+/// Returns the non-system topics. Includes retry and dead-letter topics only if `special` is set.
 async fn user_topics(
     admin: &Admin,
     address: &str,
@@ -179,7 +179,7 @@ fn write(file: &Path, exported: &Value) -> Result<(), AdminError> {
     if let Some(directory) = file.parent() {
         std::fs::create_dir_all(directory).map_err(failed)?;
     }
-    // A tool's output, not a broker's state: nothing to be durable, nothing to simulate.
+    // This is tool output rather than broker state, so it needs neither fsync nor the simulated disk.
     #[allow(clippy::disallowed_methods)]
     let written = std::fs::write(file, text);
     written.map_err(failed)

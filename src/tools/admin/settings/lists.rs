@@ -1,7 +1,7 @@
-//! `updateTopicList` and `updateSubGroupList`: topics and groups that a file lists, such as what another
-//! cluster exported.
+//! `updateTopicList` and `updateSubGroupList`: create or update topics and groups from a file, such as another
+//! cluster's export.
 //!
-//! Invariant: the whole file is understood before anything is changed.
+//! Invariant: the whole file is validated before anything is changed.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -36,7 +36,7 @@ pub async fn groups(admin: &Admin, arguments: &ListFileArgs) -> Result<(), Admin
         admin.update_groups(&address, &GroupConfigList { group_config_list }).await?;
         stored.push(address);
     }
-    // mqadmin calls a group by two names.
+    // mqadmin's wording differs between `-b` and `-c`.
     let what = if arguments.place.broker.is_some() { "group" } else { "subscription group" };
     say(arguments, what, &stored)
 }
@@ -50,7 +50,7 @@ fn say(arguments: &ListFileArgs, what: &str, stored: &[String]) -> Result<(), Ad
     print(&arguments.common, || stored.iter().map(line).collect(), || json!({"brokers": stored}))
 }
 
-/// What each broker that is meant is to have; those are left out that get nothing.
+/// Reads the file and returns the configs for each target broker, omitting brokers that get none.
 async fn read<T: DeserializeOwned>(
     admin: &Admin,
     arguments: &ListFileArgs,
@@ -73,15 +73,15 @@ async fn read<T: DeserializeOwned>(
     Ok(lists)
 }
 
-/// What a file lists.
+/// The topic or group configs in a file.
 struct Listed {
     configs: Vec<Value>,
-    /// Exported of a whole cluster, whose queues are counted together; what is said of its broker groups.
+    /// Per-broker-group data. Present for a cluster export, whose queue counts are totals.
     of_cluster: Option<Value>,
 }
 
 impl Listed {
-    /// A list, or what `exportMetadata` writes: an object with a table of the same.
+    /// Parses a JSON list of configs, or the object that `exportMetadata` writes.
     fn from(text: &str, kind: &Kind) -> Result<Listed, serde_json::Error> {
         let mut read: Value = serde_json::from_str(text)?;
         let Some(Value::Object(table)) = read.get_mut(kind.table).map(Value::take) else {
@@ -122,7 +122,7 @@ fn read_one<T: DeserializeOwned>(config: Value, kind: &Kind) -> Result<T, serde_
     serde_json::from_value(Value::Object(fields))
 }
 
-/// Brokers take changes, `+key` with a value; what was exported has the keys alone.
+/// Prefixes plain exported keys with `+`, because brokers expect attribute changes.
 pub fn as_changes(attributes: &mut BTreeMap<String, String>) {
     let change = |(key, value): (String, String)| {
         let key = if key.starts_with(['+', '-']) { key } else { format!("+{key}") };

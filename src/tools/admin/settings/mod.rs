@@ -1,5 +1,5 @@
-//! Settings of brokers and name servers, topics and groups in files. Here are `brokerStatus`, `getBrokerConfig`,
-//! `updateBrokerConfig`, `wipeWritePerm` and `addWritePerm`.
+//! Commands for server settings and for metadata import and export. This file implements `brokerStatus`,
+//! `getBrokerConfig`, `updateBrokerConfig`, `wipeWritePerm` and `addWritePerm`.
 
 pub mod export;
 pub mod lists;
@@ -67,7 +67,7 @@ pub(super) async fn config(admin: &Admin, arguments: &BrokersArgs) -> Result<(),
     print(&arguments.common, table, || by_address(&pairs))
 }
 
-/// A line for each.
+/// Formats the settings, one per line.
 pub(super) fn properties(config: &Table) -> String {
     let line = |(key, value): (&String, &String)| format!("{key:<50}=  {value}\n");
     config.iter().map(line).collect()

@@ -1,5 +1,5 @@
-//! `updateKvConfig`, `deleteKvConfig`, `updateOrderConf`, `getNamesrvConfig` and `updateNamesrvConfig`: what name
-//! servers keep and how they are set.
+//! `updateKvConfig`, `deleteKvConfig`, `updateOrderConf`, `getNamesrvConfig` and `updateNamesrvConfig`: the name
+//! servers' key-value store and settings.
 
 use raftmq_client::Admin;
 use raftmq_server::namesrv::ORDER_TOPIC_CONFIG;

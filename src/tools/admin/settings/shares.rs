@@ -1,8 +1,7 @@
-//! The queues of a topic, or of a group's retries, where a file counts those of a whole cluster together:
-//! what each broker group has of them.
+//! Distributes the cluster-wide topic and retry queue counts of an export across broker groups.
 //!
-//! Invariant: whoever is given a whole cluster's queues to share out creates that many, not as many on every
-//! broker group. So what was exported is taken in as it was, however often.
+//! Invariant: an import creates the exported number of queues in total, not per broker group. Repeated export and
+//! import therefore preserves the counts.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +9,13 @@ use raftmq_protocol::names::{self, NameError};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-/// What `exportMetadata` says of each broker group of a cluster, beside mqadmin's tables.
+/// JSON key of the per-broker-group data that `exportMetadata` adds to mqadmin's tables.
 pub const BROKERS: &str = "brokers";
 
-/// What a file lists.
+/// Describes one kind of exported config: topics or consumer groups.
 #[derive(Debug)]
 pub struct Kind {
-    /// The key that mqadmin exports it under.
+    /// JSON key of the table in mqadmin's export.
     pub table: &'static str,
     /// The field with the name.
     pub name: &'static str,
@@ -24,7 +23,7 @@ pub struct Kind {
     pub check_name: fn(&str) -> Result<(), NameError>,
     /// The fields that count queues.
     counts: &'static [&'static str],
-    /// Whether every broker group must know it, however few queues there are to share.
+    /// Whether every broker group needs the config, however few queues there are to distribute.
     everywhere: bool,
 }
 
@@ -44,7 +43,7 @@ pub const GROUPS: Kind = Kind {
 };
 
 impl Kind {
-    /// Only the counts of a broker's topics or groups, by name.
+    /// Extracts the queue counts of a broker's topics or groups, by name.
     pub fn counts_of(&self, configs: &BTreeMap<String, impl Serialize>) -> Value {
         let counts = |(name, config): (&String, _)| {
             let config = json!(config);
@@ -55,8 +54,8 @@ impl Kind {
         configs.iter().map(counts).collect::<Map<String, Value>>().into()
     }
 
-    /// What the group at `at` among the leaders' names gets of a topic or group that is counted together;
-    /// none where it gets none. `exported` is what the file says of each broker group.
+    /// Returns the share of a cluster-wide config for broker group `names[at]`, or `None` if it gets no share.
+    /// `exported` is the file's per-broker-group data.
     pub fn share(
         &self,
         config: &Value,
@@ -87,8 +86,7 @@ impl Kind {
         Some(shared)
     }
 
-    /// What the broker groups had when it was exported, if they are there again and nobody has changed the
-    /// counts since.
+    /// Returns the per-group counts at export time, if those broker groups exist and the totals were not edited.
     fn before<'e>(
         &self,
         config: &Value,
@@ -135,10 +133,10 @@ mod tests {
         let names = ["a", "b", "c"];
         let had = [Some(topic(6, 1)), None, Some(topic(2, 2))];
         assert_eq!(shares(&TOPICS, &topic(8, 3), &exported, &names), had);
-        // Somebody wrote other counts into the file: those are shared out.
+        // The counts in the file were edited, so the new totals are distributed.
         let changed = [Some(topic(3, 3)), Some(topic(3, 3)), Some(topic(3, 3))];
         assert_eq!(shares(&TOPICS, &topic(9, 9), &exported, &names), changed);
-        // Another cluster.
+        // Import into a cluster with different broker groups.
         let two = [Some(topic(4, 2)), Some(topic(4, 1))];
         assert_eq!(shares(&TOPICS, &topic(8, 3), &exported, &["a", "d"]), two);
     }

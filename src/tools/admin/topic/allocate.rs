@@ -1,4 +1,4 @@
-//! `allocateMQ`: which member of a group would get which queues, if these were its members.
+//! `allocateMQ`: previews the queue assignment for a given list of consumers.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub async fn queues(admin: &Admin, arguments: &AllocateMqArgs) -> Result<(), Adm
         (member.clone(), share)
     };
     let result: BTreeMap<_, _> = members.iter().map(of_member).collect();
-    // mqadmin's only form is JSON.
+    // mqadmin always prints JSON here.
     let json = || json!({"result": result});
     print(&arguments.common, || format!("{}\n", json()), json)
 }

@@ -90,7 +90,7 @@ async fn rows_with_groups(
     Ok(rows)
 }
 
-/// A topic's route; none when there is none, as when it is deleted after it was listed.
+/// Returns a topic's route, or `None` if it has none, for example because it was deleted after being listed.
 pub(super) async fn route_if_any(
     admin: &Admin,
     topic: &str,
@@ -190,7 +190,7 @@ pub(super) async fn status(admin: &Admin, arguments: &TopicStatusArgs) -> Result
 pub(super) async fn delete(admin: &Admin, arguments: &DeleteTopicArgs) -> Result<(), AdminError> {
     let (topic, cluster) = (&arguments.topic, &arguments.cluster);
     let brokers = delete_in_brokers(admin, cluster, topic).await?;
-    // Told before anything is printed: a reader that is gone must not leave half a topic.
+    // Update the name servers before printing, so that a closed pipe cannot leave the topic half deleted.
     let forgotten = admin.delete_topic_in_name_servers(cluster, topic).await;
     let table = || {
         let of_cluster = format!("delete topic [{topic}] from cluster [{cluster}] success.\n");
@@ -205,7 +205,7 @@ pub(super) async fn delete(admin: &Admin, arguments: &DeleteTopicArgs) -> Result
     printed
 }
 
-/// Where it was deleted.
+/// Deletes a topic from a cluster's brokers and returns their addresses.
 pub(super) async fn delete_in_brokers(
     admin: &Admin,
     cluster: &str,

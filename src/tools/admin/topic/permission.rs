@@ -1,4 +1,4 @@
-//! `updateTopicPerm`: whether a topic is read and written.
+//! `updateTopicPerm`: sets a topic's read and write permissions.
 //!
 //! Invariant: nothing else of the topic's settings changes.
 
@@ -10,7 +10,7 @@ use super::settings::one_line;
 use crate::admin::arguments::TopicPermissionArgs;
 use crate::admin::common::{AdminError, brokers, print};
 
-/// A broker's topic as it was and as it is.
+/// A topic's old permission and new configuration on one broker.
 struct Change {
     address: String,
     before: i32,
@@ -34,7 +34,7 @@ pub async fn update(admin: &Admin, arguments: &TopicPermissionArgs) -> Result<()
     print(&arguments.common, table, json)
 }
 
-/// mqadmin shows the settings of a broker that was named.
+/// Formats a change. Like mqadmin, includes the topic's settings if a single broker was specified.
 fn text(change: &Change, one: bool) -> String {
     let Change { address, before, topic } = change;
     if one && *before == topic.perm {

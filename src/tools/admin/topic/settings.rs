@@ -17,7 +17,7 @@ pub async fn update(admin: &Admin, arguments: &UpdateTopicArgs) -> Result<(), Ad
     let changes_order = arguments.order || arguments.named.has("write_queues");
     let as_table = arguments.common.output == OutputFormat::Table;
     let mut lines = Vec::new();
-    // Every broker gets the topic, whether or not somebody reads about it.
+    // Update every broker even if the output cannot be written.
     let mut tell = |line: String| match as_table {
         true => output::announce(line),
         false => lines.push(line),
@@ -61,7 +61,7 @@ async fn update_at(
     Ok(topic)
 }
 
-/// Its attributes are the changes of them, as mqadmin shows it.
+/// Builds the requested topic configuration. Its attributes hold the changes, as in mqadmin's output.
 fn wanted(arguments: &UpdateTopicArgs, known: Option<&TopicConfig>) -> TopicConfig {
     let kept = |field| known.filter(|_| !arguments.named.has(field));
     let flag = |field, is_set, bit| {
@@ -81,7 +81,7 @@ fn wanted(arguments: &UpdateTopicArgs, known: Option<&TopicConfig>) -> TopicConf
     }
 }
 
-/// Adds one group to what the name servers keep of an ordered topic; only what was added is returned.
+/// Adds one broker group to an ordered topic's configuration in the name servers. Returns only the added entry.
 async fn queues_of_broker(
     admin: &Admin,
     address: &str,
@@ -97,7 +97,7 @@ async fn queues_of_broker(
     Ok(queues)
 }
 
-/// The other groups stay as they are.
+/// Replaces one group's entry in an order configuration and keeps the others.
 fn with_group(kept: &str, group: &str, queues: &str) -> String {
     let name = |entry: &str| entry.split(':').next().unwrap_or_default().to_owned();
     let others = kept.split(';').filter(|entry| !entry.is_empty() && name(entry) != group);

@@ -21,12 +21,12 @@ impl Axis {
         Axis { from: 0.0, to, logarithmic: false, start, end }
     }
 
-    /// An axis from zero to exactly `to`, for time, which has an end.
+    /// Returns an axis from zero to exactly `to`. Used for time.
     pub(super) fn until(to: f64, start: f64, end: f64) -> Axis {
         Axis { from: 0.0, to: to.max(f64::MIN_POSITIVE), logarithmic: false, start, end }
     }
 
-    /// An axis of whole decades around both values, which are positive.
+    /// Returns a logarithmic axis of whole decades that spans both values, which must be positive.
     pub(super) fn decades(smallest: f64, largest: f64, start: f64, end: f64) -> Axis {
         let from = smallest.log10().floor();
         let to = largest.log10().ceil().max(from + 1.0);

@@ -8,13 +8,13 @@ use super::{Event, Picture, Point};
 
 pub(super) const LEFT: f64 = 64.0;
 pub(super) const RIGHT: f64 = 844.0;
-/// The most lines that a reader can tell apart.
+/// Maximum number of per-broker lines. More would be hard to tell apart.
 const BROKERS_MAX: usize = 6;
 const NUMBER_RADIUS: f64 = 8.0;
 /// The numbers of events that are close to each other are placed in up to this many rows.
 const NUMBER_ROWS: usize = 3;
 
-/// The place of a chart, and its axes.
+/// A chart's position and axes.
 struct Frame {
     top: f64,
     bottom: f64,
@@ -169,7 +169,7 @@ impl Frame {
         }
     }
 
-    /// Shows a point's figures when the reader points at it.
+    /// Adds a hover tooltip with each point's values.
     fn touch(&self, svg: &mut Svg, picture: &Picture) {
         for point in &picture.points {
             let from = (self.time.at(point.begin_s), self.top);

@@ -1,6 +1,6 @@
-//! Draws the picture: all charts below each other, for a page or for a file of its own.
+//! Renders all charts, stacked vertically, as one SVG image for embedding in the page or for a standalone file.
 //!
-//! Invariant: the picture in its own file is the same one. It also contains the style and the texts that it needs.
+//! Invariant: the standalone image has the same charts as the embedded one, plus its own style and captions.
 
 use super::chart::{LEFT, RIGHT, over_time};
 use super::style::STYLE;
@@ -8,17 +8,17 @@ use super::svg::{Anchor, Svg, escape};
 use super::{Picture, histogram, side};
 
 const WIDTH: f64 = 860.0;
-/// The most characters in a line below the picture.
+/// Maximum length of a caption line.
 const LINE_CHARACTERS_MAX: usize = 125;
 
-/// The picture for a page, which already has the style.
+/// Renders the SVG for embedding in the page, which supplies the style.
 pub(super) fn within(picture: &Picture) -> String {
     let mut svg = Svg::default();
     let height = charts(&mut svg, picture, 24.0);
     wrap(picture, &svg.into_text(), height, "")
 }
 
-/// The picture for a file of its own.
+/// Renders a standalone SVG file.
 pub(super) fn alone(picture: &Picture) -> String {
     let mut svg = Svg::default();
     svg.text("title", Anchor::Start, (LEFT, 32.0), &picture.title);

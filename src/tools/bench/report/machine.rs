@@ -5,7 +5,7 @@
 use jiff::Timestamp;
 use raftmq_base::clock;
 
-/// The known facts, each with a label.
+/// Returns the available machine details as label-value pairs.
 pub(super) fn describe() -> Vec<(String, String)> {
     let read = |file: &str| std::fs::read_to_string(file).unwrap_or_default();
     let cores = std::thread::available_parallelism().ok().map(|cores| format!("{cores}"));

@@ -28,9 +28,9 @@ pub(super) fn grouped(count: u64) -> String {
     axis::grouped(i64::try_from(count).unwrap_or(i64::MAX))
 }
 
-/// A shorter part of an interval at the end of a run has no meaningful rate and is not drawn.
+/// Minimum fraction of the last interval that the run must cover. Less gives no meaningful rate and is not drawn.
 const COVERED_MIN: f64 = 0.5;
-/// At most this many silences without a change of leader are shown, the longest ones.
+/// Maximum number of stalls without a leader change to show. The longest are kept.
 const STALLS_MAX: usize = 9;
 
 /// Why there is no report.
@@ -111,7 +111,7 @@ pub(super) struct Event {
 }
 
 impl Point {
-    /// Answers a second; none if the part of the interval within the run is too short.
+    /// Returns responses per second, or `None` if the run covers too little of the interval.
     fn per_second(&self, answered: u64, interval_s: f64) -> Option<f64> {
         let whole_enough = self.covered_s >= interval_s * COVERED_MIN;
         whole_enough.then(|| answered as f64 / self.covered_s)
@@ -119,7 +119,7 @@ impl Point {
 }
 
 impl Picture {
-    /// The picture of a measured run.
+    /// Builds the report content from a run's timeline.
     pub(super) fn of(timeline: &Timeline) -> Picture {
         let total = timeline.total();
         let (answered, failed) = timeline.counts();
@@ -164,7 +164,7 @@ impl Picture {
         if self.length_s > 0.0 { self.answered as f64 / self.length_s } else { 0.0 }
     }
 
-    /// The longest silence of a broker name.
+    /// Returns the longest stall of any broker group.
     fn longest_silence_s(&self) -> Option<f64> {
         let lengths = self.events.iter().filter_map(|event| Some(event.to_s? - event.from_s));
         lengths.max_by(f64::total_cmp)
@@ -176,7 +176,7 @@ fn latency_of(recorder: &Recorder) -> Option<Latency> {
     (recorder.count() > 0).then_some(Latency { p50_ms, p99_ms, max_ms })
 }
 
-/// All actions, every change of leader, and the longest of the other silences.
+/// Returns all actions, all leader changes and the longest other stalls.
 fn events(timeline: &Timeline) -> Vec<Event> {
     let (changes, mut stalls): (Vec<_>, Vec<_>) =
         timeline.silences().into_iter().partition(|silence| silence.leader_changed());

@@ -1,6 +1,6 @@
-//! Compares systems: one group of bars for each figure.
+//! Compares systems, with one group of bars per metric.
 //!
-//! Invariant: bars can be compared only within their own figure. Each bar has its number beside it.
+//! Invariant: bars are comparable only within one metric. Each bar is labelled with its value.
 
 use super::Picture;
 use super::axis::{Axis, number};

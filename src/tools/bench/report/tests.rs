@@ -105,7 +105,7 @@ async fn lines_are_drawn_where_the_numbers_are() {
         .map(|(x, y)| (x.parse().unwrap(), y.parse().unwrap()))
         .collect();
     assert_eq!(places.len(), 10);
-    // 2,000 answers a second before, and 1,000 while one of two brokers is silent: half the height.
+    // 2,000 responses a second before, and 1,000 while one of two brokers is silent: half the height.
     let (before, within) = (places[1].1, places[4].1);
     let zero = within + (within - before);
     let ratio = (zero - places[6].1) / (zero - within);

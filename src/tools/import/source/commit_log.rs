@@ -9,8 +9,8 @@
 //!
 //! The first eight bytes tell them apart. A master that was switched to DLedger has all four in one log.
 //!
-//! Invariant: a returned record is whole, lies at the position that it names, and its body matches its checksum. The
-//! log ends after its last whole record, whatever is damaged before it.
+//! Invariant: a returned record is complete, is at the position stored in it, and has a valid body checksum. The log
+//! ends after its last intact record, regardless of earlier corruption.
 
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
@@ -27,15 +27,15 @@ const DLEDGER_BLANK: i32 = -1;
 const DLEDGER_ENTRY: i32 = 1;
 const DLEDGER_HEADER_BYTES: usize = 48;
 const HEAD_BYTES: usize = 8;
-/// A damaged size takes no more memory than this.
+/// Maximum frame size. Bounds the allocation for a corrupt size field.
 const FRAME_BYTES_MAX: usize = 256 << 20;
-/// Bytes that are read at once where the last read ended, and elsewhere.
+/// Read sizes for sequential and for random access.
 const SEQUENTIAL_READ_BYTES: usize = 1 << 20;
 const SINGLE_READ_BYTES: usize = 8 << 10;
 /// Bytes that are searched for a record at a time.
 const SEARCH_BYTES: usize = 64 << 10;
 static ZEROS: [u8; SEARCH_BYTES] = [0; SEARCH_BYTES];
-/// Where a record has its magic, and how many bytes of it both versions share.
+/// Offset of a record's magic number, and the number of its bytes that both format versions share.
 const MAGIC_AT: usize = 4;
 const SHARED_MAGIC_BYTES: usize = 3;
 
@@ -74,22 +74,23 @@ pub struct Tail {
     pub entry: Option<EntryId>,
     /// Store timestamp of the last message.
     pub stored_ms: i64,
-    /// The bytes from there to the last one that is not zero.
+    /// Number of bytes from `position` to the last non-zero byte.
     pub torn_bytes: u64,
-    /// Whole messages in these bytes. The broker had taken them back, and has written newer ones before them.
+    /// Number of intact stale messages in those bytes. The broker truncated them and wrote newer ones before them.
     pub taken_back: u64,
     /// The last file is full, and the one after it does not exist.
     pub lacks_file: bool,
 }
 
-/// A whole record that was found by its magic.
+/// An intact record found by scanning for its magic number.
 struct Whole {
     frame: Frame,
     stored_ms: i64,
 }
 
 impl Tail {
-    /// Neither RocketMQ nor DLedger erases what it takes back, so older messages may still follow the last one.
+    /// Returns whether `whole` is stale. RocketMQ and DLedger do not erase truncated data, so older messages may follow
+    /// the tail.
     fn is_newer_than(&self, whole: &Whole) -> bool {
         match (self.entry, whole.frame.entry) {
             (Some((term, _)), Some((found_term, _))) => found_term < term,
@@ -99,7 +100,7 @@ impl Tail {
 }
 
 pub struct CommitLog {
-    /// In order, at least one.
+    /// The log's files in position order. Never empty.
     files: Vec<NumberedFile>,
     /// The bytes that were read last, and their position.
     window: Bytes,
@@ -128,12 +129,12 @@ impl CommitLog {
         self.files.iter().map(|file| file.path.as_path())
     }
 
-    /// The file that has a position, or else the one before.
+    /// Returns the file that contains `position`, or else the preceding file.
     pub fn file_of(&self, position: u64) -> &NumberedFile {
         &self.files[self.files.partition_point(|file| file.start <= position).saturating_sub(1)]
     }
 
-    /// Reads from the last file that is in use on. RocketMQ creates files before it needs them.
+    /// Finds the end of the log, scanning from the last file in use. RocketMQ preallocates files.
     pub fn tail(&mut self) -> Result<Tail, ImportError> {
         let mut tail = Tail::default();
         for number in (0..self.files.len()).rev() {
@@ -151,7 +152,7 @@ impl CommitLog {
                 tail.taken_back += 1;
                 continue;
             }
-            // What lies before this record is damage, which is met when the log is read.
+            // The bytes before this record are corrupt. Reading the log will detect that.
             let entry = whole.frame.entry.or(tail.entry);
             tail = Tail { position: from, entry, stored_ms: whole.stored_ms, ..Tail::default() };
             self.follow(&mut tail)?;
@@ -161,7 +162,7 @@ impl CommitLog {
         Ok(tail)
     }
 
-    /// Moves a tail on over the intact frames that follow it.
+    /// Advances `tail` past the intact frames that follow it.
     fn follow(&mut self, tail: &mut Tail) -> Result<(), ImportError> {
         let (mut last_record, mut is_after_blank) = (None, false);
         while let Some(frame) = self.intact(tail.position)? {
@@ -191,8 +192,7 @@ impl CommitLog {
         Ok(count)
     }
 
-    /// The first whole record from a position on. `written_to` is raised behind the bytes that are not zero in what is
-    /// searched.
+    /// Finds the first intact record at or after `from`. Advances `written_to` past all non-zero bytes scanned.
     fn next_whole(
         &mut self,
         from: u64,
@@ -215,7 +215,7 @@ impl CommitLog {
                         return Ok(Some(whole));
                     }
                 }
-                // The parts overlap, so that no magic is cut.
+                // Overlap the chunks, so that no magic number is split.
                 at += (part.len() - (HEAD_BYTES - 1)) as u64;
             }
         }
@@ -251,7 +251,7 @@ impl CommitLog {
             (0, 0) => Err(NoFrame::Unwritten),
             (size @ 1.., BLANK_MAGIC) | (DLEDGER_BLANK, size @ 1..) => {
                 let (file, end) = (self.file_of(position), position + size as u64);
-                // DLedger also covers the removed beginning of its first file with a blank.
+                // DLedger also replaces the deleted start of its first file with a blank frame.
                 let fits = end == file.end || (position == self.start() && end < file.end);
                 fits.then_some(Frame { end, entry: None, record: None }).ok_or(NoFrame::Unknown)
             }

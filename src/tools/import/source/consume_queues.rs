@@ -22,7 +22,7 @@ const FILLER_SIZE: u32 = i32::MAX as u32;
 pub struct ConsumeQueue {
     /// The position of the first message.
     pub first_position: u64,
-    /// The position behind the last message.
+    /// The position after the last message.
     pub end_position: u64,
     /// The offset of the next message.
     pub end_offset: i64,
@@ -53,7 +53,7 @@ impl ConsumeQueues {
         Ok(queues)
     }
 
-    /// The position behind the last message in the queues of RocketMQ's own topics, where messages wait.
+    /// Returns the position after the last message in RocketMQ's internal topics, which hold pending messages.
     pub fn end_of_waiting(root: &Path) -> Result<u64, ImportError> {
         let topics = files::names(&root.join("consumequeue"))?;
         Ok(ConsumeQueues::read(root, topics.iter().filter(|topic| is_internal(topic)))?.dispatched)

@@ -9,7 +9,7 @@ use crate::import::error::ImportError;
 /// Digits in the name of a file of a CommitLog or a ConsumeQueue.
 const NAME_DIGITS: usize = 20;
 
-/// A part of a CommitLog or a ConsumeQueue.
+/// One segment file of a CommitLog or a ConsumeQueue.
 pub struct NumberedFile {
     pub path: PathBuf,
     /// The position of its first byte, which is its name.

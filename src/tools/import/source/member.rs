@@ -22,12 +22,12 @@ pub struct Member {
     pub vote: Option<(u64, String)>,
     /// The last DLedger index that the member noted as committed.
     pub committed: Option<u64>,
-    /// While this is open, RocketMQ does not start on the directory.
+    /// File lock that prevents RocketMQ from starting on this directory.
     _lock: Option<File>,
 }
 
 impl Member {
-    /// The CommitLog is in `log_directories`, or in its usual places if there are none.
+    /// Opens a member's store. Reads the CommitLog from `log_directories`, or from the default locations if empty.
     pub fn open(root: &Path, log_directories: &[PathBuf]) -> Result<Member, ImportError> {
         root.metadata().map_err(ImportError::at(root))?;
         let lock = lock(root)?;
@@ -55,7 +55,7 @@ impl Member {
         self.tail.entry.map(|(term, _)| term)
     }
 
-    /// How far the member was when it stopped, even if the end of its log is damaged now.
+    /// Returns the index or position that the member had reached when it stopped, even if its log tail is now corrupt.
     pub fn reach(&self) -> u64 {
         self.tail.entry.map(|(_, index)| index).max(self.committed).unwrap_or(self.tail.position)
     }
@@ -72,7 +72,7 @@ impl Member {
     }
 }
 
-/// A value from one of DLedger's small files. The import can do without them.
+/// Reads a value from one of DLedger's metadata files, which are optional for the import.
 fn noted(path: &Path, key: &str) -> Option<String> {
     Properties::parse(&text_file::read(path).ok()?).ok()?.get(key).map(str::to_owned)
 }

@@ -1,8 +1,8 @@
 //! The stopped members of one RocketMQ group, read as one store.
 //!
-//! Invariant: the log is that of the member which Raft prefers as a leader: it ends with the newest term, and is the
-//! longest of those. If a majority of the members is given, it has every acknowledged message. Logs that end with the
-//! same term are equal as far as they reach, so they stand in for each other where one is damaged.
+//! Invariant: the import uses the most up-to-date log by Raft's rule: highest last term, then longest. If a majority of
+//! the members is given, that log has every acknowledged message. Logs with the same last term agree on their common
+//! range, so one can substitute for another's corrupt parts.
 
 mod commit_log;
 mod consume_queues;
@@ -25,15 +25,15 @@ use super::report::Report;
 pub struct Source {
     /// The members whose logs end with the newest term, the last leader first.
     members: Vec<Member>,
-    /// The positions of the first frame, and behind the last one.
+    /// Start of the first frame and end of the last.
     pub start: u64,
     pub end: u64,
     /// Store timestamp of the last message.
     pub last_stored_ms: i64,
-    /// Those of the first member. A follower's copies of them are some seconds old.
+    /// The first member's settings. A follower's copy lags by a few seconds.
     pub settings: Settings,
     pub queues: ConsumeQueues,
-    /// What is known before the log is read.
+    /// Report items collected before the log is read.
     pub findings: Report,
 }
 
@@ -56,7 +56,7 @@ impl Source {
         other_stores::name_rocksdb(&root, &arguments.without_rocksdb, &mut findings)?;
         let mut settings = Settings::read(&root, &arguments.without_topic)?;
         if other_stores::has_indexes_in_rocksdb(&root)? {
-            // The log alone tells which timers wait.
+            // Ignore the timer checkpoint. Only the log shows which timers are pending.
             (settings.timer_offset, settings.timer_read_ms) = (0, 0);
         }
         let queues = ConsumeQueues::read(&root, settings.topics.keys())?;
@@ -93,13 +93,13 @@ impl Source {
         Ok(Source { members, start, end, last_stored_ms, settings, queues, findings })
     }
 
-    /// Changes when a broker has worked on the store, or when other options select other parts of it.
+    /// Returns a fingerprint that changes if a broker modifies the store or the options select different data.
     pub fn fingerprint(&self) -> u32 {
         let facts = (self.start, self.end, self.last_stored_ms, &self.settings, &self.queues);
         crc32fast::hash(format!("{facts:?}").as_bytes())
     }
 
-    /// The frame at a position below the end, and whether another member than the first one had to give it.
+    /// Reads the frame at a position before the end. Also returns whether it came from a fallback member.
     pub fn frame(&mut self, position: u64) -> Result<(Frame, bool), ImportError> {
         let mut reasons = Vec::new();
         for (number, member) in self.members.iter_mut().enumerate() {
@@ -119,7 +119,7 @@ impl Source {
     }
 }
 
-/// Names what follows the end of the log.
+/// Reports truncated or torn data after the end of the log.
 fn name_rest(tail: &Tail, findings: &mut Report) {
     let Tail { position, torn_bytes, taken_back, .. } = *tail;
     if taken_back > 0 {
@@ -133,7 +133,7 @@ fn name_rest(tail: &Tail, findings: &mut Report) {
     }
 }
 
-/// No file names the leader of a term, but the votes point to it. Members that are equal keep their order.
+/// Moves the last leader to the front, inferring it from the votes because no file records it. The sort is stable.
 fn put_leader_first(members: &mut [Member], term: Option<u64>) {
     let votes: Vec<_> = members.iter().filter_map(|member| member.vote.clone()).collect();
     members.sort_by_key(|member| {
@@ -142,7 +142,7 @@ fn put_leader_first(members: &mut [Member], term: Option<u64>) {
     });
 }
 
-/// At least one member, because the command line demands that.
+/// Opens the `--from` directories. The command line guarantees at least one.
 fn open_members(arguments: &ImportArgs) -> Result<Vec<Member>, ImportError> {
     let mut members: Vec<Member> = Vec::new();
     for root in &arguments.from {

@@ -1,7 +1,7 @@
-//! The parts of a RocketMQ store beside its CommitLog, its ConsumeQueues and its JSON files.
+//! The parts of a RocketMQ store other than its CommitLog, ConsumeQueues and JSON files.
 //!
-//! Invariant: every file and directory in the store is known to follow from what is imported, or is named in the
-//! report with its amount, or stops the import.
+//! Invariant: every file and directory in the store is derivable from the imported data, is listed in the report with
+//! its size, or aborts the import.
 
 use std::io::{self, BufReader, ErrorKind, Read as _};
 use std::path::Path;
@@ -34,7 +34,7 @@ const ONLY_IN_ROCKSDB: [(&str, InRocksDb); 6] = [
     ("config/rdb", InRocksDb::Config),
     ("kvStore", InRocksDb::Pops),
 ];
-/// Databases without which an import goes on, with the words for the report.
+/// Databases that the import may skip, with their descriptions for the report.
 const NAMED_ROCKSDB: [(&str, &str); 4] = [
     ("config/users", "users"),
     ("config/acls", "the rights of users"),
@@ -42,7 +42,7 @@ const NAMED_ROCKSDB: [(&str, &str); 4] = [
     ("consumequeue_rocksdb", QUEUE_ENDS),
 ];
 const QUEUE_ENDS: &str = "where queues without messages end";
-/// The names in a store's root that are read, that follow from the CommitLog, or that hold nothing for clients.
+/// Entries of the store's root that are imported, are derived from the CommitLog, or hold no client data.
 const KNOWN: [&str; 20] = [
     "abort",
     "batchconsumequeue",
@@ -88,10 +88,10 @@ impl InRocksDb {
     }
 }
 
-/// Names the store's databases in the report.
+/// Lists the store's RocksDB databases in the report.
 ///
 /// # Errors
-/// For one whose loss could cost messages, unless it is `given_up`.
+/// When skipping a database could lose messages and it is not in `given_up`.
 pub fn name_rocksdb(
     root: &Path,
     given_up: &[InRocksDb],
@@ -119,7 +119,7 @@ pub fn name_rocksdb(
     Ok(())
 }
 
-/// Whether timers may wait in RocksDB, where the checkpoint of the timer wheel does not speak for them.
+/// Returns whether RocksDB may hold pending timers, which the timer wheel's checkpoint does not cover.
 pub fn has_indexes_in_rocksdb(root: &Path) -> Result<bool, ImportError> {
     Ok(rocksdb_bytes(&root.join(INDEXES))? > 0)
 }
@@ -134,7 +134,7 @@ fn rocksdb_bytes(directory: &Path) -> Result<u64, ImportError> {
     names.map(|name| bytes_below(&directory.join(name))).sum()
 }
 
-/// Names what is in the store's root and is no part of any known version. `logs` are the CommitLog's files.
+/// Reports entries of the store's root that belong to no known RocketMQ version. `logs` are the CommitLog's files.
 pub fn name_unknown<'a>(
     root: &Path,
     logs: impl Iterator<Item = &'a Path>,
@@ -180,7 +180,7 @@ pub fn count_compacted(root: &Path, start: u64, report: &mut Report) -> Result<(
     Ok(())
 }
 
-/// A compacted file holds copies of records, which still name their positions in the CommitLog.
+/// Counts a compacted file's records whose original CommitLog position is below `start`.
 fn records_below(path: &Path, start: u64) -> io::Result<u64> {
     const HEAD_BYTES: usize = PHYSICAL_OFFSET_AT + size_of::<u64>();
     let (mut file, mut head, mut count) = (BufReader::new(files::open(path)?), [0; HEAD_BYTES], 0);

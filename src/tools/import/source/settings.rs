@@ -1,4 +1,4 @@
-//! The directory `config` of a RocketMQ store: topics, groups, their offsets, and how far waiting messages are.
+//! Reads a RocketMQ store's `config` directory: topics, groups, consumer offsets and delayed-delivery progress.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,7 +22,7 @@ pub const ROCKSDB_HALF_TOPIC: &str = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC";
 pub const ROCKSDB_OP_TOPIC: &str = "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC";
 /// The offsets of all groups are in the first file, or with `enableLmq` in the second.
 const OFFSET_FILES: [&str; 2] = ["consumerOffset.json", "lmqConsumerOffset.json"];
-/// Tables that are not imported: file, key, and the words for the report.
+/// Tables that are not imported: file, key and description for the report.
 const TABLES_NOT_TAKEN: [(&str, &str, &str); 4] = [
     ("tieredStoreMetadata.json", "topicMetadataTable", "tiered storage, of topics"),
     ("topicQueueMapping.json", "topicQueueMappingInfoMap", "queue mappings of static topics"),
@@ -45,7 +45,7 @@ pub struct TieredQueue {
 }
 
 impl TieredQueue {
-    /// How many of its messages lie before an offset.
+    /// Counts the queue's tiered messages below `offset`.
     pub fn count_below(&self, offset: i64) -> u64 {
         self.max_offset.min(offset).saturating_sub(self.min_offset).max(0).cast_unsigned()
     }
@@ -53,20 +53,20 @@ impl TieredQueue {
 
 #[derive(Debug, Default)]
 pub struct Settings {
-    /// The topics that are imported, by their whole names.
+    /// The topics to import, by full name.
     pub topics: BTreeMap<String, TopicConfig>,
-    /// The other topics, with the reason.
+    /// Skipped topics, with the reason.
     pub refused_topics: BTreeMap<String, &'static str>,
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
-    /// By `topic@group` and queue.
+    /// Consumer offsets by `topic@group` and queue.
     offsets: Offsets,
-    /// By topic and queue.
+    /// Tiered offset ranges by topic and queue.
     pub tiered: BTreeMap<String, BTreeMap<i32, TieredQueue>>,
-    /// By topic and group.
+    /// Consume modes by topic and group.
     pub request_modes: BTreeMap<String, BTreeMap<String, RequestModeBody>>,
     /// For each delay level, the offset of its first waiting message.
     pub delay_offsets: BTreeMap<i32, i64>,
-    /// The timer wheel has taken in the timers below this offset, and delivered those that were due before this time.
+    /// Timer wheel checkpoint: timers below this offset are enqueued, and those due before this time are delivered.
     pub timer_offset: i64,
     pub timer_read_ms: i64,
 }
@@ -121,7 +121,7 @@ impl Settings {
         })
     }
 
-    /// Names the settings and offsets that are not imported, each kind with its number.
+    /// Reports the settings and offsets that are not imported, with a count for each kind.
     pub fn name_what_is_left_out(
         &self,
         root: &Path,
@@ -154,12 +154,12 @@ impl Settings {
     }
 }
 
-/// Whether a queue can have this number and offset. No checksum protects them in RocketMQ's files.
+/// Returns whether a queue id and offset are plausible. No checksum protects them in RocketMQ's files.
 pub fn is_place(queue_id: i32, offset: i64) -> bool {
     u16::try_from(queue_id).is_ok() && (0..i64::MAX / 2).contains(&offset)
 }
 
-/// Whether a broker keeps the topic for itself. raftmq creates its own.
+/// Returns whether a topic is broker-internal. raftmq creates its own internal topics.
 pub fn is_internal(topic: &str) -> bool {
     let own = [
         names::AUTO_CREATE_TOPIC,

@@ -1,4 +1,4 @@
-//! Findings for facts that are made up.
+//! Tests of findings against synthetic cluster state.
 
 #![allow(clippy::unwrap_used)]
 
@@ -58,7 +58,7 @@ pub fn one(facts: &Facts) -> Finding {
     findings[0].clone()
 }
 
-/// Judges a healthy cluster of which one member says something else.
+/// Returns the single finding for a healthy cluster after `change` modifies one member's report.
 pub fn with(change: impl FnOnce(&mut Said)) -> Finding {
     let mut facts = healthy();
     change(facts.brokers.get_mut("h:2").unwrap().said.as_mut().unwrap());
