@@ -94,7 +94,7 @@ pub fn run(arguments: &KeyArgs) -> ExitCode {
 fn generate(path: &Path) -> Result<(), Error> {
     let mut digits = Zeroizing::new([0; 64]);
     let drawn = SystemRandom::new().fill(&mut *digits);
-    drawn.map_err(|_| Error::Refused("the system gives no random numbers".to_owned()))?;
+    drawn.map_err(|_| Error::Refused("the system random generator failed".to_owned()))?;
     digits.iter_mut().for_each(|digit| *digit = b"0123456789abcdef"[usize::from(*digit % 16)]);
     let create = || {
         let path = std::path::absolute(path)?;

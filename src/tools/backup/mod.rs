@@ -140,7 +140,7 @@ fn time_ms(text: &str) -> Result<i64, String> {
     let ago = text.parse::<jiff::SignedDuration>().ok().filter(jiff::SignedDuration::is_positive);
     let ago_ms = ago.and_then(|ago| i64::try_from(ago.as_millis()).ok());
     ago_ms.map(|ago_ms| raftmq_base::clock::now_ms() - ago_ms).ok_or_else(|| {
-        "a time has its zone, as 2026-12-01T09:14:07Z or 2026-12-01T17:14:07+08:00, and a duration its unit, as 90m"
+        "a time needs a zone, as in 2026-12-01T09:14:07Z or 2026-12-01T17:14:07+08:00, and a duration a unit, as in 90m"
             .to_owned()
     })
 }

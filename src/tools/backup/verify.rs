@@ -87,7 +87,7 @@ async fn name_messages(planner: &Planner<'_>, head: &Head, block: u64) -> u64 {
             loss.end
         }
         Err(error) => {
-            remark(&head.run, format!("the messages at {block} cannot be named: {error}"));
+            remark(&head.run, format!("the messages at {block} cannot be listed: {error}"));
             (block + 1).next_multiple_of(head.manifest.segment_bytes)
         }
     }
@@ -102,7 +102,7 @@ pub(super) async fn give_up(planner: &Planner<'_>, is_confirmed: bool) -> Result
         let found = read(planner, head).await?;
         if let Some(key) = found.unopened {
             return Err(Error::Refused(format!(
-                "naming the messages takes key {key}: set encryptionKeyFile"
+                "listing the messages needs key {key}: set encryptionKeyFile"
             )));
         }
         // Other runs may still read tiered data from a run that is no longer restorable.

@@ -52,13 +52,13 @@ enum BenchError {
     Pipe(#[from] PipeError),
     #[error(transparent)]
     Grpc(#[from] GrpcError),
-    #[error("no leader of {broker} answered within {waited:.1?}; the last attempt said: {last}")]
+    #[error("no leader of {broker} answered within {waited:.1?}; last error: {last}")]
     NoLeader { broker: String, waited: Duration, last: String },
     #[error("topic {0} has no route: produce to it first")]
     NoTopic(String),
     #[error("a record of {0} bytes in a pull answer: the stream is broken")]
     Record(usize),
-    #[error("queue {0}: a pull from offset {1} found messages but did not move on")]
+    #[error("queue {0}: a pull from offset {1} found messages but did not advance")]
     NoProgress(u32, i64),
     #[error("{0} of the sends were not acknowledged within {1:?}")]
     Unacknowledged(u64, Duration),

@@ -82,7 +82,7 @@ async fn serve(address: SocketAddr, mut route: watch::Receiver<Route>) {
                 }
             }
             Err(error) = accepting => {
-                tracing::error!(%address, %error, "a relay takes no connections");
+                tracing::error!(%address, %error, "a relay cannot accept connections");
                 sleep(LISTEN_AGAIN).await;
             }
         }

@@ -78,7 +78,7 @@ impl Run {
             && let Some(status) = application.stop().await
             && status.code().is_some_and(|code| ![0, EXIT_TERMINATED].contains(&code))
         {
-            self.find(format!("the application has failed at its stop ({status})"));
+            self.find(format!("the application has failed during shutdown ({status})"));
         }
         let (admin, leader) =
             (Admin::new(&self.cluster.client), self.cluster.site.direct(self.cluster.last_leader));
@@ -154,7 +154,7 @@ impl Run {
     async fn tick(&mut self) -> Result<(), Failure> {
         for (machine, how) in self.cluster.supervise(&self.playback)? {
             let name = self.books.lock().chronicle.name_of(machine);
-            self.find(format!("{name} has ended without a fault {how}"));
+            self.find(format!("{name} exited unexpectedly {how}"));
         }
         let (leader, at) = (self.cluster.leader(), self.books.lock().began.elapsed());
         self.books.lock().chronicle.set_leader(at, leader);
@@ -193,7 +193,7 @@ impl Run {
         self.findings.extend((lost > 0).then(|| format!("{lost} acknowledged messages are lost")));
         self.findings.extend(
             (ledger.damaged > 0)
-                .then(|| format!("{} bodies came that nobody sent", ledger.damaged)),
+                .then(|| format!("{} received bodies were never sent", ledger.damaged)),
         );
         self.findings.extend(scenario.missed_by(chronicle));
         [

@@ -45,6 +45,6 @@ impl From<ClientError> for Refusal {
 
 impl From<serde_json::Error> for Refusal {
     fn from(error: serde_json::Error) -> Refusal {
-        Refusal::invalid(format!("this is not the JSON that the call takes: {error}"))
+        Refusal::invalid(format!("invalid JSON for this call: {error}"))
     }
 }

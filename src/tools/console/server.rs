@@ -125,7 +125,7 @@ impl Visit {
             (Method::POST, Some(name)) => {
                 guard::check_call(&head.headers)?;
                 let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|_| {
-                    let why = format!("a call has at most {BODY_BYTES_MAX} bytes");
+                    let why = format!("a request may have at most {BODY_BYTES_MAX} bytes");
                     Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, why)
                 })?;
                 let answer = self.call(name, guard::token(&head.headers), &body.to_bytes()).await?;
@@ -178,7 +178,7 @@ impl Visit {
             }
             // Log the browser's address, because brokers see only the console's.
             let (user, command) = (&session.user, &asked.name);
-            tracing::info!(user, from = %self.peer, command, "a change is asked for at the console");
+            tracing::info!(user, from = %self.peer, command, "change requested through the console");
         }
         asked.run(&session.admin()).await
     }

@@ -117,7 +117,7 @@ impl Sessions {
     fn keep(&self, session: Session) -> Result<String, Refusal> {
         let mut random = [0; TOKEN_BYTES];
         ring::default_provider().secure_random.fill(&mut random).map_err(|_| {
-            Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "the system gives no random numbers")
+            Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "the system random generator failed")
         })?;
         let token = URL_SAFE_NO_PAD.encode(random);
         let mut sessions = self.by_token.borrow_mut();

@@ -79,9 +79,9 @@ pub enum ImportError {
     OtherChecksum { expected: u32, found: u32 },
     #[error("entry {0} of the new log does not fit its state, which is a defect of raftmq")]
     Void(u64),
-    #[error("{0}; the same command goes on with the import")]
+    #[error("{0}; rerun the same command to resume the import")]
     Log(#[from] LogError),
-    #[error("{0}; the same command goes on with the import")]
+    #[error("{0}; rerun the same command to resume the import")]
     Store(#[from] StoreError),
     #[error("a thread of the import failed: {0}")]
     Thread(io::Error),

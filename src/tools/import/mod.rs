@@ -101,7 +101,7 @@ fn import(arguments: &ImportArgs, percent: &AtomicU8) -> Result<String, ImportEr
     if !config.encryption_key_file.as_os_str().is_empty() {
         // Members must independently produce identical bytes, and encrypted entries would differ.
         output::remark(format_args!(
-            "encryptionKeyFile counts from the broker's start on: imported messages stay plain until retention \
+            "encryptionKeyFile applies only once the broker starts: imported messages stay plain until retention \
              removes them; raftmq mirror stores them encrypted"
         ));
     }

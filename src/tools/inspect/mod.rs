@@ -94,7 +94,7 @@ enum InspectError {
     #[error("the log has no topic {0}, and no message of it; --entries shows what it holds")]
     NoTopic(String),
     #[error(
-        "the list is incomplete: this log begins behind entry {0}; try another member, or the archive"
+        "the list is incomplete: this log begins after entry {0}; try another member, or the archive"
     )]
     BeginsLate(LogIndex),
     #[error(

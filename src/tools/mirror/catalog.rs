@@ -185,7 +185,7 @@ fn taken_attributes<'a>(
             tracing::warn!(
                 name,
                 value,
-                "reserve.time is not copied: set it at the target if it is to count there"
+                "reserve.time is not copied: set it at the target if it should apply there"
             );
             false
         }

@@ -56,7 +56,7 @@ fn accounts(text: &str) -> Result<Accounts, String> {
     let document = documents.first().ok_or("the file is empty")?;
     let mut accounts = Accounts::default();
     if document["globalWhiteRemoteAddresses"].as_vec().is_some_and(|list| !list.is_empty()) {
-        let what = "globalWhiteRemoteAddresses: every client has to sign";
+        let what = "globalWhiteRemoteAddresses: every client must authenticate";
         accounts.left_out.push(what.to_owned());
     }
     let listed = document["accounts"].as_vec().ok_or("the file has no list `accounts`")?;
@@ -65,7 +65,7 @@ fn accounts(text: &str) -> Result<Accounts, String> {
         let secret = scalar(&account["secretKey"])
             .ok_or_else(|| format!("the account {name} has no secretKey"))?;
         if scalar(&account["whiteRemoteAddress"]).is_some_and(|address| !address.is_empty()) {
-            let what = format!("whiteRemoteAddress of {name}: its clients have to sign");
+            let what = format!("whiteRemoteAddress of {name}: its clients must authenticate");
             accounts.left_out.push(what);
         }
         let rights = Rights::of(account, &name, &mut accounts.left_out)?;

@@ -13,7 +13,7 @@ pub(super) const TEMPLATE: &str =
 
 const HEADINGS: [(&str, &[&str]); 9] = [
     (
-        "Is all well",
+        "Health",
         &[
             "status",
             "doctor",
@@ -104,7 +104,7 @@ const HEADINGS: [(&str, &[&str]); 9] = [
         ],
     ),
     (
-        "Who leads",
+        "Leadership and membership",
         &[
             "transferLeader",
             "addMember",
@@ -120,7 +120,7 @@ const HEADINGS: [(&str, &[&str]); 9] = [
         ],
     ),
     (
-        "Users and rights",
+        "Users and ACLs",
         &[
             "createUser",
             "updateUser",

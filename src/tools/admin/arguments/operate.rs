@@ -179,7 +179,7 @@ pub struct ConsumeModeArgs {
 fn consume_mode(name: &str) -> Result<ConsumeMode, String> {
     let modes = [ConsumeMode::Pull, ConsumeMode::Pop];
     let named = modes.into_iter().find(|mode| mode.as_str().eq_ignore_ascii_case(name));
-    named.ok_or_else(|| "it is PULL or POP".to_owned())
+    named.ok_or_else(|| "expected PULL or POP".to_owned())
 }
 
 /// Arguments of `producer`.

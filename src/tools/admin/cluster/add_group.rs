@@ -66,7 +66,7 @@ pub async fn run(admin: &Admin, arguments: &AddBrokerGroupArgs) -> Result<(), Ad
         )));
     }
     if users.iter().any(|user| user.password.is_none()) {
-        let why = "only a super user can copy users: sign as one".to_owned();
+        let why = "only a super user can copy users: authenticate as one".to_owned();
         return Err(AdminError::Impossible(why));
     }
     for user in &users {

@@ -64,11 +64,11 @@ pub enum AdminError {
     EarlierVersion(String),
     #[error("somebody else has changed the members to {0} meanwhile: see auditLog")]
     OtherMembers(String),
-    #[error("still not so after {timeout_s} s: {missing}")]
+    #[error("timed out after {timeout_s} s: {missing}")]
     NotInTime { timeout_s: u32, missing: String },
     #[error("{0}")]
     Impossible(String),
-    #[error("{0} may not go yet: run the command again, or with --wait")]
+    #[error("{0} is not drained yet: run the command again, or with --wait")]
     NotEmpty(String),
     #[error("{errors} errors and {warnings} warnings")]
     Unwell { errors: usize, warnings: usize },

@@ -20,7 +20,7 @@ pub fn if_readable<T>(
         Err(error) if error.code() == Some(TOPIC_NOT_EXIST) => Ok(None),
         Err(error) if error.code() == Some(NO_PERMISSION) => {
             raftmq_base::output::remark(format_args!(
-                "without the right Get, settings that are not named get their defaults"
+                "no Get permission: unspecified settings are reset to their defaults"
             ));
             Ok(None)
         }

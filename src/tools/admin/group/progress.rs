@@ -187,7 +187,7 @@ async fn all_groups(admin: &Admin, arguments: &ConsumerProgressArgs) -> Result<(
         }
         listed
     };
-    let line = || format!("admin: {} of {} groups asked for", asked.get(), groups.len());
+    let line = || format!("admin: {} of {} groups queried", asked.get(), groups.len());
     let listed = progress::during(ask_all, line).await;
     let table = || {
         let row = |(group, stats, connection): &(&str, ConsumeStats, Option<_>)| {

@@ -146,7 +146,7 @@ fn first_topic(letter: &StoredMessage) -> Result<String, AdminError> {
     let named = [properties::DLQ_ORIGIN_TOPIC, properties::RETRY_TOPIC];
     named.iter().find_map(|name| message.property(name)).map(str::to_owned).ok_or_else(|| {
         let offset = message.queue_offset;
-        refused(format!("the letter at offset {offset} does not name its topic: go on after it"))
+        refused(format!("the letter at offset {offset} has no original topic: resume after it"))
     })
 }
 

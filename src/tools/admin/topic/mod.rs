@@ -51,7 +51,7 @@ pub(super) async fn list(admin: &Admin, arguments: &TopicListArgs) -> Result<(),
         return print(&arguments.common, lines, || json!(topics));
     }
     let asked = Cell::new(0);
-    let line = || format!("admin: {} of {} topics asked for", asked.get(), topics.len());
+    let line = || format!("admin: {} of {} topics queried", asked.get(), topics.len());
     let mut rows = progress::during(rows_with_groups(admin, &topics, &asked), line).await?;
     rows.dedup();
     let json = || {
