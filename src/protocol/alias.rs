@@ -1,22 +1,23 @@
-//! Aliases: two write-only broker names in a route, which lead to followers of a topic's only group.
+//! Aliases: two extra write-only broker names in a route, which point to followers of the topic's only broker group.
 //!
-//! A stock producer repeats a send only at another broker name. With aliases it has one while the leader is dead.
+//! A stock producer retries a send only on a different broker name. Aliases give it a retry target while the leader is
+//! down.
 
 use crate::topic::TopicConfig;
 
-/// In a leader's registration: the client addresses of the followers that may get an alias, with commas between.
+/// Field of a leader's registration: comma-separated client addresses of the followers eligible for an alias.
 pub const ADDRESSES: &str = "raftAliases";
-/// In a request for a route: the answer has no aliases. In a lookup: its sender has such a route.
+/// Request field. In a route request: omit aliases. In a message query: the sender's route has no aliases.
 pub const WITHOUT: &str = "raftWithoutAliases";
 
-/// A group's aliases, one for each repetition of a stock producer. They belong to no member, because applications keep
-/// the names in the results of their sends.
+/// Returns a group's alias names, one per retry of a stock producer. The names are not tied to a member, because
+/// applications keep them in their send results.
 pub fn names(broker_name: &str) -> [String; 2] {
     [2, 3].map(|number| format!("{broker_name}@{number}"))
 }
 
-/// Whether a topic may have aliases. Clients repeat neither ordered sends nor commits, so with aliases these would also
-/// fail when a follower dies.
+/// Returns whether a topic may have aliases. Clients retry neither ordered sends nor transaction commits, so aliases
+/// would make those fail when a follower dies, too.
 pub fn suits(topic: &TopicConfig) -> bool {
     let kind = topic.attributes.get(crate::topic::MESSAGE_TYPE).map_or("", String::as_str);
     !topic.order && !["FIFO", "TRANSACTION"].iter().any(|it| kind.eq_ignore_ascii_case(it))

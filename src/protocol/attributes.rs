@@ -1,4 +1,4 @@
-//! The attributes of topics and consumer groups, and the values that have their effect here.
+//! Topic and consumer group attributes, and the values that raftmq supports.
 //!
 //! Invariant: a value that passes the check does what RocketMQ's documentation says.
 
@@ -7,18 +7,18 @@ use super::{exactly_once, retention};
 /// Why an attribute cannot be set.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AttributeError {
-    /// Neither RocketMQ nor raftmq has the key.
+    /// The key is unknown to both RocketMQ and raftmq.
     #[error("there is no attribute {key:?}; the attributes are {known}")]
     Unknown { key: String, known: String },
-    /// The key does not have the value.
+    /// The value is invalid for the key.
     #[error("the attribute {key} is {expected}, not {value:?}")]
     Value { key: &'static str, value: String, expected: String },
-    /// RocketMQ acts on the value, and raftmq would not.
+    /// RocketMQ supports the value, but raftmq would ignore it.
     #[error("{key}={value} would have no effect: {instead}")]
     NoEffect { key: &'static str, value: String, instead: &'static str },
 }
 
-/// The values of an attribute. Upper and lower case count as equal, except for flags.
+/// The allowed values of an attribute. Case-insensitive, except for flags.
 #[derive(Debug, Clone, Copy)]
 enum Values {
     Text,
@@ -33,7 +33,7 @@ enum Values {
 struct Attribute {
     key: &'static str,
     values: Values,
-    /// If only RocketMQ's default holds here: that value, and what happens instead of the others.
+    /// Set if raftmq supports only RocketMQ's default: that value, and a description of raftmq's fixed behaviour.
     only: Option<(&'static str, &'static str)>,
 }
 
@@ -67,7 +67,8 @@ pub const OF_TOPICS: Attributes = Attributes(&[
     works(retention::CLEANUP_POLICY, Values::OneOf(&["DELETE", "COMPACTION"])),
     works(retention::RESERVE_TIME, Values::Hours),
     fixed("lite.topic.expiration", Values::Between(NO_LIMIT, 43_200), "-1", BY_AGE),
-    // Clients see the same messages and offsets with both, so each message of a batch is indexed in either case.
+    // Both queue types give clients the same messages and offsets, so each message of a batch is indexed in either
+    // case.
     works("queue.type", Values::OneOf(&["SimpleCQ", "BatchCQ"])),
 ]);
 
@@ -93,12 +94,12 @@ impl Attributes {
     /// Checks that there is an attribute with this key.
     ///
     /// # Errors
-    /// When there is none.
+    /// When the key is unknown.
     pub fn check_key(self, key: &str) -> Result<(), AttributeError> {
         self.get(key).map(drop)
     }
 
-    /// Checks that an attribute would have its effect.
+    /// Checks that an attribute's value is valid and supported.
     ///
     /// # Errors
     /// When the key or the value is unknown, or the value would have no effect.
@@ -115,14 +116,14 @@ impl Attributes {
         }
     }
 
-    /// Whether a key is the user's own label, which is stored and has no effect. One that resembles an attribute of
-    /// topics or groups, by its name or its value, is a mistake instead.
+    /// Returns whether a key is a user-defined label, which is stored but has no effect. A key whose name or value
+    /// resembles a known topic or group attribute is treated as a typo instead.
     pub fn is_label(key: &str, value: &str) -> bool {
         let letters = |text: &str| text.to_ascii_lowercase().replace(['.', '_', '-'], "");
         let name = letters(key);
         let resembles = |known: &Attribute| {
             let known_name = letters(known.key);
-            // Short words are within two edits of each other by chance.
+            // Allow only one edit for short names, which are often within two edits of each other by chance.
             let edits_max = if known_name.len() > 5 { 2 } else { 1 };
             name.starts_with(&known_name)
                 || (name.len().abs_diff(known_name.len()) <= edits_max
@@ -141,7 +142,7 @@ impl Attributes {
 }
 
 impl Values {
-    /// What is expected, if `value` is not one of these.
+    /// Returns a description of the allowed values if `value` is invalid.
     fn expected_instead_of(self, value: &str) -> Option<String> {
         match self {
             Values::Text => None,

@@ -24,7 +24,7 @@ macro_rules! codes {
 /// The code of a request.
 pub mod request {
     codes! {
-        /// One message. The header has whole names.
+        /// Sends one message. The header uses full field names.
         SEND_MESSAGE = 10,
         PULL_MESSAGE = 11,
         QUERY_MESSAGE = 12,
@@ -87,7 +87,7 @@ pub mod request {
         GET_CONSUMER_RUNNING_INFO = 307,
         QUERY_CORRECTION_OFFSET = 308,
         CONSUME_MESSAGE_DIRECTLY = 309,
-        /// One message or, if field `m` says so, a batch. The header has one-letter names.
+        /// Sends one message, or a batch if field `m` is true. The header uses one-letter field names.
         SEND_MESSAGE_V2 = 310,
         GET_UNIT_TOPIC_LIST = 311,
         GET_HAS_UNIT_SUB_TOPIC_LIST = 312,
@@ -122,7 +122,7 @@ pub mod request {
         GET_BROKER_MEMBER_GROUP = 901,
         BROKER_HEARTBEAT = 904,
         GET_BROKER_HA_STATUS = 907,
-        /// Operators ask a controller for another leader of a group. Here a name server passes the request on.
+        /// Admin request to a controller to change a group's leader. In raftmq a name server relays it to the group.
         CONTROLLER_ELECT_MASTER = 1002,
         CONTROLLER_GET_METADATA_INFO = 1005,
         CONTROLLER_GET_SYNC_STATE_DATA = 1006,
@@ -139,61 +139,62 @@ pub mod request {
         AUTH_DELETE_ACL = 3008,
         AUTH_GET_ACL = 3009,
         AUTH_LIST_ACL = 3010,
-        /// raftmq's own: a member reports its role, term, leader and progress. No fields. The answer's body is
-        /// [`crate::body::RaftStatus`] as JSON. Every member answers for itself.
+        /// raftmq extension: requests a member's role, term, leader and progress. No fields. The response body is
+        /// [`crate::body::RaftStatus`] as JSON. Served locally by every member.
         RAFT_STATUS = 9001,
-        /// raftmq's own: the group's leader hands leadership over. The optional field `target` is a raft id. Without it
-        /// the leader chooses the member whose log is most complete. The answer's field `target` is the new leader.
+        /// raftmq extension: leadership transfer. The optional field `target` is a Raft id; without it the leader
+        /// chooses the most up-to-date member. The response field `target` is the new leader.
         TRANSFER_LEADER = 9002,
-        /// raftmq's own: two members compare their states behind the entry `index`. The request has the sender's digest
-        /// as `pieces` and `sum`, or `fits` if the sender applied the entry and took no digest. The answer has the same
-        /// fields.
+        /// raftmq extension: two members compare their states after applying entry `index`. The request carries the
+        /// sender's digest as `pieces` and `sum`, or `fits` if the sender applied the entry without computing a digest.
+        /// The response has the same fields.
         COMPARE_STATE = 9003,
-        /// raftmq's own: the group's leader raises the feature level at once. No fields. The answer's field `level` is
-        /// the group's level.
+        /// raftmq extension: the leader raises the group's feature level immediately. No fields. The response field
+        /// `level` is the group's level.
         RAISE_FEATURE_LEVEL = 9004,
-        /// raftmq's own: a name server or a proxy asks whether a client may send a request. Field `address` is the
-        /// client's address, the body the request's frame. If the client signed a text instead, the fields `user`,
-        /// `signedText` and `signature` say so. A refusal has the field `isUnknown`.
+        /// raftmq extension: a name server or proxy delegates the access check of a client request to a broker. Field
+        /// `address` is the client's address, and the body is the request's frame. If the client signed a string
+        /// instead, the fields `user`, `signedText` and `signature` are set. A rejection has the field `isUnknown`.
         CHECK_ACCESS = 9005,
-        /// raftmq's own: what operators have changed, from number `from` on. The answer's body is
+        /// raftmq extension: reads the audit log, starting at record number `from`. The response body is
         /// [`crate::body::AuditLog`].
         GET_AUDIT_LOG = 9006,
-        /// raftmq's own: a member or a name server has the leader record a change that is not part of the replicated
-        /// state.
+        /// raftmq extension: a member or name server sends the leader an audit record for a change that is not part of
+        /// the replicated state.
         NOTE_CHANGE = 9007,
-        /// raftmq's own: a front end for another protocol tells which clients use it. No fields. The body is
-        /// [`crate::body::FrontEndClients`] as JSON. Every member notes it for itself.
+        /// raftmq extension: a protocol front end reports its connected clients. No fields. The body is
+        /// [`crate::body::FrontEndClients`] as JSON. The receiving member stores the list locally.
         TELL_FRONT_END_CLIENTS = 9008,
-        /// raftmq's own: the group's leader adds, removes or replaces a member.
+        /// raftmq extension: the group's leader adds, removes or replaces a member.
         CHANGE_MEMBERS = 9020,
-        /// raftmq's own: a follower asks the leader how far it must apply the log to know everything acknowledged. No
-        /// fields. The answer has the field `index`.
+        /// raftmq extension: a follower requests the read index, up to which it must apply the log to see all
+        /// acknowledged writes. No fields. The response has the field `index`.
         GET_READ_INDEX = 9021,
-        /// raftmq's own: a broker tells a name server that it is fenced, with the fields of an unregistration.
+        /// raftmq extension: a broker reports to a name server that it is fenced. Same fields as `UNREGISTER_BROKER`.
         REPORT_FENCED_BROKER = 9022,
-        /// raftmq's own: the leader retires its group, or takes that back, as the field `retired` says.
+        /// raftmq extension: the leader retires its group or cancels the retirement, depending on the field `retired`.
         SET_RETIRED = 9023,
-        /// raftmq's own: what a group still holds for consumers. No fields. The answer is a
-        /// [`crate::remains::Remains`] as JSON.
+        /// raftmq extension: requests the backlog that a broker group still holds for consumers. No fields. The
+        /// response is a [`crate::remains::Remains`] as JSON.
         GET_REMAINS = 9024,
-        /// raftmq's own: a broker tells a name server why its process ends, with the fields `brokerName`, `brokerAddr`,
-        /// `raftId`, `exitCode` and `reason`.
+        /// raftmq extension: a broker reports to a name server why its process is exiting, with the fields
+        /// `brokerName`, `brokerAddr`, `raftId`, `exitCode` and `reason`.
         REPORT_ENDED_BROKER = 9025,
-        /// raftmq's own: the group's leader adds the members in the field `add` as standbys.
+        /// raftmq extension: the leader adds the members in the field `add` as standbys (non-voting members).
         ADD_STANDBYS = 9026,
-        /// raftmq's own: the members in the field `voters` become the group's voters, and all others standbys.
+        /// raftmq extension: the members in the field `voters` become the group's voters, and all others standbys.
         SWITCH_SITE = 9027,
-        /// raftmq's own: a follower relays the connection of an MQTT or AMQP client to its leader. `link` numbers the
-        /// connection, and `action` is `open` (with `gateway`, `client` and `identity`), `write`, `read`,
-        /// `dismiss` or `close`. The bodies are the connection's bytes.
+        /// raftmq extension: a follower relays an MQTT or AMQP client connection to its leader. `link` identifies the
+        /// connection, and `action` is `open` (with `gateway`, `client` and `identity`), `write`, `read`, `dismiss` or
+        /// `close`. The bodies are the connection's bytes.
         RELAY_CONNECTION = 9040,
-        /// raftmq's own: a member behind a balancer tells another one that the clients of `consumerGroup` have changed.
+        /// raftmq extension: a member behind a load balancer notifies another member that the clients of
+        /// `consumerGroup` have changed.
         NOTE_CONSUMERS_CHANGED = 9041,
-        /// raftmq's own: a follower behind a balancer has its leader store the groups and subscriptions of the
-        /// heartbeat in the body.
+        /// raftmq extension: a follower behind a load balancer forwards a client heartbeat in the body, so that the
+        /// leader stores its groups and subscriptions.
         STORE_SUBSCRIPTIONS = 9042,
-        /// raftmq's own: the leader carries out the [`crate::gateway::operation::Operation`] in the body. No fields.
+        /// raftmq extension: the leader executes the [`crate::gateway::operation::Operation`] in the body. No fields.
         UPDATE_GATEWAY = 9043,
         POP_MESSAGE = 200_050,
         ACK_MESSAGE = 200_051,
@@ -203,16 +204,17 @@ pub mod request {
         POLLING_INFO = 200_055,
         /// Pops messages of the lite topics to which a client has subscribed.
         POP_LITE_MESSAGE = 200_070,
-        /// A client's subscriptions to lite topics change. Every member notes it for itself.
+        /// Changes a client's lite topic subscriptions. The receiving member stores them locally.
         LITE_SUBSCRIPTION_CTL = 200_071,
-        /// A broker tells a client that another one has taken its subscription to a lite topic over.
+        /// A broker notifies a client that another client has taken over its lite topic subscription.
         NOTIFY_UNSUBSCRIBE_LITE = 200_073,
         BATCH_ACK_MESSAGE = 200_151,
-        /// raftmq's own: a mirror stores the records of the body in queue `queueId` of `topic`. They are what the
-        /// broker `origin` has between the offsets `from` and `until`. The answer has `queueOffset`, that of the first
-        /// copy, unless other messages reached the queue meanwhile.
+        /// raftmq extension: a mirror stores the records in the body in queue `queueId` of `topic`. They are the
+        /// records between the offsets `from` and `until` on the source broker `origin`. The response has
+        /// `queueOffset`, the offset of the first mirrored record, unless other messages reached the queue meanwhile.
         STORE_COPIES = 9030,
-        /// raftmq's own: how far queue `queueId` of `topic` is copied from `origin`. The answer has `offset`.
+        /// raftmq extension: requests how far queue `queueId` of `topic` has been mirrored from `origin`. The response
+        /// has `offset`.
         GET_MIRROR_PROGRESS = 9031,
     }
 }
@@ -229,7 +231,7 @@ pub mod response {
         SLAVE_NOT_AVAILABLE = 11,
         FLUSH_SLAVE_TIMEOUT = 12,
         MESSAGE_ILLEGAL = 13,
-        /// The only refusal after which every client's synchronous send tries another broker.
+        /// The only error code on which all clients retry a synchronous send on another broker.
         SERVICE_NOT_AVAILABLE = 14,
         VERSION_NOT_SUPPORTED = 15,
         NO_PERMISSION = 16,

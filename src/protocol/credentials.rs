@@ -6,13 +6,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Text that only its owner may read.
+/// A secret string, masked in debug output.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Secret(String);
 
 impl Secret {
-    /// What stands for a secret where one is printed.
+    /// The placeholder printed instead of a secret.
     pub const MASK: &'static str = "***";
 
     /// A secret with this text.

@@ -1,32 +1,32 @@
-//! What name servers tell `doctor` of brokers that are gone.
+//! Information about crashed or vanished brokers, which name servers report to the `doctor` command.
 
 use serde::{Deserialize, Serialize};
 
-/// In a request for the list of brokers, it asks for those that have ended. In the answer: a JSON array of them.
+/// In a cluster info request: also report exited brokers. In the response: those brokers as a JSON array.
 pub const ENDED_BROKERS: &str = "raftEndedBrokers";
-/// The remark of a name server with accounts, while it has no broker to ask.
+/// Error remark of a name server that requires authentication but cannot reach a broker to verify the signature.
 pub const NO_JUDGE: &str = "no broker can check the signature at the moment; try again";
 
-/// A broker that has gone without an orderly stop, and has not registered since.
+/// A broker that exited without a graceful shutdown and has not registered since.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EndedBroker {
-    /// Its group.
+    /// The broker's group.
     pub broker_name: String,
-    /// Its address for clients.
+    /// The broker's client address.
     pub address: String,
-    /// What it said at its end. None if it was killed, or fell silent.
+    /// The broker's exit report. `None` if it was killed or became unresponsive.
     pub last_words: Option<LastWords>,
 }
 
-/// Why a broker ends, by its own account.
+/// A broker's own report of why it is exiting.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LastWords {
-    /// Its Raft id.
+    /// The broker's Raft id.
     pub member: u64,
     /// The exit code of its process.
     pub exit_code: i32,
-    /// The cause, and what to do.
+    /// The cause and the suggested remedy.
     pub reason: String,
 }

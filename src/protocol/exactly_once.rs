@@ -1,25 +1,27 @@
-//! The properties by which an output names its input, so that it is stored once.
+//! Message properties for exactly-once processing: an output message identifies the input message that it was produced
+//! from, so that the broker stores the output only once.
 //!
-//! RocketMQ has none of them. Their prefix keeps them apart from the properties that applications have already.
+//! These properties are raftmq extensions. Their prefix avoids collisions with applications' existing properties.
 
 use std::fmt;
 
 /// The prefix of the properties that only raftmq acts on.
 pub const PREFIX: &str = "RAFTMQ_";
-/// On an output: the [`InputName`] of its input.
+/// Property of an output message: the [`InputName`] of the consumed message that it was produced from.
 pub const OUTPUT_OF: &str = "RAFTMQ_OUTPUT_OF";
-/// On an output: which of its input's outputs for this topic it is, from 0 to 255. Without it the number is 0.
+/// Property of an output message: its index among the same input's outputs to this topic, from 0 to 255. Defaults to 0.
 pub const OUTPUT_NUMBER: &str = "RAFTMQ_OUTPUT_NUMBER";
-/// On a message that gRPC delivers: its [`InputName`]. Those clients show no positions.
+/// Property of a message delivered over gRPC: its [`InputName`]. Needed because gRPC clients do not expose log
+/// positions.
 pub const INPUT: &str = "RAFTMQ_INPUT";
-/// On a copy for a further attempt: the [`FirstPlace`].
+/// Property of a retried message: its original location, as a [`FirstPlace`].
 pub const FIRST_PLACE: &str = "RAFTMQ_FIRST_PLACE";
-/// In a topic that deduplicates: the key that counts in place of the unique key.
+/// Property that replaces the unique key as the deduplication key, in a topic with deduplication.
 pub const DEDUP_KEY: &str = "RAFTMQ_DEDUP_KEY";
 /// The attribute of a group whose gRPC consumers get [`INPUT`].
 pub const GROUP_ATTRIBUTE: &str = "exactly.once";
 
-/// A message as one consumer group got it: `group:brokerName:position:messageId`.
+/// Identifies a message as consumed by one consumer group: `group:brokerName:position:messageId`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InputName<'a> {
     /// The consumer group.
@@ -28,12 +30,12 @@ pub struct InputName<'a> {
     pub broker_name: &'a str,
     /// The message's position in that group's log.
     pub position: u64,
-    /// The message's id. After a restore, another message may have the position.
+    /// The message's id. Needed because a different message may occupy the same position after a restore.
     pub message_id: &'a str,
 }
 
 impl<'a> InputName<'a> {
-    /// None if the text is no such name.
+    /// Parses an input identifier. Returns `None` if it is malformed.
     pub fn parse(text: &'a str) -> Option<InputName<'a>> {
         let mut parts = text.splitn(4, ':');
         let mut next = || parts.next().filter(|part| !part.is_empty());
@@ -48,7 +50,7 @@ impl fmt::Display for InputName<'_> {
     }
 }
 
-/// Where a message lay before its first retry: `topic:queueId:queueOffset:position:brokerName`.
+/// A message's location before its first retry: `topic:queueId:queueOffset:position:brokerName`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FirstPlace<'a> {
     /// The topic.
@@ -57,14 +59,14 @@ pub struct FirstPlace<'a> {
     pub queue_id: i32,
     /// The offset in the queue.
     pub queue_offset: i64,
-    /// The position in the log, which tells the topic's life.
+    /// The log position, which also identifies the incarnation of a recreated topic.
     pub position: u64,
-    /// The broker group. A client may send its own copy to another one.
+    /// The original broker group. A client may send its own retry copy to a different group.
     pub broker_name: &'a str,
 }
 
 impl<'a> FirstPlace<'a> {
-    /// The place of a record in this broker group.
+    /// Returns the location of a record stored in `broker_name`.
     pub fn of(record: &super::record::RecordView<'a>, broker_name: &'a str) -> FirstPlace<'a> {
         FirstPlace {
             topic: record.topic,
@@ -75,7 +77,7 @@ impl<'a> FirstPlace<'a> {
         }
     }
 
-    /// None if the text is no such place.
+    /// Parses a location. Returns `None` if it is malformed.
     pub fn parse(text: &'a str) -> Option<FirstPlace<'a>> {
         let mut parts = text.splitn(5, ':');
         Some(FirstPlace {

@@ -4,8 +4,8 @@
 //! (`{{"brokerName":"b","queueId":0,"topic":"t"}:1}`). For maps keyed by queue, Java tools accept only objects as keys,
 //! so that form is written by hand. For reading, [`normalize`] turns both forms into strict JSON.
 //!
-//! Invariant: this program writes strict, compact JSON wherever Java reads it too. Go splits broker addresses at commas
-//! without trimming. [`normalize`] keeps the meaning of strict input.
+//! Invariant: output is strict, compact JSON wherever Java accepts that. It must be compact because the Go client
+//! splits broker addresses at commas without trimming. [`normalize`] preserves the meaning of strict input.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -22,10 +22,10 @@ pub enum BodyError {
     Json {
         /// The expected body.
         what: &'static str,
-        /// The place of the first error.
+        /// The parse error, with its location.
         source: serde_json::Error,
     },
-    /// The body is nested more deeply than any client's.
+    /// The body is truncated, or nested more deeply than any real client's.
     #[error("the body is not a {what}: nested too deeply or cut short at byte {at}")]
     Malformed {
         /// The expected body.
@@ -58,7 +58,7 @@ pub trait JsonBody: Serialize + DeserializeOwned {
     /// Reads strict JSON or fastjson's dialect.
     ///
     /// # Errors
-    /// When the body is neither.
+    /// When the body is neither strict JSON nor valid fastjson.
     fn decode(body: &[u8]) -> Result<Self, BodyError> {
         decode(body, Self::WHAT)
     }
@@ -67,7 +67,8 @@ pub trait JsonBody: Serialize + DeserializeOwned {
 /// Reads strict JSON, or else fastjson's dialect.
 ///
 /// # Errors
-/// When the body is neither. The error comes from the strict reading, unless normalizing has changed the text.
+/// When the body is neither strict JSON nor valid fastjson. The error comes from the strict parse, unless normalizing
+/// changed the text.
 pub fn decode<T: DeserializeOwned>(body: &[u8], what: &'static str) -> Result<T, BodyError> {
     if body.is_empty() {
         return Err(BodyError::Empty { what });
@@ -98,7 +99,7 @@ struct Normalizer<'a> {
     body: &'a [u8],
     at: usize,
     out: Vec<u8>,
-    /// Whether an object is being read that is a key.
+    /// Whether the parser is inside an object that is used as a map key.
     is_in_key: bool,
 }
 
@@ -133,7 +134,7 @@ impl Normalizer<'_> {
         }
     }
 
-    /// The members of an object or array, with its brackets.
+    /// Copies an object or array, including its brackets, normalizing its members.
     fn members(&mut self, depth: usize, close: u8) -> Result<(), usize> {
         self.copy()?;
         loop {
@@ -160,7 +161,7 @@ impl Normalizer<'_> {
         if self.peek()? == b'"' {
             return self.string();
         }
-        // Each such key within another one would double the backslashes in the text.
+        // Reject nested non-string keys: each nesting level would double the backslashes in the output.
         if self.is_in_key {
             return Err(self.at);
         }

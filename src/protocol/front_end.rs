@@ -1,15 +1,16 @@
-//! Fields that front ends and brokers add to RocketMQ's requests and answers. Brokers of 53e8eb0 ignore them.
+//! Fields that front ends and brokers add to RocketMQ's requests and responses. Brokers of version 53e8eb0 ignore them.
 
-/// In `END_TRANSACTION`: the request may be a repetition, and succeeds if the transaction has ended that way.
+/// In `END_TRANSACTION`: the request may be a retry, and succeeds if the transaction has already ended with the same
+/// outcome.
 pub const MAY_BE_REPEATED: &str = "mayBeRepeated";
-/// In the answer to `ACK_MESSAGE`: the message's invisible time was over, so it may be delivered again.
+/// In the response to `ACK_MESSAGE`: the visibility timeout had expired, so the message may be redelivered.
 pub const IS_LATE: &str = "isLate";
 /// In `ACK_MESSAGE` and `CHANGE_MESSAGE_INVISIBLETIME`: another front end may have renewed the message's lease, and so
 /// replaced the receipt handle.
 pub const MAY_BE_RENEWED: &str = "mayBeRenewed";
-/// The user for whom another member or a front end sends a request.
+/// The user on whose behalf another member or a front end sends a request.
 pub const USER: &str = "raftUser";
-/// The address of that user's client, without a port.
+/// The client address of the user on whose behalf a request is sent, without a port.
 pub const USER_ADDRESS: &str = "raftUserAddress";
-/// In the answer to `CHECK_ACCESS`: this broker lets everybody in, so its accounts prove nothing.
+/// In the response to `CHECK_ACCESS`: this broker has authentication disabled, so its accounts cannot be trusted.
 pub const IS_OPEN: &str = "isOpen";

@@ -54,7 +54,7 @@ pub struct SubscriptionGroupConfig {
     /// Retry policy.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group_retry_policy: GroupRetryPolicy,
-    /// Bits: 1 unit.
+    /// System flag bits: 1 is RocketMQ's unit flag.
     #[serde(deserialize_with = "lenient::integer32")]
     pub group_sys_flag: i32,
     /// Whether members are told when others join or leave.
@@ -119,12 +119,12 @@ impl SubscriptionGroupConfig {
         Self { group_name: group_name.into(), ..Self::default() }
     }
 
-    /// The parent topic whose lite topics the group consumes; none if it may be any.
+    /// Returns the parent topic whose lite topics the group consumes, or `None` if unrestricted.
     pub fn lite_bind_topic(&self) -> Option<&str> {
         self.attributes.get("lite.bind.topic").map(String::as_str).filter(|topic| !topic.is_empty())
     }
 
-    /// The most lite topics to which one client of the group subscribes.
+    /// Returns the maximum number of lite topic subscriptions per client of the group.
     pub fn lite_subscriptions_max(&self) -> usize {
         let quota = self.attributes.get("lite.sub.client.quota");
         let quota = quota.and_then(|text| text.parse::<i64>().ok());
@@ -134,12 +134,12 @@ impl SubscriptionGroupConfig {
         })
     }
 
-    /// The percentage of pops that take messages by priority. The others take the queues in turn.
+    /// Returns the percentage of POP requests served in priority order. The rest visit the queues round-robin.
     pub fn priority_percent(&self) -> u32 {
         self.attributes.get("priority.factor").and_then(|text| text.parse().ok()).unwrap_or(100)
     }
 
-    /// Whether each lite topic has one subscriber in the group: the client that asked last.
+    /// Returns whether lite topic subscriptions are exclusive within the group: the most recent subscriber wins.
     pub fn shares_no_lite_topic(&self) -> bool {
         self.attributes.get("lite.sub.model").is_some_and(|it| it.eq_ignore_ascii_case("Exclusive"))
     }

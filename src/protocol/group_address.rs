@@ -1,8 +1,9 @@
-//! The fields for a group's one address, at which a load balancer leads to any member that is ready.
+//! Header fields for a broker group's load balancer address, which forwards to any ready member.
 
-/// In a leader's registration: the address.
+/// In a leader's registration: the load balancer's address.
 pub const ADDRESS: &str = "raftGroupAddress";
-/// Beside it: the broker id under which routes list the leader itself. Absent if they list no member.
+/// In a leader's registration: the broker id under which routes list the leader's direct address. Absent if routes list
+/// only the load balancer.
 pub const LEADER_ID: &str = "raftLeaderId";
-/// In a request for a route without aliases: its sender is an application, which may be unable to reach the members.
+/// In a route request without aliases: the sender is an application, which may be unable to reach the members directly.
 pub const FOR_APPLICATION: &str = "raftForApplication";

@@ -34,9 +34,9 @@ wire_enum! {
 wire_enum! {
     /// Whether each message goes to one member or to all.
     pub enum MessageModel {
-        /// To all.
+        /// Each message goes to all members of the group.
         Broadcasting = 0 "BROADCASTING",
-        /// To one.
+        /// Each message goes to one member of the group.
         Clustering = 1 "CLUSTERING",
     }
     default Clustering
@@ -45,7 +45,7 @@ wire_enum! {
 wire_enum! {
     /// Where a group without committed offsets begins.
     pub enum ConsumeFromWhere {
-        /// At the end.
+        /// At the end of the queue.
         LastOffset = 0 "CONSUME_FROM_LAST_OFFSET",
         /// Obsolete.
         LastOffsetAndFromMinWhenBootFirst = 1 "CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST",
@@ -53,15 +53,15 @@ wire_enum! {
         MinOffset = 2 "CONSUME_FROM_MIN_OFFSET",
         /// Obsolete.
         MaxOffset = 3 "CONSUME_FROM_MAX_OFFSET",
-        /// At the beginning.
+        /// At the beginning of the queue.
         FirstOffset = 4 "CONSUME_FROM_FIRST_OFFSET",
-        /// At a time.
+        /// At a given timestamp.
         Timestamp = 5 "CONSUME_FROM_TIMESTAMP",
     }
     default LastOffset
 }
 
-/// What a group reads from one topic.
+/// A consumer group's subscription to one topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SubscriptionData {
@@ -163,14 +163,14 @@ pub struct ProducerData {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumerData {
-    /// Where a new group begins.
+    /// Where a group without committed offsets starts consuming.
     pub consume_from_where: ConsumeFromWhere,
     /// Push, pull or pop.
     pub consume_type: ConsumeType,
     /// Name.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group_name: String,
-    /// One member or all.
+    /// Whether each message goes to one member of the group or to all.
     pub message_model: MessageModel,
     /// The group's subscriptions.
     #[serde(deserialize_with = "lenient::null_default")]

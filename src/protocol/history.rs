@@ -1,15 +1,19 @@
-//! The fields by which brokers and name servers tell each other of histories. RocketMQ's programs ignore them.
+//! Header fields with which brokers and name servers exchange history ids (a Raft group's cluster id). Apache RocketMQ
+//! ignores them.
 
-/// In a registration, the sender's history. In a refusal, the history that is listed in its place.
+/// In a registration: the sender's history id. In a rejection: the conflicting history that is already registered.
 pub const HISTORY: &str = "raftHistory";
-/// In the answer to a registration: whether another member shows that the sender's group has been founded.
+/// In a registration response: whether another member's registration proves that the sender's group is already
+/// bootstrapped.
 pub const GROUP_EXISTS: &str = "raftGroupExists";
-/// In the answer to a registration: for how many milliseconds a name server that has just started still expects
-/// running brokers to register again. Until then it may not know that a group exists.
+/// In a registration response: how many more milliseconds a freshly started name server waits for running brokers to
+/// re-register. Until then it may not know that a group exists.
 pub const UNSURE_MS: &str = "raftUnsureMs";
-/// In the answer to a stale registration: the highest term that the name server knows of the group.
+/// In the response to a stale registration: the group's highest term known to the name server.
 pub const HIGHEST_TERM: &str = "raftHighestTerm";
-/// In a registration: that highest term, once a majority has confirmed the sender as leader in spite of it.
+/// In a registration: echoes the name server's highest term, once a quorum has confirmed the sender as leader despite
+/// that term. Shows that the group was rolled back.
 pub const SET_BACK_FROM: &str = "raftSetBackFrom";
-/// In the list of brokers: a JSON array with the name and address of each broker that runs with another history.
+/// In the cluster info response: a JSON array with the name and address of each broker fenced for having a different
+/// history id.
 pub const FENCED_BROKERS: &str = "raftFencedBrokers";

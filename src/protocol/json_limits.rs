@@ -1,23 +1,23 @@
-//! The limits of JSON in a request. They are checked before it is decoded, because `{}` has two bytes, and what it is
-//! decoded to may have hundreds.
+//! Limits on JSON request bodies. They are checked before decoding, because the two bytes of `{}` can decode to a
+//! struct of hundreds of bytes.
 //!
 //! Invariant: the check takes one pass and no memory. It accepts malformed JSON, which decoding then refuses.
 
-/// The most objects and lists. Ten thousand groups with their settings have half as many.
+/// Maximum number of objects and arrays. The settings of ten thousand groups need half as many.
 pub const CONTAINERS_MAX: usize = 65_536;
-/// The most values, in all objects and lists together.
+/// Maximum total number of values in all objects and arrays.
 pub const VALUES_MAX: usize = 262_144;
-/// The longest text. A request's texts are names, and one may be stored once for each entry of a list.
+/// Maximum string length. Strings in requests are names, and a name may be stored once per list entry.
 pub const TEXT_BYTES_MAX: usize = 1 << 10;
 /// The longest filter expression, or tag in one.
 pub const EXPRESSION_BYTES_MAX: usize = 128 << 10;
 
-/// A topic in a registration has two objects, ten values, and more than 140 bytes.
+/// Minimum body bytes per object or value in a large registration. A real topic has two objects, ten values and more
+/// than 140 bytes.
 const CONTAINER_BYTES_MIN: usize = 64;
 const VALUE_BYTES_MIN: usize = 12;
 
-/// The keys whose values may be as long as an expression, because they are no names. `b` is a set of
-/// acknowledged offsets.
+/// The keys whose values are not names and may be as long as an expression. `b` is a bitmap of acked offsets.
 const LONG_KEYS: [&[u8]; 7] = [
     b"subString",
     b"tagsSet",
@@ -38,7 +38,7 @@ pub enum JsonOverLimit {
     /// More than [`VALUES_MAX`].
     #[error("the body has more than {VALUES_MAX} values: send it in parts")]
     Values,
-    /// A text is longer than this.
+    /// A string exceeds the given length.
     #[error("the body has a text of more than {0} bytes")]
     Text(usize),
 }
@@ -51,8 +51,8 @@ pub fn check_counts(body: &[u8]) -> Result<(), JsonOverLimit> {
     check(body, (CONTAINERS_MAX, VALUES_MAX), |_| usize::MAX)
 }
 
-/// Checks the plain registration of a broker. It may have more objects and values, if it is as large as real topics
-/// make it.
+/// Checks an uncompressed broker registration. Its limits on objects and values grow with the body size, in the
+/// proportion that real topics need.
 ///
 /// # Errors
 /// The first limit that the body exceeds.
@@ -61,7 +61,7 @@ pub fn check_registration(body: &[u8]) -> Result<(), JsonOverLimit> {
     check(body, (containers_max, VALUES_MAX.max(body.len() / VALUE_BYTES_MIN)), |_| usize::MAX)
 }
 
-/// Checks those numbers, and the length of each text.
+/// Checks the numbers of objects, arrays and values, and the length of each string.
 ///
 /// # Errors
 /// The first limit that the body exceeds.
@@ -71,7 +71,7 @@ pub fn check_counts_and_texts(body: &[u8]) -> Result<(), JsonOverLimit> {
     })
 }
 
-/// `text_bytes_max` gives the limit of the texts that follow a key.
+/// Scans a body against the limits. `text_bytes_max` returns the maximum length of the strings under a key.
 fn check(
     mut rest: &[u8],
     (containers_max, values_max): (usize, usize),
@@ -100,7 +100,7 @@ fn check(
     }
 }
 
-/// Takes the bytes up to the closing quote, and that quote.
+/// Consumes a string including its closing quote, and returns its contents.
 fn take_text<'a>(rest: &mut &'a [u8]) -> &'a [u8] {
     let mut end = 0;
     while let Some(byte) = rest.get(end).filter(|byte| **byte != b'"') {

@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
 
-/// An integer, also as text. Null counts as zero.
+/// Deserializes an integer from a number or a string. Null becomes zero.
 pub(super) fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     deserializer.deserialize_any(IntegerVisitor)
 }
@@ -21,7 +21,7 @@ fn narrow<E: Error>(wide: i64) -> Result<i32, E> {
     i32::try_from(wide).map_err(|_| E::invalid_value(Unexpected::Signed(wide), &"32 bits"))
 }
 
-/// A set of 32-bit integers, each also as text. Null counts as empty.
+/// Deserializes a set of 32-bit integers from numbers or strings. Null becomes the empty set.
 pub(super) fn integers<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<std::collections::BTreeSet<i32>, D::Error> {
@@ -35,7 +35,7 @@ pub(super) fn integers<'de, D: Deserializer<'de>>(
     Ok(items.into_iter().map(|item| item.0).collect())
 }
 
-/// A value whose default replaces null.
+/// Deserializes a value, mapping null to its default.
 pub(super) fn null_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,

@@ -1,11 +1,12 @@
-//! Light queues (LMQ): a message enters them besides the queue of its topic, and is stored only once.
+//! Light queues (LMQ): extra queues in which a message is indexed in addition to its topic's queue. The message is
+//! stored only once.
 //!
 //! The producer names them in the property `INNER_MULTI_DISPATCH`, as `%LMQ%a,%LMQ%b`. The broker adds
 //! `INNER_MULTI_QUEUE_OFFSET`, as `7,0`: the message's offset in each of them, in the same order. Clients pull from
 //! queue 0 of a topic with the light queue's name.
 //!
-//! Invariant: whether a message can enter its light queues depends only on its properties without the offsets. So the
-//! answer is the same before and after the offsets are written.
+//! Invariant: whether a message can be dispatched to its light queues depends only on its properties other than the
+//! offsets, so validation gives the same result before and after the offsets are written.
 
 use std::collections::HashSet;
 
@@ -18,16 +19,16 @@ use super::{gateway, names};
 
 /// Prefix of every light queue's name, and of the consumer groups of RocketMQ's MQTT proxy.
 pub const PREFIX: &str = "%LMQ%";
-/// The number under which clients address the only queue.
+/// The queue id that clients use for a light queue, which has only one.
 pub const QUEUE_ID: i32 = 0;
 /// The longest name, prefix included.
 pub const NAME_BYTES_MAX: usize = 255;
 
 const SEPARATOR: char = ',';
-/// The longest offset, with its separator.
+/// Maximum length of a decimal offset, including its separator.
 const OFFSET_BYTES_MAX: usize = 20;
 
-/// Why a message cannot enter the light queues that it names.
+/// Why a message cannot be dispatched to the light queues that it lists.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LightQueueError {
     /// Not the name of a light queue.
@@ -37,21 +38,21 @@ pub enum LightQueueError {
         rest = NAME_BYTES_MAX - PREFIX.len()
     )]
     Name(String),
-    /// A message enters a queue once.
+    /// The same light queue is listed twice.
     #[error("INNER_MULTI_DISPATCH names {0} twice")]
     Twice(String),
-    /// No room for the property with the offsets.
+    /// Adding the offsets property would exceed the size limit of the properties.
     #[error(
         "the message names {queues} light queues, and its properties have no room for its offsets in them: send it to \
          fewer at once"
     )]
     NoRoom {
-        /// How many it names.
+        /// Number of light queues that the message lists.
         queues: usize,
     },
 }
 
-/// Whether this is the name of a light queue, or of a consumer group that has one for itself.
+/// Returns whether `name` is a valid `%LMQ%` name, of a light queue or of a consumer group with its own light queue.
 pub fn is_light(name: &str) -> bool {
     name.len() <= NAME_BYTES_MAX
         && name.strip_prefix(PREFIX).is_some_and(|rest| {
@@ -60,17 +61,18 @@ pub fn is_light(name: &str) -> bool {
         })
 }
 
-/// Whether messages of a topic enter light queues. Copies in the topics of groups and of the system do not.
+/// Returns whether a topic's messages are dispatched to light queues. Those in retry, dead-letter and system topics are
+/// not.
 pub fn has_light_queues(topic: &str) -> bool {
     !names::is_retry_topic(topic)
         && !names::is_dead_letter_topic(topic)
         && !names::is_system_topic(topic)
 }
 
-/// The light queues that a message names; none if it does not ask for any.
+/// Returns the light queues that a message lists, or `None` if it lists none.
 ///
 /// # Errors
-/// When it cannot enter them.
+/// When a name is invalid or duplicated, or the offsets would not fit in the properties.
 pub fn wanted(
     message: &[u8],
 ) -> Result<Option<impl Iterator<Item = &str> + Clone>, LightQueueError> {
@@ -109,7 +111,7 @@ pub fn with_offsets(message: &[u8], offsets: impl Iterator<Item = i64>) -> Bytes
     properties::with(message, INNER_MULTI_QUEUE_OFFSET, &text).freeze()
 }
 
-/// The light queues that a stored message has entered, and its offset in each.
+/// Returns the light queues that a stored message was dispatched to, with its offset in each.
 pub fn places(message: &[u8]) -> impl Iterator<Item = (&str, i64)> {
     let list = |key| properties::get(message, key).unwrap_or_default().split(SEPARATOR);
     list(INNER_MULTI_DISPATCH)
@@ -117,7 +119,7 @@ pub fn places(message: &[u8]) -> impl Iterator<Item = (&str, i64)> {
         .filter_map(|(queue, offset)| Some((queue, offset.parse().ok()?)))
 }
 
-/// The offset of a stored message in one light queue, if the message has entered it.
+/// Returns a stored message's offset in one light queue, if it was dispatched there.
 pub fn offset_in(message: &[u8], queue: &str) -> Option<i64> {
     places(message).find(|(name, _)| *name == queue).map(|(_, offset)| offset)
 }

@@ -8,12 +8,12 @@ use super::names::{self, NameError};
 
 /// The longest name of a lite topic.
 pub const NAME_BYTES_MAX: usize = 64;
-/// The lite topics to which one client of a group may subscribe, if the group's attribute does not say it.
+/// Maximum number of lite topic subscriptions per client, unless the group's attribute overrides it.
 pub const SUBSCRIPTIONS_MAX_DEFAULT: usize = 2_000;
 
-/// The light queues of lite topics begin like this.
+/// Name prefix of the light queues that back lite topics.
 pub const QUEUE_PREFIX: &str = "%LMQ%$";
-/// Neither topics nor lite topics may have this in their names.
+/// Separates the parent topic from the lite topic. Not allowed in either name.
 const SEPARATOR: char = '$';
 
 /// Checks the name of a lite topic.
@@ -34,7 +34,7 @@ pub fn is_queue(name: &str) -> bool {
     parts(name).is_some()
 }
 
-/// The parent topic and the name of the lite topic with that light queue.
+/// Splits a light queue name into parent topic and lite topic.
 pub fn parts(queue: &str) -> Option<(&str, &str)> {
     let (parent, name) = queue.strip_prefix(QUEUE_PREFIX)?.split_once(SEPARATOR)?;
     let is_whole = !parent.is_empty() && !name.contains(SEPARATOR) && light_queue::is_light(queue);

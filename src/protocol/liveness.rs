@@ -1,17 +1,19 @@
-//! The fields by which members, name servers and clients tell each other whom they hear.
+//! Header fields with which members, name servers and clients exchange heartbeat and reachability information.
 
 use std::time::Duration;
 
-/// In a registration: the number of name servers that the member has. Such a member sends heartbeats.
+/// In a registration: the number of name servers that the member uses. Its presence means that the member sends
+/// heartbeats.
 pub const NAME_SERVERS: &str = "raftNameServers";
-/// In the answer to a registration: this name server takes heartbeats. RocketMQ 4 would not answer them.
+/// In a registration response: this name server supports heartbeats. RocketMQ 4 would not respond to them.
 pub const TAKES_HEARTBEATS: &str = "raftTakesHeartbeats";
-/// In the answer to a heartbeat: the name server does not know the member, which has to register again.
+/// In a heartbeat response: the name server does not know the member, which must register again.
 pub const IS_UNKNOWN: &str = "raftUnknown";
-/// In the answer to `RAFT_STATUS`: the number of name servers that the member reaches.
+/// In the response to `RAFT_STATUS`: the number of name servers that the member can reach.
 pub const NAME_SERVERS_REACHED: &str = "nameServersReached";
-/// In the answer with a route: the name server is cut off, so another one may know better.
+/// In a route response: the name server is partitioned from the leaders, so another name server may have a fresher
+/// route.
 pub const IS_CUT_OFF: &str = "raftCutOff";
 
-/// The pause between a member's heartbeats to a name server.
+/// The interval between a member's heartbeats to a name server.
 pub const HEARTBEAT_PERIOD: Duration = Duration::from_secs(1);

@@ -1,4 +1,5 @@
-//! What mirrors and brokers both know: the name under which progress is kept, and the table of all groups' offsets.
+//! Definitions shared by mirrors and brokers: the pseudo-group that stores mirroring progress, and the table of all
+//! groups' offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,19 +7,20 @@ use serde::{Deserialize, Serialize};
 
 use super::fastjson::JsonBody;
 
-/// No consumer group has a colon in its name, so no client can commit under such a name.
+/// Prefix of the pseudo-groups for mirroring progress. Group names cannot contain a colon, so no client can commit
+/// offsets under it.
 const PROGRESS_PREFIX: &str = "mirror:";
-/// The property by which a copy names its origin.
+/// The property that identifies a mirrored message's source.
 pub const MIRRORED_FROM: &str = "MIRRORED_FROM";
-/// The most messages in one request that stores copies.
+/// Maximum number of mirrored messages per request.
 pub const COPIES_MAX: usize = 1024;
 
-/// The name under which a broker keeps, among the offsets of groups, how far the queues of `origin` are copied.
+/// Returns the pseudo-group whose offsets record how far the queues of `origin` have been mirrored.
 pub fn progress_name(origin: &str) -> String {
     format!("{PROGRESS_PREFIX}{origin}")
 }
 
-/// Whether offsets under this name are those of a mirror.
+/// Returns whether a group name is a mirror's progress pseudo-group.
 pub fn is_progress(name: &str) -> bool {
     name.starts_with(PROGRESS_PREFIX)
 }
@@ -27,9 +29,9 @@ pub fn is_progress(name: &str) -> bool {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AllOffsets {
-    /// By `topic@group` and queue id.
+    /// Committed offsets, by `topic@group` and queue id.
     pub offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
-    /// Likewise, the first popped message that is not acknowledged. RocketMQ does not tell it.
+    /// Offset of the first unacked popped message, by `topic@group` and queue id. RocketMQ does not report this.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub first_in_flight: BTreeMap<String, BTreeMap<i32, i64>>,
     /// The topics whose messages are marked as inputs of exactly-once outputs.

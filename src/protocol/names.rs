@@ -3,9 +3,9 @@
 //! Invariant: the length of every name that passes [`validate_topic`] fits the record's signed byte. A group's name may
 //! leave no room for a prefix. Its retry and dead letter topics are then stored under [`kept_topic`].
 
-/// Prefix of the topic with a group's messages that wait for their next attempt.
+/// Prefix of a consumer group's retry topic.
 pub const RETRY_PREFIX: &str = "%RETRY%";
-/// Prefix of the topic with a group's messages whose attempts are used up.
+/// Prefix of a consumer group's dead-letter topic.
 pub const DEAD_LETTER_PREFIX: &str = "%DLQ%";
 /// The topic whose configuration new topics inherit.
 pub const AUTO_CREATE_TOPIC: &str = "TBW102";
@@ -15,7 +15,7 @@ pub const SCHEDULE_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
 pub const TRANSACTION_HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 /// The topic for marks of half messages that were committed or rolled back.
 pub const TRANSACTION_OP_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
-/// Half messages whose producers never said what becomes of them.
+/// The topic for half messages whose producers never reported a transaction outcome.
 pub const TRANSACTION_GIVEN_UP_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 /// The topic in which messages with a delivery time wait.
 pub const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
@@ -40,9 +40,9 @@ pub const TOPIC_BYTES_MAX: usize = 127;
 pub const GROUP_BYTES_MAX: usize = 255;
 /// Digits of the hash in a shortened name: 128 bits, so that no two groups share a topic.
 const DIGEST_DIGITS: usize = 32;
-/// Separates the beginning of the name from the hash.
+/// Separates the retained prefix from the hash in a shortened name.
 const DIGEST_MARK: u8 = b'|';
-/// Length of the original name's beginning in a shortened name.
+/// Number of bytes of the original name that a shortened name retains.
 const BEGINNING_BYTES: usize = TOPIC_BYTES_MAX - DIGEST_DIGITS - 1;
 
 const SYSTEM_TOPICS: [&str; 10] = [
@@ -155,7 +155,8 @@ pub fn is_closed_to_clients(name: &str) -> bool {
     TOPICS_CLOSED_TO_CLIENTS.contains(&name)
 }
 
-/// Whether the messages of a topic wait there for another one, which their property `REAL_TOPIC` names.
+/// Returns whether a topic is a staging topic, whose messages await delivery to the topic in their `REAL_TOPIC`
+/// property.
 pub fn is_for_waiting(name: &str) -> bool {
     matches!(
         name,
@@ -173,7 +174,7 @@ pub fn retry_topic(group: &str) -> String {
     format!("{RETRY_PREFIX}{group}")
 }
 
-/// The topic for further attempts of messages that a group popped from a topic.
+/// Returns the retry topic for messages that `group` popped from `topic`.
 pub fn pop_retry_topic(group: &str, topic: &str) -> String {
     format!("{RETRY_PREFIX}{group}_{topic}")
 }

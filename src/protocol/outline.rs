@@ -1,7 +1,7 @@
-//! The few parts of a stored record that decide whether a reader wants it.
+//! Partial parsing of a stored record: only the fields needed for filtering.
 //!
-//! Invariant: for a record that [`RecordView`] can read, the outline has the same values.
-//! It reads no more than it needs, because a filter passes over far more records than it selects.
+//! Invariant: for any record that [`RecordView`] can parse, the outline has the same values. It parses as little as
+//! possible, because a filter skips far more records than it selects.
 
 use super::record::{MAGIC_V2, RecordView, V6_EXTRA_BYTES, place_of};
 use super::sysflag;
@@ -11,7 +11,7 @@ const SYS_FLAG_AT: usize = 36;
 /// Byte offset of the body's length in a record with two IPv4 addresses.
 const BODY_LENGTH_AT: usize = 84;
 
-/// See the module.
+/// The fields of a record that filters need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outline<'a> {
     /// Queue within the topic.
@@ -25,7 +25,7 @@ pub struct Outline<'a> {
 }
 
 impl<'a> Outline<'a> {
-    /// The outline of one record; `None` if the bytes are not exactly one.
+    /// Parses the outline of a record. Returns `None` unless the bytes are exactly one record.
     pub fn of(record: &'a [u8]) -> Option<Outline<'a>> {
         let (queue_id, queue_offset, bytes) = place_of(record)?;
         if bytes != record.len() {
@@ -57,7 +57,7 @@ impl<'a> From<&RecordView<'a>> for Outline<'a> {
     }
 }
 
-/// A part behind its length of two bytes, and what follows it.
+/// Splits off a field with a two-byte length prefix. Returns the field and the remaining bytes.
 fn sized(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk()?;
     rest.split_at_checked(usize::try_from(i16::from_be_bytes(*length)).ok()?)
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
     use crate::record::{MAGIC_V1, RecordParts};
 
-    /// A record, in version 2 if so asked.
+    /// Encodes a record, in format version 2 if `v2` is set.
     fn record(born: &str, store: &str, v2: bool, body: &[u8], properties: &[u8]) -> Vec<u8> {
         let parts = RecordParts {
             queue_id: 3,

@@ -1,24 +1,24 @@
-//! The texts in which POP names messages: receipt handles, and the fields with the offsets of an answer.
+//! POP's string formats: receipt handles, and the offset fields of a POP response.
 //!
-//! Invariant: they have RocketMQ's form, because clients put handles together themselves.
+//! Invariant: the formats match RocketMQ's, because clients assemble receipt handles themselves.
 
 use std::fmt;
 use std::fmt::Write as _;
 
-/// The `reviveQid` of a pop in order. Handles of ordinary pops have a lower number.
+/// The `reviveQid` that marks an ordered POP. Handles of ordinary POPs have a lower number.
 pub const REVIVE_QUEUE_IN_ORDER: i32 = 999;
 
 /// The topic from which a message was popped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PoppedTopic {
-    /// The one that the consumer named.
+    /// The topic that the consumer requested.
     Normal,
-    /// The topic for further attempts of the consumer's group and topic.
+    /// The POP retry topic of the consumer's group and topic.
     Retry,
 }
 
 impl PoppedTopic {
-    /// The digit that stands for it.
+    /// Returns the digit that encodes this kind of topic in a receipt handle.
     pub fn digit(self) -> char {
         match self {
             PoppedTopic::Normal => '0',
@@ -26,7 +26,7 @@ impl PoppedTopic {
         }
     }
 
-    /// The kind for which a text of one digit stands.
+    /// Parses the kind of topic from its digit.
     pub fn from_digit(text: &str) -> Option<PoppedTopic> {
         match text {
             "0" => Some(PoppedTopic::Normal),
@@ -36,28 +36,28 @@ impl PoppedTopic {
     }
 }
 
-/// Names a message in flight. RocketMQ also calls it extra info, and the property `POP_CK`.
+/// Identifies an unacked popped message. RocketMQ also calls the handle extra info, or the property `POP_CK`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceiptHandle {
     /// Offset of the first message of the pop.
     pub start_offset: i64,
     /// When the message was popped.
     pub pop_time_ms: i64,
-    /// How long it is invisible.
+    /// The message's visibility timeout.
     pub invisible_ms: i64,
-    /// [`REVIVE_QUEUE_IN_ORDER`] for a pop in order.
+    /// [`REVIVE_QUEUE_IN_ORDER`] for an ordered POP.
     pub revive_queue_id: i32,
     /// The topic from which it was popped.
     pub topic: PoppedTopic,
-    /// The broker on which it lies.
+    /// The broker that stores the message.
     pub broker_name: String,
-    /// Its queue.
+    /// The message's queue.
     pub queue_id: i32,
-    /// Its offset. Clients of the first versions with POP leave it out.
+    /// The message's offset. The earliest clients with POP omit it.
     pub queue_offset: Option<i64>,
 }
 
-/// A text that is no handle.
+/// Error for a malformed receipt handle.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not the extraInfo of a popped message")]
 pub struct NoReceiptHandle(String);
@@ -66,7 +66,7 @@ impl ReceiptHandle {
     /// Reads a handle.
     ///
     /// # Errors
-    /// When the text is no handle.
+    /// When the text is not a valid receipt handle.
     pub fn parse(text: &str) -> Result<ReceiptHandle, NoReceiptHandle> {
         ReceiptHandle::read(text)
             .ok_or_else(|| NoReceiptHandle(text.chars().take(SHOWN_CHARS_MAX).collect()))
@@ -91,7 +91,7 @@ impl ReceiptHandle {
     }
 }
 
-/// How much of a wrong handle an error shows.
+/// Maximum number of characters of a malformed handle quoted in the error.
 const SHOWN_CHARS_MAX: usize = 200;
 
 impl fmt::Display for ReceiptHandle {
@@ -104,7 +104,7 @@ impl fmt::Display for ReceiptHandle {
     }
 }
 
-/// The messages of one queue in the answer to a pop.
+/// One queue's messages in a POP response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoppedOffsets {
     /// The topic.
@@ -113,9 +113,9 @@ pub struct PoppedOffsets {
     pub queue_id: i32,
     /// The start offset in the handles of these messages.
     pub start_offset: i64,
-    /// The offset of each.
+    /// The offset of each message.
     pub offsets: Vec<i64>,
-    /// For a pop in order: how often each was handed out before.
+    /// For an ordered POP: each message's number of earlier deliveries.
     pub attempts: Vec<u32>,
 }
 
@@ -140,8 +140,8 @@ pub fn start_offset_of(info: &str, queue_id: i32) -> Option<i64> {
     info.split(';').find_map(|part| part.strip_prefix(&queue)?.parse().ok())
 }
 
-/// The field `orderCountInfo` in the answer to a pop in order. It has the messages that were handed out before, and for
-/// each queue the least number of attempts, which older clients read.
+/// Builds the `orderCountInfo` field of an ordered POP response. It lists the redelivered messages, and each queue's
+/// minimum attempt count, which older clients read.
 pub fn order_count_info(queues: &[PoppedOffsets]) -> String {
     let mut counts = Vec::new();
     for PoppedOffsets { topic, queue_id, offsets, attempts, .. } in queues {
@@ -179,7 +179,7 @@ mod tests {
             let handle = ReceiptHandle::parse(text).unwrap();
             assert_eq!(handle.to_string(), text);
         }
-        // A proxy adds the position.
+        // A proxy appends the log position to the handle.
         let with_position = ReceiptHandle::parse("1 2 3 0 0 b 0 1 4096").unwrap();
         assert_eq!(with_position.queue_offset, Some(1));
     }

@@ -11,7 +11,7 @@ use memchr::memchr;
 pub const NAME_VALUE_SEPARATOR: u8 = 1;
 /// Ends an entry.
 pub const PROPERTY_SEPARATOR: u8 = 2;
-/// The record stores the length as a signed 16-bit number.
+/// Maximum size of a property string, whose length a record stores as a signed 16-bit number.
 pub const PROPERTIES_BYTES_MAX: usize = i16::MAX as usize;
 
 /// User keys, separated by one blank.
@@ -24,8 +24,8 @@ pub const WAIT: &str = "WAIT";
 pub const DELAY: &str = "DELAY";
 /// Original topic of a message in a retry topic.
 pub const RETRY_TOPIC: &str = "RETRY_TOPIC";
-/// In a copy for a consumer group: the topic from which the group got the message, if `RETRY_TOPIC` names another one.
-/// RocketMQ has no such property.
+/// On a consumer group's retry or dead-letter copy: the topic from which the group consumed the message, if that
+/// differs from `RETRY_TOPIC`. A raftmq extension.
 pub const CONSUMED_FROM: &str = "CONSUMED_FROM";
 /// Real destination of a delayed or half message.
 pub const REAL_TOPIC: &str = "REAL_TOPIC";
@@ -49,9 +49,9 @@ pub const MSG_REGION: &str = "MSG_REGION";
 pub const TRACE_ON: &str = "TRACE_ON";
 /// Transaction id.
 pub const TRANSACTION_ID: &str = "__transactionId__";
-/// How often producers were asked what becomes of a half message.
+/// Number of transaction status checks made for a half message.
 pub const TRANSACTION_CHECK_TIMES: &str = "TRANSACTION_CHECK_TIMES";
-/// How old a half message is when its producers are asked first.
+/// Age of a half message at its first transaction status check.
 pub const CHECK_IMMUNITY_TIME_IN_SECONDS: &str = "CHECK_IMMUNITY_TIME_IN_SECONDS";
 /// Cluster of the broker that stored a request of request-reply.
 pub const CLUSTER: &str = "CLUSTER";
@@ -81,7 +81,7 @@ pub const TIMER_DELIVER_MS: &str = "TIMER_DELIVER_MS";
 pub const LITE_TOPIC: &str = "__LITE_TOPIC";
 /// The light queues that a message enters, see [`super::light_queue`].
 pub const INNER_MULTI_DISPATCH: &str = "INNER_MULTI_DISPATCH";
-/// The message's offset in each of them.
+/// The message's offset in each of its light queues.
 pub const INNER_MULTI_QUEUE_OFFSET: &str = "INNER_MULTI_QUEUE_OFFSET";
 /// When a message that waits in the timer topic is due, in milliseconds since the Unix epoch.
 pub const TIMER_OUT_MS: &str = "TIMER_OUT_MS";
@@ -147,7 +147,7 @@ pub struct Indexed<'a> {
 }
 
 impl<'a> Indexed<'a> {
-    /// Finds them in a property string.
+    /// Extracts the indexed properties from a property string.
     pub fn of(properties: &'a [u8]) -> Self {
         let mut found = Self::default();
         for (name, value) in iter(properties) {
@@ -162,7 +162,7 @@ impl<'a> Indexed<'a> {
         found
     }
 
-    /// The words of [`KEYS`].
+    /// Returns the individual keys in [`KEYS`].
     pub fn each_key(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         self.keys.unwrap_or_default().split(' ').filter(|key| !key.is_empty())
     }

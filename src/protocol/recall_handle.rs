@@ -1,6 +1,6 @@
 //! The handle by which a producer recalls a timed message.
 //!
-//! Invariant: it has RocketMQ's form, because clients read the broker's name from it.
+//! Invariant: the handle has RocketMQ's format, because clients read the broker name from it.
 
 use base64::Engine as _;
 use base64::alphabet::URL_SAFE;
@@ -13,20 +13,20 @@ const TEXT: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// What a handle says of its message.
+/// A decoded recall handle, which identifies a scheduled message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecallHandle {
-    /// The topic to which it was sent.
+    /// The topic to which the message was sent.
     pub topic: String,
-    /// The broker on which it waits.
+    /// The broker that holds the message.
     pub broker_name: String,
-    /// When it is due.
+    /// The message's delivery time.
     pub due_ms: i64,
-    /// Its unique key.
+    /// The message's unique key.
     pub unique_key: String,
 }
 
-/// A text that is no handle.
+/// Error for a malformed recall handle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("recall handle is invalid")]
 pub struct NoHandle;
@@ -41,7 +41,7 @@ impl RecallHandle {
     /// Reads a handle.
     ///
     /// # Errors
-    /// When the text is no handle of this version.
+    /// When the text is not a valid handle of this version.
     pub fn decode(text: &str) -> Result<RecallHandle, NoHandle> {
         let bytes = TEXT.decode(text).map_err(|_| NoHandle)?;
         let text = String::from_utf8(bytes).map_err(|_| NoHandle)?;

@@ -34,7 +34,7 @@ pub enum RecordError {
     Truncated {
         /// Bytes needed.
         needed: usize,
-        /// Bytes there.
+        /// Bytes available.
         available: usize,
     },
     /// The bytes are not a record.
@@ -76,7 +76,8 @@ pub fn place_of(records: &[u8]) -> Option<(i32, i64, usize)> {
     is_record.then_some((number(QUEUE_ID_AT)?, queue_offset, usize::try_from(number(0)?).ok()?))
 }
 
-/// Writes its position into each of `records`, which are whole and lie in the log from `first` on.
+/// Sets the physical offset field of each record in `records`, which must be complete records stored from log position
+/// `first`.
 pub fn set_positions(records: &mut [u8], first: u64) {
     let mut at = 0;
     while let Some((_, _, length)) = place_of(&records[at..]) {
@@ -88,7 +89,7 @@ pub fn set_positions(records: &mut [u8], first: u64) {
 
 /// Appends a record with another `prepared_transaction_offset`.
 pub fn copy_with_transaction_offset(record: &RecordView<'_>, offset: i64, out: &mut Vec<u8>) {
-    // Only the body's length lies between that field and the body.
+    // Only the body length field is between the transaction offset and the body.
     let end = record.body.as_ptr().addr() - record.bytes.as_ptr().addr() - size_of::<i32>();
     for part in
         [&record.bytes[..end - size_of::<i64>()], &offset.to_be_bytes(), &record.bytes[end..]]
@@ -190,7 +191,7 @@ impl RecordParts<'_> {
 
         out.reserve(total);
         let begin = out.len();
-        // Stores into an array are inlined, while each one into `out` would be a call.
+        // Build the header in a stack array: writes to it are inlined, while each write to `out` would be a call.
         let mut head = [0; FIXED_BYTES + 2 * V6_EXTRA_BYTES];
         let mut free = &mut head[..];
         free.put_i32(total_wire);

@@ -1,8 +1,8 @@
 //! Names of properties that users cannot set, because brokers and clients use them.
 //!
-//! Invariant: a user's property with another name arrives as it was sent.
+//! Invariant: a user property with a non-reserved name is delivered unchanged.
 
-/// RocketMQ's list.
+/// RocketMQ's reserved property names.
 const RESERVED: &[&str] = &[
     "1ST_POP_TIME",
     "ARRIVE_TIME",
@@ -58,7 +58,8 @@ const RESERVED: &[&str] = &[
     "__CRC32#",
 ];
 
-/// Names that are not in that list, but that a server adds itself. Sends with them are accepted, as in RocketMQ.
+/// Property names that are not reserved, but that a server sets itself. Sends that use them are accepted, as in
+/// RocketMQ.
 const INTERNAL: &[&str] = &[
     "CHECK_IMMUNITY_TIME_IN_SECONDS",
     "ORIGIN_GROUP",
@@ -75,7 +76,7 @@ pub fn is_reserved(name: &str) -> bool {
     RESERVED.binary_search(&name).is_ok()
 }
 
-/// Whether consumers do not see a property of this name among the user's.
+/// Returns whether a property is hidden from the user properties that consumers see.
 pub fn is_internal(name: &str) -> bool {
     INTERNAL.binary_search(&name).is_ok()
 }

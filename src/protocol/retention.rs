@@ -1,4 +1,4 @@
-//! The attributes by which a topic keeps its messages otherwise than the log does.
+//! Topic attributes that override the log's retention: per-topic retention time and compaction.
 
 use super::properties::{self, KEYS};
 use super::topic::TopicConfig;
@@ -7,13 +7,14 @@ use super::topic::TopicConfig;
 pub const RESERVE_TIME: &str = "reserve.time";
 /// The attribute that says whether a topic is compacted.
 pub const CLEANUP_POLICY: &str = "cleanup.policy";
-/// With `true`, the message deletes its key. Java's client cannot send the empty body that RocketMQ asks for.
+/// With `true`, marks the message as a tombstone for its key. Needed because the Java client cannot send the empty body
+/// that RocketMQ uses as a tombstone.
 pub const DELETED: &str = "RAFTMQ_DELETED";
-/// The same, as rocketmq-streams says it.
+/// The tombstone marker that rocketmq-streams uses.
 const EMPTY_BODY: &str = "empty_body";
 
-/// The milliseconds of a value of [`RESERVE_TIME`]: hours as in RocketMQ, or a number with `s`, `m`, `h` or `d`. Zero
-/// stands for the log's time. None if the value is wrong.
+/// Parses a [`RESERVE_TIME`] value into milliseconds: hours as in RocketMQ, or a number with the suffix `s`, `m`, `h`
+/// or `d`. Zero means the log's retention time. Returns `None` for an invalid value.
 pub fn parse_reserve_ms(value: &str) -> Option<i64> {
     if value == "-1" {
         return Some(0);
@@ -26,23 +27,23 @@ pub fn parse_reserve_ms(value: &str) -> Option<i64> {
 }
 
 impl TopicConfig {
-    /// For how long its attributes want messages kept, if not as long as the log.
+    /// Returns the topic's own retention time, if it overrides the log's.
     pub fn reserve_ms(&self) -> Option<i64> {
         parse_reserve_ms(self.attributes.get(RESERVE_TIME)?).filter(|ms| *ms > 0)
     }
 
-    /// Whether its attributes want the newest message of each key kept.
+    /// Returns whether the topic is compacted, keeping the newest message of each key.
     pub fn is_compacted(&self) -> bool {
         self.attributes.get(CLEANUP_POLICY).is_some_and(|it| it.eq_ignore_ascii_case("COMPACTION"))
     }
 }
 
-/// The key of a message in a compacted topic: all of its keys together.
+/// Returns a message's compaction key: its entire `KEYS` property.
 pub fn compaction_key(properties: &[u8]) -> Option<&str> {
     properties::get(properties, KEYS)
 }
 
-/// Whether a message in a compacted topic deletes its key.
+/// Returns whether a message in a compacted topic is a tombstone.
 pub fn is_deletion(body: &[u8], properties: &[u8]) -> bool {
     let says = |name| properties::get(properties, name) == Some("true");
     body.is_empty() || says(DELETED) || says(EMPTY_BODY)

@@ -1,8 +1,7 @@
 //! The route of a topic, as the name server sends it and clients cache it.
 //!
-//! Invariant: the JSON is written compact, with quoted integer keys and always with `brokerAddrs`,
-//! because Go clients cut the text by hand. Keys are read with or without quotes, because Java name
-//! servers leave the quotes out.
+//! Invariant: the JSON is compact, has quoted integer keys and always includes `brokerAddrs`, because Go clients parse
+//! it by string splitting. Keys are accepted with or without quotes, because Java name servers omit them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +15,7 @@ use super::topic::{TopicConfig, permission};
 /// The id under which every client knows a broker group's leader.
 pub const MASTER_ID: i64 = 0;
 
-/// The addresses behind one broker name.
+/// The member addresses of one broker group.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerData {
@@ -64,7 +63,7 @@ impl TopicRouteData {
     }
 }
 
-/// The queues of a topic on one broker name.
+/// A topic's queues on one broker group.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct QueueData {
@@ -75,7 +74,7 @@ pub struct QueueData {
     pub perm: i32,
     /// Queues consumers see.
     pub read_queue_nums: i32,
-    /// Bits: 1 unit, 2 unit subscription.
+    /// RocketMQ's topic flag bits: 1 is `UNIT`, 2 is `UNIT_SUBSCRIBED`.
     pub topic_sys_flag: i32,
     /// Queues producers see.
     pub write_queue_nums: i32,
@@ -98,7 +97,7 @@ impl QueueData {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicRouteData {
-    /// One entry for each broker name.
+    /// The addresses of each broker group that hosts the topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub broker_datas: Vec<BrokerData>,
     /// Obsolete, always empty.
@@ -107,7 +106,7 @@ pub struct TopicRouteData {
     /// `brokerName:queueNum;…`, without a trailing separator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order_topic_conf: Option<String>,
-    /// One entry for each broker name.
+    /// The topic's queues on each broker group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub queue_datas: Vec<QueueData>,
 }

@@ -1,10 +1,10 @@
 //! Static topics: a fixed number of logical queues, each of which can move from one broker group to another.
 //!
-//! A logical queue is a list of physical queues, one after the other. The last one gets new messages, and its group
-//! leads the logical queue. RocketMQ's tools compute the lists, and give each group its [`Mapping`].
+//! A logical queue is a chain of physical queues. The last one receives new messages, and its broker group owns (leads)
+//! the logical queue. RocketMQ's tools compute the chains and give each group its [`Mapping`].
 //!
-//! Invariant: in a mapping that passes [`Mapping::check`], logical offsets rise along each list, and no physical queue
-//! is in two lists.
+//! Invariant: in a mapping that passes [`Mapping::check`], logical offsets increase along each chain, and no physical
+//! queue is in two chains.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,41 +15,41 @@ use super::lenient;
 
 /// The prefix of the broker name under which clients know logical queues.
 pub const LOGICAL_BROKER_PREFIX: &str = "__syslo__";
-/// The field that says `false` if a request means a physical queue.
+/// Request field that is `false` if the request addresses a physical queue.
 pub const IS_LOGICAL: &str = "lo";
 /// The most logical queues of a topic.
 const QUEUES_MAX: i32 = 65_536;
-/// The most physical queues in one list. Those without messages leave it.
+/// Maximum number of physical queues in a logical queue. Empty ones are removed from the chain.
 const ITEMS_MAX: usize = 64;
-/// Offsets stay far enough below the end of their type to be added.
+/// Maximum logical offset, low enough that adding offsets cannot overflow.
 const OFFSET_MAX: i64 = 1 << 60;
 
 /// A physical queue as a part of a logical one.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Item {
-    /// Its broker group.
+    /// The physical queue's broker group.
     #[serde(rename = "bname")]
     pub broker_name: String,
-    /// Not used; tools get it back.
+    /// Unused; returned to tools unchanged.
     pub end_offset: i64,
     /// How often the logical queue had moved before.
     #[serde(rename = "gen")]
     pub generation: i32,
-    /// The logical offset of its offset 0. It is negative in the middle of a move.
+    /// The logical offset that corresponds to physical offset 0. Negative while a move is in progress.
     pub logic_offset: i64,
-    /// Its id in that group.
+    /// The physical queue's id in its broker group.
     pub queue_id: i32,
     /// Always 0.
     pub start_offset: i64,
-    /// Not used; tools get it back.
+    /// Unused; returned to tools unchanged.
     pub time_of_end: i64,
-    /// Not used; tools get it back.
+    /// Unused; returned to tools unchanged.
     pub time_of_start: i64,
 }
 
 impl Item {
-    /// Whether its messages have logical offsets yet.
+    /// Returns whether the physical queue's logical start offset has been assigned.
     pub fn is_decided(&self) -> bool {
         self.logic_offset >= 0
     }
@@ -66,9 +66,9 @@ pub struct Mapping {
     /// The group.
     #[serde(rename = "bname")]
     pub broker_name: String,
-    /// Rises with each change.
+    /// The mapping's version, which increases with each change.
     pub epoch: i64,
-    /// The list of each logical queue that the group leads or has led.
+    /// The chain of physical queues of each logical queue that the group owns or once owned.
     #[serde(deserialize_with = "lenient::null_default")]
     pub hosted_queues: BTreeMap<i32, Vec<Item>>,
     /// The part of the logical broker name that tells sets of clusters apart.
@@ -114,7 +114,7 @@ impl Mapping {
         })
     }
 
-    /// The list of a logical queue, if the group leads it.
+    /// Returns a logical queue's chain of physical queues, if this group owns the logical queue.
     pub fn led_items(&self, logical: i32) -> Option<&[Item]> {
         let items = self.hosted_queues.get(&logical)?;
         (items.last()?.broker_name == self.broker_name).then_some(items)
@@ -132,7 +132,7 @@ impl Mapping {
         }
     }
 
-    /// Checks the mapping by itself, for a group with so many physical queues.
+    /// Validates the mapping in isolation, for a group with `queue_nums` physical queues.
     ///
     /// # Errors
     /// What is wrong.
@@ -182,7 +182,7 @@ impl Mapping {
     /// Checks that the mapping may replace an earlier one.
     ///
     /// # Errors
-    /// What would change that cannot.
+    /// A description of the disallowed change.
     pub fn check_follows(&self, earlier: &Mapping) -> Result<(), String> {
         if self.epoch < earlier.epoch || self.scope != earlier.scope {
             return Err(format!(

@@ -3,8 +3,7 @@
 //! Invariant: the hash equals Java's `String.hashCode` of the whole `TAGS` property, because
 //! clients compute the same number for their subscriptions and compare it.
 
-/// Tag hash as stored in a queue unit: zero without a tag, otherwise Java's string hash,
-/// sign-extended.
+/// Returns the tag hash stored in a queue index entry: zero without a tag, otherwise Java's string hash, sign-extended.
 pub fn tags_code(tags: &str) -> i64 {
     i64::from(java_string_hash(tags))
 }

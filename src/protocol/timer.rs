@@ -1,11 +1,11 @@
-//! Where a timer waits: a message with a delivery time lies in a queue that follows from this time.
+//! Layout of the timer topic: a scheduled message is stored in a queue determined by its delivery time.
 //!
-//! The timer topic has [`QUEUES`] queues. Each takes the messages that are due in one slot of a little more than an
-//! hour, and after all queues have had their turn it takes those of a later lap. The index of a queue holds 32 bits for
-//! each message. In other topics these are the hash of its tag, and here they are the lap and the time within the slot.
-//! So the leader learns from indexes alone what is due next.
+//! The timer topic is a timing wheel of [`QUEUES`] queues. Each holds the messages due in one slot of a little over an
+//! hour, and is reused in later rotations (laps). A queue's index has 32 bits per message. Other topics store the tag
+//! hash there; this one stores the lap and the time within the slot. The leader can therefore find the next due
+//! messages from the indexes alone.
 //!
-//! Invariant: the layout never changes, because logs contain messages that lie in these queues.
+//! Invariant: the layout never changes, because existing logs contain messages placed by it.
 
 use super::properties::{self, TIMER_OUT_MS};
 
@@ -16,30 +16,30 @@ pub const QUEUES: i32 = 1 << QUEUE_BITS;
 const SLOT_BITS: u32 = 22;
 const QUEUE_BITS: u32 = 8;
 const LAP_BITS: u32 = 32 - SLOT_BITS;
-/// Queue and tag together tell times apart that are less than this apart, which is about 35 years.
+/// Period after which the encoding of a due time as queue and tag wraps around: about 35 years.
 const PERIOD_MS: i64 = 1 << (SLOT_BITS + QUEUE_BITS + LAP_BITS);
 
-/// The queue in which a message waits that is due at this time.
+/// Returns the timer queue for a message due at `due_ms`.
 pub fn queue_of(due_ms: i64) -> i32 {
     ((due_ms >> SLOT_BITS) & i64::from(QUEUES - 1)) as i32
 }
 
-/// The queues of all times in a range, each once.
+/// Returns the distinct timer queues that cover a time range.
 pub fn queues_of(from_ms: i64, until_ms: i64) -> impl Iterator<Item = i32> {
     let (first, last) = (from_ms >> SLOT_BITS, until_ms >> SLOT_BITS);
     let count = last.saturating_sub(first).saturating_add(1).clamp(0, i64::from(QUEUES));
     (first..first + count).map(|slot| (slot & i64::from(QUEUES - 1)) as i32)
 }
 
-/// What the index holds for a message that is due at this time.
+/// Returns the index tag of a message due at `due_ms`: the lap and the time within the slot.
 pub fn tag_of(due_ms: i64) -> i32 {
     let lap = due_ms >> (SLOT_BITS + QUEUE_BITS);
     let in_slot = due_ms & ((1 << SLOT_BITS) - 1);
     (lap << SLOT_BITS | in_slot) as i32
 }
 
-/// The time at which a message is due, from its queue and the tag in the index. Of all times with this queue and tag it
-/// is the one nearest to `near_ms`.
+/// Reconstructs a message's due time from its queue and index tag. The encoding wraps around, so the candidate nearest
+/// to `near_ms` is chosen.
 pub fn due_ms(queue_id: i32, tag: i32, near_ms: i64) -> i64 {
     let tag = i64::from(tag.cast_unsigned());
     let (lap, in_slot) = (tag >> SLOT_BITS, tag & ((1 << SLOT_BITS) - 1));
@@ -48,7 +48,7 @@ pub fn due_ms(queue_id: i32, tag: i32, near_ms: i64) -> i64 {
     near_ms.wrapping_add(if ahead_ms < PERIOD_MS / 2 { ahead_ms } else { ahead_ms - PERIOD_MS })
 }
 
-/// The time at which a message of the timer topic is due. A message that says none is due at once.
+/// Returns a timer message's due time from its properties. A message without one is due immediately.
 pub fn due_of(properties: &[u8]) -> i64 {
     properties::get(properties, TIMER_OUT_MS).and_then(|text| text.parse().ok()).unwrap_or(0)
 }

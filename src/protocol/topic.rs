@@ -49,9 +49,9 @@ pub mod unit {
 wire_enum! {
     /// Whether a message of the topic has one tag or several.
     pub enum TopicFilterType {
-        /// One.
+        /// One tag per message.
         SingleTag = 0 "SINGLE_TAG",
-        /// Several.
+        /// Several tags per message.
         MultiTag = 1 "MULTI_TAG",
     }
     default SingleTag

@@ -15,7 +15,7 @@ pub fn description(number: i32) -> String {
     format!("V{}_{}_{patch}{snapshot}", 4 + minor / 10, minor % 10)
 }
 
-/// The number of a release with a name like `5.2.2`; none for what is no release of RocketMQ's since 4.0.
+/// Returns the version number of a release name like `5.2.2`, or `None` if it is not a RocketMQ release from 4.0 on.
 pub fn number(name: &str) -> Option<i32> {
     let mut parts = name.split('.').map(|part| part.parse::<i32>().ok().filter(|it| *it >= 0));
     let (major, minor, patch) = (parts.next()??, parts.next()??, parts.next()??);

@@ -1,4 +1,4 @@
-//! Users and what they may do (3001 to 3010).
+//! Bodies of the user and ACL requests (codes 3001 to 3010).
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use crate::credentials::Secret;
 use crate::fastjson::JsonBody;
 use crate::lenient;
 
-/// A user, or what is to change about one.
+/// A user, or a partial update of a user.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserInfo {
@@ -28,14 +28,14 @@ impl JsonBody for UserInfo {
     const WHAT: &'static str = "user";
 }
 
-/// What a user may do.
+/// A user's access control list.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AclInfo {
     /// The rules, at most one list of each type.
     #[serde(deserialize_with = "lenient::null_default")]
     pub policies: Vec<PolicyInfo>,
-    /// The user, `User:` and the name.
+    /// The principal: `User:` followed by the user name.
     #[serde(deserialize_with = "lenient::null_default")]
     pub subject: String,
 }
@@ -44,37 +44,37 @@ impl JsonBody for AclInfo {
     const WHAT: &'static str = "list of a user's rights";
 }
 
-/// Rules of one type.
+/// The ACL rules of one policy type.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PolicyInfo {
     /// The rules.
     #[serde(deserialize_with = "lenient::null_default")]
     pub entries: Vec<PolicyEntryInfo>,
-    /// `Custom`, or `Default` for rules that count where no custom one matches.
+    /// `Custom`, or `Default` for rules that apply if no custom rule matches.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policy_type: Option<String>,
 }
 
-/// One rule.
+/// One ACL rule.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PolicyEntryInfo {
-    /// What it is about, such as `Pub` and `Sub`.
+    /// The actions that the rule covers, such as `Pub` and `Sub`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub actions: Vec<String>,
     /// `Allow` or `Deny`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub decision: String,
-    /// To what it applies, such as `Topic:Orders`, `Group:shop*` or `*`.
+    /// The resource pattern, such as `Topic:Orders`, `Group:shop*` or `*`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub resource: String,
-    /// The addresses or networks from which it applies; all if there are none.
+    /// The source addresses or networks to which the rule applies. Empty means all.
     #[serde(deserialize_with = "lenient::null_default")]
     pub source_ips: Vec<String>,
 }
 
 /// Several users.
 pub type UserList = Vec<UserInfo>;
-/// The rights of several users.
+/// The ACLs of several users.
 pub type AclList = Vec<AclInfo>;

@@ -1,4 +1,4 @@
-//! The queues that a broker assigns to a consumer (400), and whether it pulls or pops them (401).
+//! Bodies for broker-side queue assignment (request 400) and for choosing pull or POP mode (request 401).
 
 use serde::{Deserialize, Serialize};
 
@@ -6,14 +6,14 @@ use crate::fastjson::JsonBody;
 use crate::lenient;
 use crate::queue::MessageQueue;
 
-/// A consumer's question for its queues of a topic.
+/// A consumer's request for its queue assignment in a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct QueryAssignmentBody {
     /// The consumer.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_id: String,
-    /// Its group.
+    /// The consumer's group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub consumer_group: String,
     /// `CLUSTERING` or `BROADCASTING`.
@@ -35,17 +35,17 @@ impl JsonBody for QueryAssignmentBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AssignedQueue {
-    /// The queue; the number -1 stands for all of that broker.
+    /// The queue. Queue id -1 means all queues of that broker.
     pub message_queue: MessageQueue,
     /// `PULL` or `POP`.
     pub mode: String,
 }
 
-/// The answer.
+/// Response to a queue assignment request.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AssignmentBody {
-    /// The queues. Without a list the consumer keeps those that it has.
+    /// The assigned queues. With `None`, the consumer keeps its current assignment.
     pub message_queue_assignments: Option<Vec<AssignedQueue>>,
 }
 
@@ -53,7 +53,7 @@ impl JsonBody for AssignmentBody {
     const WHAT: &'static str = "list of a consumer's queues";
 }
 
-/// An operator's wish how a group gets the messages of a topic.
+/// Admin request that sets a group's consume mode (pull or POP) for a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RequestModeBody {
@@ -63,7 +63,7 @@ pub struct RequestModeBody {
     /// `PULL` or `POP`.
     #[serde(deserialize_with = "lenient::null_default")]
     pub mode: String,
-    /// With how many other consumers one shares its queues when it pops; zero or less means with all.
+    /// In POP mode, the number of other consumers with which a consumer shares its queues. Zero or less means all.
     #[serde(deserialize_with = "lenient::null_default")]
     pub pop_share_queue_num: i32,
     /// The topic.

@@ -1,14 +1,14 @@
-//! What operators have changed (9006, raftmq's own).
+//! The audit log of admin changes (raftmq-specific request 9006).
 
 use serde::{Deserialize, Serialize};
 
 use crate::fastjson::JsonBody;
 
-/// A part of the record.
+/// One page of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AuditLog {
-    /// The number that the next change gets.
+    /// The sequence number of the next change.
     pub next: u64,
     /// The changes, oldest first.
     pub records: Vec<ChangeRecord>,
@@ -18,24 +18,24 @@ impl JsonBody for AuditLog {
     const WHAT: &'static str = "record of changes";
 }
 
-/// One change.
+/// One audit record.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ChangeRecord {
-    /// Its number in the group.
+    /// The change's sequence number within the broker group.
     pub number: u64,
-    /// When it was made, in milliseconds since 1970.
+    /// Time of the change, in milliseconds since 1970.
     pub timestamp: i64,
-    /// The user; empty where nobody has to sign.
+    /// The user; empty if authentication is disabled.
     pub user: String,
     /// The address from which the request came.
     pub address: String,
     /// The request, by its name in RocketMQ.
     pub request: String,
-    /// What was changed.
+    /// The changed resource.
     pub resource: String,
-    /// What it was; empty if it did not exist.
+    /// The old value; empty if the resource did not exist.
     pub before: String,
-    /// What it became; empty if it was removed.
+    /// The new value; empty if the resource was deleted.
     pub after: String,
 }

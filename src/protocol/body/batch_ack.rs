@@ -1,4 +1,4 @@
-//! Acknowledgements of many popped messages (200151).
+//! Batched acks of popped messages (request 200151).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,12 +14,13 @@ pub struct BatchAckBody {
     /// The broker that has the messages.
     #[serde(deserialize_with = "lenient::null_default")]
     pub broker_name: String,
-    /// The messages, by pop and queue.
+    /// The acks, grouped by POP request and queue.
     #[serde(deserialize_with = "lenient::null_default")]
     pub acks: Vec<BatchAck>,
 }
 
-/// Messages that one pop handed out from one queue. The fields have short names; longer ones are read too.
+/// Acks for messages that one POP request returned from one queue. Fields are serialized with short names; the long
+/// names are accepted too.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BatchAck {
@@ -29,7 +30,7 @@ pub struct BatchAck {
     /// The topic that the consumer named.
     #[serde(rename = "t", alias = "topic", deserialize_with = "lenient::null_default")]
     pub topic: String,
-    /// Whether the messages lay in the topic itself, `0`, or in the one for further attempts, `1`.
+    /// `0` if the messages came from the topic itself, `1` if from its retry topic.
     #[serde(rename = "r", alias = "retry", deserialize_with = "lenient::null_default")]
     pub retry: String,
     /// The start offset in the messages' handles.
@@ -47,7 +48,7 @@ pub struct BatchAck {
     /// The invisible time in the messages' handles.
     #[serde(rename = "it", alias = "invisibleTime")]
     pub invisible_ms: i64,
-    /// A bit for each offset from the start offset on, as Java's `BitSet` has them, in Base64.
+    /// Base64 bitmap of the acked offsets, relative to the start offset, in the layout of Java's `BitSet`.
     #[serde(rename = "b", alias = "bitSet", deserialize_with = "lenient::null_default")]
     pub bits: String,
 }
@@ -57,7 +58,7 @@ impl JsonBody for BatchAckBody {
 }
 
 impl BatchAck {
-    /// The bits for messages at these distances from the start offset.
+    /// Encodes offsets relative to the start offset as a bitmap.
     pub fn bits_of(distances: &[u32]) -> String {
         let bytes = distances.iter().max().map_or(0, |last| *last as usize / 8 + 1);
         let mut bits = vec![0_u8; bytes];
@@ -65,7 +66,8 @@ impl BatchAck {
         STANDARD.encode(bits)
     }
 
-    /// The distance of each message from the start offset, up to so many. None if the bits do not decode.
+    /// Decodes the bitmap into at most `messages_max` offsets relative to the start offset. Returns `None` for invalid
+    /// Base64.
     pub fn distances(&self, messages_max: usize) -> Option<Vec<u32>> {
         let bytes = STANDARD.decode(&self.bits).ok()?;
         let bits = (0_u32..).zip(&bytes).flat_map(|(at, byte)| {

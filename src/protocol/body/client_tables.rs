@@ -1,4 +1,4 @@
-//! Connected clients and configured groups: the answers to inspection requests.
+//! Response bodies that describe connected clients and configured consumer groups.
 //!
 //! Invariant: empty collections are written too, because Java's getters iterate them without a
 //! check.
@@ -14,7 +14,7 @@ use crate::heartbeat::{ConsumeFromWhere, ConsumeType, MessageModel, Subscription
 use crate::lenient;
 use crate::queue::MessageQueue;
 
-/// Answer to 38: the members of a consumer group. Never sent empty.
+/// Response to `GET_CONSUMER_LIST_BY_GROUP` (38): the members of a consumer group. Never sent empty.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumerIdList {
@@ -37,25 +37,25 @@ pub struct ClientConnection {
     /// The client's id.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_id: String,
-    /// Name of the client's language, as version 4.9 knows it.
+    /// The client's language, as a name that RocketMQ 4.9 recognizes.
     #[serde(deserialize_with = "lenient::null_default")]
     pub language: String,
     /// The client's version, as a number.
     pub version: i32,
 }
 
-/// Answer to 203.
+/// Response to `GET_CONSUMER_CONNECTION_LIST` (203).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumerConnection {
     /// The members.
     #[serde(deserialize_with = "lenient::null_default")]
     pub connection_set: Vec<ClientConnection>,
-    /// Where a new group begins.
+    /// Where a group without committed offsets starts consuming.
     pub consume_from_where: ConsumeFromWhere,
     /// Push, pull or pop.
     pub consume_type: ConsumeType,
-    /// One member or all.
+    /// Whether each message goes to one member of the group or to all.
     pub message_model: MessageModel,
     /// Subscriptions by topic.
     #[serde(deserialize_with = "lenient::null_default")]
@@ -66,17 +66,17 @@ impl JsonBody for ConsumerConnection {
     const WHAT: &'static str = "description of a consumer group's connections";
 }
 
-/// Body of 46: the subscription of a consumer that is about to start.
+/// Body of `CHECK_CLIENT_CONFIG` (46): the subscription of a consumer that is about to start.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CheckClientBody {
     /// The client.
     #[serde(deserialize_with = "lenient::null_default")]
     pub client_id: String,
-    /// Its consumer group.
+    /// The client's consumer group.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group: String,
-    /// One of its subscriptions.
+    /// The subscription to validate.
     pub subscription_data: Option<SubscriptionData>,
 }
 
@@ -84,7 +84,7 @@ impl JsonBody for CheckClientBody {
     const WHAT: &'static str = "subscription to check";
 }
 
-/// Answer to 204.
+/// Response to `GET_PRODUCER_CONNECTION_LIST` (204).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProducerConnection {
@@ -97,7 +97,7 @@ impl JsonBody for ProducerConnection {
     const WHAT: &'static str = "description of a producer group's connections";
 }
 
-/// Body of 9008: the clients of a front end, by group. Brokers list them like those that connect to them.
+/// Body of request 9008: a front end's clients, by group. Brokers list them like directly connected clients.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FrontEndClients {
@@ -111,11 +111,11 @@ impl JsonBody for FrontEndClients {
     const WHAT: &'static str = "clients of a front end";
 }
 
-/// Answer to 300.
+/// Response to `QUERY_TOPIC_CONSUME_BY_WHO` (300): the groups that consume a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GroupList {
-    /// Names.
+    /// Consumer group names.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group_list: BTreeSet<String>,
 }
@@ -124,14 +124,14 @@ impl JsonBody for GroupList {
     const WHAT: &'static str = "list of groups";
 }
 
-/// Answer to 201.
+/// Response to `GET_ALL_SUBSCRIPTIONGROUP_CONFIG` (201).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SubscriptionGroupWrapper {
     /// Version of the table.
     #[serde(deserialize_with = "lenient::null_default")]
     pub data_version: DataVersion,
-    /// Permissions that groups lack, by group and topic.
+    /// Denied permissions, by group and topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub forbidden_table: BTreeMap<String, BTreeMap<String, i32>>,
     /// Settings by group.
@@ -143,11 +143,11 @@ impl JsonBody for SubscriptionGroupWrapper {
     const WHAT: &'static str = "table of subscription groups";
 }
 
-/// Body of 225: groups to create or change.
+/// Body of request 225: consumer groups to create or update.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GroupConfigList {
-    /// The groups' settings. Attributes are written as changes.
+    /// The groups' settings. Attributes are given as deltas.
     #[serde(deserialize_with = "lenient::null_default")]
     pub group_config_list: Vec<SubscriptionGroupConfig>,
 }
@@ -175,7 +175,7 @@ pub struct ProducerInfo {
     pub last_update_timestamp: i64,
 }
 
-/// Answer to 328: the producers by group.
+/// Response to `GET_ALL_PRODUCER_INFO` (328): the producers by group.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ProducerTable {
@@ -188,7 +188,7 @@ impl JsonBody for ProducerTable {
     const WHAT: &'static str = "table of producers";
 }
 
-/// Body of 41 and 42.
+/// Body of `LOCK_BATCH_MQ` (41) and `UNLOCK_BATCH_MQ` (42).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LockBatchRequest {
@@ -209,7 +209,7 @@ impl JsonBody for LockBatchRequest {
     const WHAT: &'static str = "request to lock queues";
 }
 
-/// Answer to 41.
+/// Response to `LOCK_BATCH_MQ` (41).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LockBatchResponse {

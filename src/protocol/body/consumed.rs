@@ -1,4 +1,4 @@
-//! How far a group has consumed a topic: the answers to 221, 223, 303 and 345.
+//! A consumer group's progress in a topic: the responses to requests 221, 223, 303 and 345.
 //!
 //! Invariant: an empty table is written too, because Java's tools read it without a check.
 
@@ -12,14 +12,14 @@ use crate::heartbeat::SubscriptionData;
 use crate::lenient;
 use crate::queue::{MessageQueue, QueueMap, write_json, write_queue_map};
 
-/// The offsets that consumers say they have reached.
+/// The offsets that consumers report.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumerStatusBody {
-    /// In a broker's answer (223): the offsets of each client, by its id.
+    /// In a broker's response (request 223): each client's offsets, by client id.
     #[serde(deserialize_with = "lenient::null_default")]
     pub consumer_table: BTreeMap<String, QueueMap<i64>>,
-    /// In a client's answer (221): its offsets.
+    /// In a client's response (request 221): that client's offsets.
     pub message_queue_table: QueueMap<i64>,
 }
 
@@ -41,10 +41,10 @@ impl ConsumerStatusBody {
         Bytes::from(out)
     }
 
-    /// Reads a client's or a broker's answer.
+    /// Decodes a client's or a broker's response.
     ///
     /// # Errors
-    /// When the body is not such an answer.
+    /// When the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, BodyError> {
         fastjson::decode(body, "table of consumers' offsets")
     }
@@ -66,11 +66,11 @@ pub struct QueueTimeSpan {
     pub min_time_stamp: i64,
 }
 
-/// Answer to 303.
+/// Response to `QUERY_CONSUME_TIME_SPAN` (303).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumeTimeSpanBody {
-    /// One for each queue of the topic.
+    /// One time span per queue of the topic.
     #[serde(deserialize_with = "lenient::null_default")]
     pub consume_time_span_set: Vec<QueueTimeSpan>,
 }
@@ -79,7 +79,7 @@ impl JsonBody for ConsumeTimeSpanBody {
     const WHAT: &'static str = "list of times of queues";
 }
 
-/// Answer to 345: a group's subscription to a topic.
+/// Response to request 345: a group's subscription to a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SubscriptionBody {

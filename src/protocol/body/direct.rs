@@ -1,4 +1,4 @@
-//! The result of a message that a client was told to consume at once.
+//! The result of an admin request that makes a client consume a given message immediately.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::fastjson::{self, BodyError};
 use crate::lenient;
 
-/// The client's answer.
+/// The client's response to `CONSUME_MESSAGE_DIRECTLY`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumedDirectly {
@@ -38,10 +38,10 @@ impl Default for ConsumedDirectly {
 }
 
 impl ConsumedDirectly {
-    /// Reads a client's answer.
+    /// Decodes a client's response.
     ///
     /// # Errors
-    /// When the body is not such an answer.
+    /// When the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, BodyError> {
         fastjson::decode(body, "result of a direct consumption")
     }

@@ -10,11 +10,11 @@ wire_enum! {
     pub enum LiteSubscriptionAction {
         /// The named lite topics are added.
         PartialAdd = 0 "PARTIAL_ADD",
-        /// They are removed.
+        /// The named lite topics are removed.
         PartialRemove = 1 "PARTIAL_REMOVE",
-        /// The client is subscribed to exactly these. It says so again and again.
+        /// Replaces the client's subscriptions with the named lite topics. Clients resend this regularly.
         CompleteAdd = 2 "COMPLETE_ADD",
-        /// The client has ended.
+        /// The client has shut down; all its subscriptions are removed.
         CompleteRemove = 3 "COMPLETE_REMOVE",
     }
     default PartialAdd
@@ -27,7 +27,7 @@ wire_enum! {
         Policy = 0 "POLICY",
         /// An offset.
         Offset = 1 "OFFSET",
-        /// So many messages before the group's present offset.
+        /// A number of messages to rewind from the group's current offset.
         TailN = 2 "TAIL_N",
         /// Milliseconds since the Unix epoch.
         Timestamp = 3 "TIMESTAMP",
@@ -35,7 +35,7 @@ wire_enum! {
     default Policy
 }
 
-/// Where the group goes on in lite topics that a client adds.
+/// Where the group starts consuming the lite topics that a client adds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LiteOffset {
@@ -48,11 +48,11 @@ pub struct LiteOffset {
 }
 
 impl LiteOffset {
-    /// The policy of a group that stays where it is.
+    /// Policy: keep the group's current offset.
     pub const LAST: i64 = 0;
-    /// The policy of a group that goes to the first message.
+    /// Policy: start at the first message.
     pub const MIN: i64 = 1;
-    /// The policy of a group that goes behind the last message.
+    /// Policy: start after the last message.
     pub const MAX: i64 = 2;
 }
 
@@ -74,7 +74,7 @@ pub struct LiteSubscription {
     /// The names of lite topics.
     #[serde(deserialize_with = "lenient::null_default")]
     pub lite_topic_set: Vec<String>,
-    /// Where the group goes on in them, if the client says it.
+    /// The group's start position in these lite topics, if the client specifies one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset_option: Option<LiteOffset>,
 }

@@ -1,4 +1,4 @@
-//! Bodies of requests and answers that are sent as JSON.
+//! JSON request and response bodies.
 //!
 //! Invariant: each body has exactly RocketMQ's keys. Maps keyed by queue are written in fastjson's
 //! dialect, everything else as strict JSON. Both are read.

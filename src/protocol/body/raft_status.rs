@@ -1,4 +1,4 @@
-//! Answer to raftmq's own request `RAFT_STATUS`: a member's view of its group.
+//! Response to the raftmq-specific request `RAFT_STATUS`: a member's view of its group.
 //!
 //! Invariant: the answer describes the member that sends it. The request is never forwarded.
 
@@ -33,17 +33,16 @@ pub struct RaftStatus {
     pub last_index: u64,
     /// Position of the first byte kept.
     pub first_position: u64,
-    /// Position behind the last byte.
+    /// Log position just past the last byte.
     pub last_position: u64,
-    /// The member's clock when it answered; zero from a program that does not report it.
+    /// The member's clock at the time of the response; zero if its version does not report it.
     pub timestamp_ms: i64,
-    /// How far that clock is ahead of what most members' clocks show; negative if it is behind. Zero from a program
-    /// that does not report it.
+    /// How far the member's clock is ahead of the majority's; negative if behind. Zero if its version does not report
+    /// it.
     pub clock_ahead_ms: i64,
     /// The group's feature level, as far as the member has applied the log.
     pub feature_level: u32,
-    /// The highest feature level that the member's program knows; zero from a program that does not
-    /// report it.
+    /// The highest feature level that the member's binary supports; zero if its version does not report it.
     pub known_feature_level: u32,
     /// The other members, as the answering one knows them. Only the leader knows their progress.
     pub peers: Vec<RaftPeer>,
@@ -59,12 +58,12 @@ pub struct RaftPeer {
     pub matched: u64,
     /// `probe`, `replicate` or `snapshot`.
     pub state: String,
-    /// Whether the answering member is connected to it.
+    /// Whether the responding member is connected to this peer.
     pub connected: bool,
     /// The address at which clients reach the member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_addr: Option<String>,
-    /// The highest feature level that the member's program knows, from the last handshake.
+    /// The highest feature level that the peer's binary supports, from the last handshake.
     pub known_feature_level: u32,
 }
 

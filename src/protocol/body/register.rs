@@ -18,14 +18,14 @@ use crate::lenient;
 use crate::static_topic::RoutedMapping;
 use crate::topic::{TopicConfig, TopicFilterType};
 
-/// A topic takes about 200 bytes, so this is enough for half a million topics.
+/// Maximum decompressed size of a registration. At about 200 bytes per topic, enough for half a million topics.
 const INFLATED_BYTES_MAX: u64 = 128 << 20;
-/// The most topics in a compressed registration. A name server keeps about a KiB for each.
+/// Maximum number of topics in a compressed registration. A name server keeps about 1 KiB for each.
 const TOPICS_MAX: usize = 1_000_000;
-/// The longest part of a compressed registration, such as one topic.
+/// Maximum size of one item in a compressed registration, such as a topic.
 const PART_BYTES_MAX: usize = 1 << 20;
 
-/// Answer to 21, and the main part of a registration.
+/// Response to `GET_ALL_TOPIC_CONFIG` (21), and the main part of a registration.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicConfigSerializeWrapper {
@@ -50,11 +50,11 @@ impl JsonBody for TopicConfigSerializeWrapper {
     const WHAT: &'static str = "table of topics";
 }
 
-/// Body of 18: topics to create or change.
+/// Body of request 18: topics to create or update.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicConfigList {
-    /// The topics' settings. Attributes are written as changes.
+    /// The topics' settings. Attributes are given as deltas.
     #[serde(deserialize_with = "lenient::null_default")]
     pub topic_config_list: Vec<TopicConfig>,
 }
@@ -63,7 +63,7 @@ impl JsonBody for TopicConfigList {
     const WHAT: &'static str = "list of topics";
 }
 
-/// Body of 103.
+/// Body of `REGISTER_BROKER` (103).
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RegisterBrokerBody {
@@ -84,7 +84,7 @@ impl RegisterBrokerBody {
     /// flag, so the flag only decides which form is tried first.
     ///
     /// # Errors
-    /// When the body is neither.
+    /// When the body is neither a plain nor a compressed registration.
     pub fn decode_any(body: &[u8], compressed: bool) -> Result<Self, BodyError> {
         if compressed {
             return Self::decode_compressed(body);
@@ -142,7 +142,7 @@ impl RegisterBrokerBody {
         }
         let filter_server_list: Option<Vec<String>> =
             fastjson::decode(&sized(&mut rest)?, "list of filter servers")?;
-        // Brokers before 5.0 end here.
+        // Registrations from brokers older than 5.0 end here.
         for _ in 0..count(&mut rest).unwrap_or(0).min(topics) {
             let text = sized(&mut rest)?;
             let mapping: RoutedMapping = fastjson::decode(&text, "mapping of a static topic")?;
@@ -150,7 +150,7 @@ impl RegisterBrokerBody {
                 .topic_queue_mapping_info_map
                 .insert(mapping.topic.clone(), serde_json::json!(mapping));
         }
-        // The checksum follows the rest.
+        // Read to the end of the stream, so that the trailing zlib checksum is verified.
         io::copy(&mut rest, &mut io::sink())
             .map_err(|error| BodyError::Compressed(error.to_string()))?;
         Ok(Self {

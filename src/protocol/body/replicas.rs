@@ -1,4 +1,4 @@
-//! Bodies of a controller's answers to operators' tools: 1002 and 1006.
+//! Bodies of a controller's responses to admin requests 1002 (elect master) and 1006 (sync state).
 //!
 //! Invariant: the keys are those that RocketMQ's tools read.
 
@@ -38,11 +38,11 @@ pub struct ReplicasInfo {
     pub master_epoch: i64,
     /// The other members.
     pub not_in_sync_replicas: Vec<ReplicaIdentity>,
-    /// The leader's term too: the set is measured for each request and has no version of its own.
+    /// Also the leader's term: the in-sync set is computed per request and has no version of its own.
     pub sync_state_set_epoch: i64,
 }
 
-/// Answer to 1006: groups by name.
+/// Response to `CONTROLLER_GET_SYNC_STATE_DATA` (1006): broker groups by name.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerReplicasInfo {
@@ -54,7 +54,7 @@ impl JsonBody for BrokerReplicasInfo {
     const WHAT: &'static str = "members of groups";
 }
 
-/// The addresses behind a broker name.
+/// The member addresses of a broker group.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerMemberGroup {
@@ -66,8 +66,8 @@ pub struct BrokerMemberGroup {
     pub cluster: String,
 }
 
-/// Answer to 1002: the group after the election. It is written twice: where controllers put it, and where mqadmin 5.3.3
-/// reads it.
+/// Response to `CONTROLLER_ELECT_MASTER` (1002): the group after the election. The addresses appear twice: in the field
+/// that controllers write, and in the field that mqadmin 5.3.3 reads.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ElectMasterBody {

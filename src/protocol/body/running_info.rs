@@ -1,4 +1,4 @@
-//! A consumer's description of itself: the answer to 307, which the broker passes on.
+//! A consumer's status report: the response to `GET_CONSUMER_RUNNING_INFO` (307), which the broker relays.
 //!
 //! Invariant: fields that clients of other languages leave out are empty or zero. Additional fields are ignored.
 
@@ -35,15 +35,15 @@ pub struct ConsumerRunningInfo {
 }
 
 impl ConsumerRunningInfo {
-    /// Reads a client's answer.
+    /// Decodes a client's response.
     ///
     /// # Errors
-    /// When the body is not such an answer.
+    /// When the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, BodyError> {
         fastjson::decode(body, "description of a running consumer")
     }
 
-    /// The dialect that Java clients write and read: the keys of a map of queues are objects.
+    /// Encodes in the Java clients' fastjson dialect, in which queue maps have objects as keys.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = br#"{"mqTable":"#.to_vec();
         write_queue_map(&mut out, &self.mq_table);

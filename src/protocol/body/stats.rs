@@ -27,7 +27,7 @@ pub struct TopicOffset {
     pub min_offset: i64,
 }
 
-/// Answer to 202.
+/// Response to `GET_TOPIC_STATS_INFO` (202).
 #[derive(Debug, Clone, PartialEq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicStatsTable {
@@ -48,10 +48,10 @@ impl TopicStatsTable {
         Bytes::from(out)
     }
 
-    /// Reads a broker's answer.
+    /// Decodes a broker's response.
     ///
     /// # Errors
-    /// When the body is not such an answer.
+    /// When the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, BodyError> {
         fastjson::decode(body, "topic statistics")
     }
@@ -75,7 +75,7 @@ pub struct OffsetWrapper {
     pub pull_offset: i64,
 }
 
-/// Answer to 208.
+/// Response to `GET_CONSUME_STATS` (208).
 #[derive(Debug, Clone, PartialEq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumeStats {
@@ -96,10 +96,10 @@ impl ConsumeStats {
         Bytes::from(out)
     }
 
-    /// Reads a broker's answer.
+    /// Decodes a broker's response.
     ///
     /// # Errors
-    /// When the body is not such an answer.
+    /// When the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, BodyError> {
         fastjson::decode(body, "consumption statistics")
     }
@@ -110,7 +110,7 @@ impl ConsumeStats {
     }
 }
 
-/// Answer to 317: the progress of every group.
+/// Response to `GET_BROKER_CONSUME_STATS` (317): the progress of every consumer group.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ConsumeStatsList {
     /// Address of the broker that answered.
@@ -145,10 +145,10 @@ impl ConsumeStatsList {
         Bytes::from(out)
     }
 
-    /// Reads a broker's answer.
+    /// Decodes a broker's response.
     ///
     /// # Errors
-    /// When the body is not such an answer.
+    /// When the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, BodyError> {
         #[derive(Default, Deserialize)]
         #[serde(rename_all = "camelCase", default)]
@@ -167,15 +167,15 @@ impl ConsumeStatsList {
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BrokerStatsItem {
-    /// Average value of one count.
+    /// Average value per recorded event.
     pub avgpt: f64,
     /// Sum over the period.
     pub sum: i64,
-    /// Sum for each second.
+    /// Rate per second.
     pub tps: f64,
 }
 
-/// Answer to 315: the counts of a figure in the last minute, hour and day.
+/// Response to `VIEW_BROKER_STATS_DATA` (315): one metric over the last minute, hour and day.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerStatsData {
@@ -191,7 +191,7 @@ impl crate::fastjson::JsonBody for BrokerStatsData {
     const WHAT: &'static str = "broker statistics";
 }
 
-/// Answer to 222 and body of 220: new offsets by queue.
+/// New offsets by queue: the response to reset request 222, and the body of request 220.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ResetOffsetBody {
@@ -211,13 +211,13 @@ impl ResetOffsetBody {
     /// Reads a broker's body.
     ///
     /// # Errors
-    /// When the body is not such a table.
+    /// When the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, BodyError> {
         fastjson::decode(body, "table of offsets")
     }
 }
 
-/// Answer to 28, 219 and 103: a table of texts.
+/// A string-to-string map: the response to requests 28, 219 and 103.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KvTable {

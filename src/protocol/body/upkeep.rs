@@ -1,4 +1,5 @@
-//! The state of replication and the units of a queue for operators: answers to 321, 907 and 1007, and the body of 401.
+//! Admin bodies for replication status and queue index entries: responses to requests 321, 907 and 1007, and the body
+//! of request 401.
 //!
 //! Invariant: the keys are those that RocketMQ's tools read.
 
@@ -7,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::fastjson::JsonBody;
 use crate::lenient;
 
-/// One unit of a consume queue.
+/// One index entry of a consume queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumeQueueData {
@@ -21,7 +22,7 @@ pub struct ConsumeQueueData {
     pub tags_code: i64,
 }
 
-/// Answer to 321: a range of a consume queue.
+/// Response to `QUERY_CONSUME_QUEUE` (321): a range of a consume queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct QueryConsumeQueueBody {
@@ -32,7 +33,7 @@ pub struct QueryConsumeQueueBody {
     pub max_queue_index: i64,
     /// Offset of the first message that is still stored.
     pub min_queue_index: i64,
-    /// The units.
+    /// The index entries.
     pub queue_data: Vec<ConsumeQueueData>,
 }
 
@@ -78,7 +79,7 @@ pub struct HaClientInfo {
     pub transferred_byte_in_second: i64,
 }
 
-/// Answer to 907: replication as the answering leader or follower sees it.
+/// Response to `GET_BROKER_HA_STATUS` (907): the replication status as seen by the responding leader or follower.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HaRuntimeInfo {
@@ -102,7 +103,7 @@ impl JsonBody for HaRuntimeInfo {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EpochEntry {
-    /// Position behind the term's last entry.
+    /// Log position just past the term's last entry.
     pub end_offset: i64,
     /// The term.
     pub epoch: i64,
@@ -110,7 +111,7 @@ pub struct EpochEntry {
     pub start_offset: i64,
 }
 
-/// Answer to 1007: the terms in the log.
+/// Response to `GET_BROKER_EPOCH_CACHE` (1007): the Raft terms in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EpochEntryCache {
@@ -130,7 +131,7 @@ impl JsonBody for EpochEntryCache {
     const WHAT: &'static str = "list of terms";
 }
 
-/// Body of 401.
+/// Body of `SET_MESSAGE_REQUEST_MODE` (401).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MessageRequestModeBody {

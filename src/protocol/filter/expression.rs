@@ -1,7 +1,7 @@
 //! A parsed expression, and its evaluation for a message.
 //!
-//! Results have three values. A comparison with a property that the message lacks is neither TRUE nor FALSE, and the
-//! same holds for conditions that depend on it.
+//! Evaluation uses three-valued logic. A comparison with a missing property is neither TRUE nor FALSE, and the same
+//! holds for conditions that depend on it.
 
 use std::cmp::Ordering;
 
@@ -18,9 +18,9 @@ pub enum Expression {
     Decimal(f64),
     Boolean(bool),
     Null,
-    /// A property, by its place in [`PropertyFilter`](super::PropertyFilter)'s names.
+    /// A property, by its index in [`PropertyFilter`](super::PropertyFilter)'s names.
     Property(usize),
-    /// A property in place of a condition. Its value is text, which is never TRUE.
+    /// A property used as a condition. Its value is a string, which is never TRUE.
     BareProperty(usize),
     Negative(Box<Expression>),
     Not(Box<Expression>),
@@ -48,7 +48,7 @@ pub enum Expression {
     },
 }
 
-/// The order that a comparison requires.
+/// A relational operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
     Greater,
@@ -57,7 +57,7 @@ pub enum Comparison {
     LessOrEqual,
 }
 
-/// Where one text has to be in another.
+/// The kind of substring match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TextMatch {
     Contains,

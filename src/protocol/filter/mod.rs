@@ -30,7 +30,7 @@ use self::expression::Expression;
 use self::named::{Name, Values};
 use self::value::Value;
 
-/// Enough for some thousand values in an `IN`.
+/// Maximum length of an expression; enough for a few thousand values in an `IN`.
 pub const EXPRESSION_BYTES_MAX: usize = 64 << 10;
 /// Maximal number of distinct properties in an expression.
 pub const NAMES_MAX: usize = 128;
@@ -53,8 +53,7 @@ pub struct FilterError {
 #[derive(Debug, Clone, PartialEq)]
 pub struct PropertyFilter {
     expression: Expression,
-    /// The properties in the expression, without duplicates. [`Expression::Property`] refers to
-    /// their places.
+    /// The distinct property names in the expression. [`Expression::Property`] holds an index into this list.
     names: Vec<Name>,
     digest: [u8; 32],
 }
@@ -63,7 +62,7 @@ impl PropertyFilter {
     /// Parses an expression.
     ///
     /// # Errors
-    /// The first error in the text, and its place.
+    /// The first error in the text, with its position.
     pub fn parse(text: &str) -> Result<PropertyFilter, FilterError> {
         let (expression, names) = parser::parse(text)?;
         let names = names.iter().map(|name| Name::new(name)).collect();

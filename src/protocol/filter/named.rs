@@ -1,9 +1,9 @@
 //! The properties that an expression names, and their values in a message.
 //!
-//! A message's property string is searched for a name only when the expression needs its value. Most messages are not
-//! wanted, and the first comparison often says so already.
+//! A property is looked up lazily, only when the expression needs its value. Most messages do not match, and the first
+//! comparison often already rules them out.
 //!
-//! Invariant: a value is the one that [`properties::iter`](crate::properties::iter) gives last for the name.
+//! Invariant: a name's value is the last one that [`properties::iter`](crate::properties::iter) yields for it.
 
 use std::cell::Cell;
 
@@ -16,7 +16,7 @@ use crate::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR};
 /// The name of a property, ready to be searched for.
 #[derive(Debug, Clone)]
 pub struct Name {
-    /// Finds the name with the separator behind it.
+    /// Searches for the name followed by the name-value separator.
     finder: Finder<'static>,
 }
 
@@ -30,7 +30,7 @@ impl Name {
     fn value_in<'a>(&self, properties: &'a [u8]) -> Option<&'a [u8]> {
         let mut last = None;
         for at in self.finder.find_iter(properties) {
-            // Otherwise it is the end of a longer name, or part of a value.
+            // A match must start a property; otherwise it is the suffix of a longer name, or part of a value.
             if at == 0 || properties[at - 1] == PROPERTY_SEPARATOR {
                 let rest = &properties[at + self.finder.needle().len()..];
                 let value = &rest[..memchr(PROPERTY_SEPARATOR, rest).unwrap_or(rest.len())];
@@ -47,7 +47,7 @@ impl PartialEq for Name {
     }
 }
 
-/// The value of a property, once it was searched for.
+/// Cached result of a property lookup.
 type Searched<'a> = Cell<Option<Option<&'a [u8]>>>;
 
 /// One message's values of the named properties.
@@ -63,7 +63,7 @@ impl<'a> Values<'a> {
         Values { names, properties, known: names.iter().map(|_| Cell::new(None)).collect() }
     }
 
-    /// The value of a property by its place among the names; none if the message lacks it.
+    /// Returns the value of the property at index `at` in the names, or `None` if the message lacks it.
     pub fn get(&self, at: usize) -> Option<&'a [u8]> {
         if let Some(known) = self.known[at].get() {
             return known;
@@ -82,7 +82,7 @@ mod tests {
     use crate::properties;
 
     proptest! {
-        /// Names of two letters in strings of few different bytes, so that most cases have several matches.
+        /// Uses short names and a small alphabet, so that most cases have several matches.
         #[test]
         fn the_value_is_the_one_that_a_reader_of_all_properties_finds(
             name in "[ab]{1,2}",

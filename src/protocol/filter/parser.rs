@@ -35,7 +35,7 @@ struct Parser<'a> {
     names: Vec<Box<str>>,
     operators: usize,
     depth: usize,
-    /// Number of comparisons whose operand is another comparison's result. They are nested too.
+    /// Number of comparisons whose operand is another comparison's result. They count towards the nesting depth.
     chained: usize,
 }
 
@@ -44,7 +44,7 @@ impl Parser<'_> {
         &self.tokens[self.at].0
     }
 
-    /// Consumes the next token if it is this one.
+    /// Consumes the next token if it equals `wanted`.
     fn takes(&mut self, wanted: &Token) -> bool {
         let is_next = self.peek() == wanted;
         // No caller asks for `End`, so `at` stays within the tokens.
@@ -346,7 +346,7 @@ impl Parser<'_> {
         Ok(self.names.len() - 1)
     }
 
-    /// Only numbers have an order, and a property may be a number.
+    /// Checks an operand of a relational operator. Only numbers are ordered, and a property may hold a number.
     fn check_ordered(&self, operand: &Expression, begin: usize) -> Result<(), FilterError> {
         if matches!(operand, Expression::Text(_)) || operand.is_condition() {
             return Err(self.error_at(begin, "only numbers and properties can be more or less"));

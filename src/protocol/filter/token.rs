@@ -52,7 +52,7 @@ const KEYWORDS: &[(&str, Keyword)] = &[
     ("ENDSWITH", Keyword::EndsWith),
 ];
 
-/// Longer symbols come first, so that they match before their beginnings.
+/// Longer symbols come first, so that they match before their prefixes.
 const SYMBOLS: &[&str] = &["<>", ">=", "<=", "=", ">", "<", "(", ")", ",", "+", "-"];
 
 impl std::fmt::Display for Token {

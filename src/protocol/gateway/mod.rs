@@ -1,15 +1,15 @@
-//! What the gateways for MQTT and AMQP have in common with the replicated state.
+//! Definitions shared by the MQTT and AMQP gateways and the replicated state machine.
 //!
-//! A gateway keeps its state as *rows*: keys with values. Its messages are records of ordinary topics, and enter light
-//! queues of its own. The state machine understands two kinds of rows:
+//! A gateway stores its state as key-value *rows*. Its messages are records in ordinary topics, and are also indexed in
+//! the gateway's own light queues. The state machine interprets two kinds of rows:
 //!
 //! | key | says |
 //! |---|---|
 //! | `q/ID` | the light queue with this number is in use; see [`held_offset`] for the value |
 //! | `r/ID/PATTERN` | it gets the messages whose [`ORIGIN_TOPIC`] matches the pattern |
 //!
-//! Invariant: a gateway never uses a number twice, and no client can name a gateway's queue, because the names of
-//! clients' light queues have no slash.
+//! Invariant: a gateway never reuses a queue id. No client can address a gateway's queue, because the names of clients'
+//! light queues cannot contain a slash.
 
 pub mod operation;
 pub mod report;
@@ -19,11 +19,12 @@ mod target;
 pub use self::routes::Routes;
 pub use self::target::{AMQP_PREFIX, AmqpResource, Target, amqp_name, is_default_topic};
 
-/// The topic for messages of MQTT whose first level names no topic.
+/// Fallback topic for MQTT messages whose first topic level is not a RocketMQ topic.
 pub const MQTT_TOPIC: &str = "MQTT_DEFAULT";
-/// The topic for messages of AMQP whose exchange names no topic.
+/// Fallback topic for AMQP messages whose exchange is not a RocketMQ topic.
 pub const AMQP_TOPIC: &str = "AMQP_DEFAULT";
-/// The topic for AMQP's second copies of a message. Rights to a dead letter follow the topic that it came from.
+/// The topic for additional copies of an AMQP message, such as dead letters. Access to a dead letter is authorized
+/// against its original topic.
 pub const COPIES_TOPIC: &str = "%DLQ%AMQP_DEFAULT";
 /// The exchange that AMQP shares with the other protocols.
 pub const SHARED_EXCHANGE: &str = "amq.topic";
@@ -32,25 +33,26 @@ pub const SHARED_EXCHANGE: &str = "amq.topic";
 pub const ORIGIN_TOPIC: &str = "originMqttTopic";
 /// The property with the exchange to which a message was published.
 pub const AMQP_EXCHANGE: &str = "amqpExchange";
-/// The property with its routing key.
+/// The property that holds a message's AMQP routing key.
 pub const AMQP_ROUTING_KEY: &str = "amqpRoutingKey";
-/// The property with the properties of its content header, in base64.
+/// The property that holds a message's AMQP content header properties, in base64.
 pub const AMQP_HEADER: &str = "amqpHeader";
-/// The property in which a copy has the MQTT topic of its original, so that rights follow the message.
+/// Property of a copied message: the original's MQTT topic, so that the same permissions apply to the copy.
 pub const FIRST_MQTT_TOPIC: &str = "firstMqttTopic";
-/// The same for the [`Target::name`] of an original without an MQTT topic.
+/// Property of a copied message whose original has no MQTT topic: the original's [`Target::name`], for authorization.
 pub const FIRST_AMQP_NAME: &str = "firstAmqpName";
 
-/// The field of a registration with which a leader says that its group serves MQTT or AMQP.
+/// Registration field with which a leader reports that its group serves MQTT or AMQP.
 pub const SERVES_GATEWAYS: &str = "servesGateways";
-/// The field of the answer that names another group of the cluster that does.
+/// Field of the registration response: another group in the cluster that serves MQTT or AMQP.
 pub const GATEWAY_GROUP: &str = "gatewayGroup";
 
 /// The longest MQTT topic or filter.
 pub const TOPIC_BYTES_MAX: usize = 2_048;
-/// The most queues of one gateway that one record enters. Their names and offsets are among its properties.
+/// Maximum number of one gateway's queues that a record is dispatched to. Bounded because their names and offsets are
+/// stored in the record's properties.
 pub const QUEUES_MAX: usize = 192;
-/// The most bytes of properties beside those names and offsets.
+/// Maximum size of a record's properties, excluding the gateway queue names and offsets.
 pub const PROPERTIES_BYTES_MAX: usize = 16_000;
 /// The most bytes that one queue adds to the properties of a record.
 pub const QUEUE_BYTES_MAX: usize = 42;
@@ -59,12 +61,12 @@ const _: () = assert!(
         < super::properties::PROPERTIES_BYTES_MAX
 );
 
-/// What the keys of the rows of queues begin with.
+/// Key prefix of queue rows.
 pub const QUEUE_ROWS: &str = "q/";
-/// What the keys of the rows of routes begin with.
+/// Key prefix of route rows.
 pub const ROUTE_ROWS: &str = "r/";
 
-/// A protocol whose state is in the log. The numbers are stored.
+/// A gateway protocol whose state is replicated in the log. The discriminants are persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gateway {
     /// MQTT 3.1.1 and 5.
@@ -74,10 +76,10 @@ pub enum Gateway {
 }
 
 impl Gateway {
-    /// All, by their numbers.
+    /// All gateways, ordered by discriminant.
     pub const ALL: [Gateway; 2] = [Gateway::Mqtt, Gateway::Amqp];
 
-    /// Its name in keys, labels and the names of its queues.
+    /// Returns the gateway's name, as used in keys, labels and queue names.
     pub fn name(self) -> &'static str {
         match self {
             Gateway::Mqtt => "mqtt",
@@ -90,7 +92,7 @@ impl Gateway {
         Gateway::ALL.into_iter().find(|gateway| gateway.name() == name)
     }
 
-    /// The topic for its messages that name none.
+    /// Returns the fallback topic for this gateway's messages that map to no RocketMQ topic.
     pub fn default_topic(self) -> &'static str {
         match self {
             Gateway::Mqtt => MQTT_TOPIC,
@@ -98,7 +100,7 @@ impl Gateway {
         }
     }
 
-    /// The name of one of its light queues.
+    /// Returns the name of this gateway's light queue `id`.
     pub fn queue(self, id: u64) -> String {
         format!("{}/{id}", self.name())
     }
@@ -120,7 +122,8 @@ pub fn queue_key(id: u64) -> String {
     format!("{QUEUE_ROWS}{id}")
 }
 
-/// The offset from which a queue keeps its messages from retention: the first eight bytes of its row, if it has any.
+/// Returns the offset from which a queue's messages are protected from retention: the first eight bytes of its row, if
+/// present.
 pub fn held_offset(row: &[u8]) -> Option<i64> {
     row.first_chunk().copied().map(i64::from_be_bytes)
 }
@@ -147,7 +150,7 @@ pub fn first_level(topic: &str) -> &str {
     topic.split('/').next().unwrap_or_default()
 }
 
-/// The routing key for an MQTT topic, or the topic for a routing key: dots and slashes change places.
+/// Converts between an MQTT topic and an AMQP routing key by swapping dots and slashes.
 pub fn translated(name: &str) -> String {
     let swap = |character| match character {
         '.' => '/',

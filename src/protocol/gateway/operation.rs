@@ -1,4 +1,4 @@
-//! What operators change in the state of MQTT and AMQP: the body of `UPDATE_GATEWAY` and of its answer, as JSON.
+//! Admin operations on the MQTT and AMQP state: the JSON request and response bodies of `UPDATE_GATEWAY`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use super::Gateway;
 /// The longest body of the request.
 pub const BODY_BYTES_MAX: usize = 256 << 10;
 
-/// One change. Each may be repeated.
+/// An admin operation. All operations are safe to retry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Operation {
@@ -30,9 +30,9 @@ pub enum Operation {
 /// A queue of AMQP.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueName {
-    /// Its virtual host.
+    /// The queue's virtual host.
     pub vhost: String,
-    /// Its name.
+    /// The queue's name.
     pub name: String,
 }
 
@@ -90,24 +90,24 @@ pub enum Argument {
     Text(String),
 }
 
-/// What an operation has done.
+/// The result of an admin operation.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Done {
-    /// The messages or sessions that it has removed, or the definitions that hold now.
+    /// Number of messages or sessions removed, or of definitions now in effect.
     pub count: u64,
-    /// What it has not done, and why.
+    /// The parts of the operation that failed, with reasons.
     pub problems: Vec<String>,
 }
 
 impl Done {
-    /// Its JSON.
+    /// Encodes the result as JSON.
     pub fn encode(&self) -> Bytes {
         serde_json::to_vec(self).expect("numbers and texts always encode").into()
     }
 }
 
 impl Operation {
-    /// The gateway that carries it out.
+    /// Returns the gateway that executes the operation.
     pub fn gateway(&self) -> Gateway {
         match self {
             Operation::DeleteSession(_) | Operation::DeleteRetained(_) => Gateway::Mqtt,

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The name under which the table is asked for.
+/// The table's name in statistics requests.
 pub const TABLE: &str = "GATEWAY_TABLE";
 /// The most clients, and the most queues, that are listed for one protocol.
 pub const LISTED_MAX: usize = 10_000;
 
-/// One protocol. The table is a list of these.
+/// The status of one protocol. The table has one report per protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Report {
@@ -15,9 +15,9 @@ pub struct Report {
     pub protocol: String,
     /// Open connections.
     pub connections: usize,
-    /// All clients, with the sessions of those that are away.
+    /// Total number of clients, including offline sessions.
     pub client_count: usize,
-    /// All queues.
+    /// Total number of queues.
     pub queue_count: usize,
     /// Messages that retention removed before their delivery, since this member began to lead.
     pub removed: u64,
@@ -33,15 +33,15 @@ pub struct Report {
 pub struct Client {
     /// The client id, or the name of the connection.
     pub name: String,
-    /// Empty where clients need no account.
+    /// The user name; empty if authentication is disabled.
     pub user: String,
-    /// Empty while the client is away.
+    /// The client's address; empty while it is offline.
     pub address: String,
-    /// Subscriptions or consumers.
+    /// Number of subscriptions (MQTT) or consumers (AMQP).
     pub subscriptions: usize,
-    /// Messages that wait for this client alone.
+    /// Number of messages queued for this client only.
     pub waiting: u64,
-    /// Messages that it has not acknowledged.
+    /// Number of messages that the client has not acked.
     pub in_flight: usize,
 }
 
@@ -49,11 +49,11 @@ pub struct Client {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Queue {
-    /// Empty for MQTT.
+    /// The AMQP virtual host; empty for MQTT.
     pub virtual_host: String,
-    /// Its name.
+    /// The queue's name.
     pub name: String,
-    /// Its consumers.
+    /// Number of consumers.
     pub consumers: usize,
     /// Messages that wait for a consumer.
     pub waiting: u64,

@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Gateway, QUEUES_MAX};
 
-/// Stands for any number of levels.
+/// The multi-level wildcard.
 const ANY: &str = "#";
 
-/// Patterns, each with the numbers of its targets.
+/// A trie of patterns, each with the ids of its targets.
 #[derive(Debug, Clone)]
 pub struct Routes {
     gateway: Gateway,
     root: Node,
-    /// Of the patterns that have their wildcards in the same places, only one matches a name. So such patterns share
-    /// a *lane* for their first targets, one for their second targets, and so on. No name has more targets than there
-    /// are lanes. The value counts the targets in a lane.
+    /// Bounds the fan-out of a message. Among patterns with wildcards at the same levels, at most one matches a given
+    /// name, so their n-th targets share a slot (*lane*). No name can match more targets than there are lanes. Maps
+    /// each lane to its number of targets.
     lanes: BTreeMap<(String, usize), usize>,
 }
 
@@ -29,7 +29,7 @@ struct Node {
 }
 
 impl Routes {
-    /// No patterns, in the syntax of a gateway.
+    /// Creates an empty trie that uses a gateway's pattern syntax.
     pub fn new(gateway: Gateway) -> Routes {
         Routes { gateway, root: Node::default(), lanes: BTreeMap::new() }
     }
@@ -39,7 +39,7 @@ impl Routes {
         self.lanes.is_empty()
     }
 
-    /// Whether no name would have more than [`QUEUES_MAX`] targets if the pattern got one more.
+    /// Returns whether `pattern` can get one more target while every name still matches at most [`QUEUES_MAX`] targets.
     pub fn has_room_for(&self, pattern: &str) -> bool {
         let node =
             self.levels(pattern).try_fold(&self.root, |node, level| node.children.get(level));
@@ -59,7 +59,7 @@ impl Routes {
         }
     }
 
-    /// Takes a target from a pattern.
+    /// Removes a target from a pattern.
     pub fn remove(&mut self, pattern: &str, target: u64) {
         let mut levels = self.levels(pattern);
         let Some(left) = self.root.remove(&mut levels, target) else { return };
@@ -72,7 +72,7 @@ impl Routes {
 
     /// Adds the targets of all patterns that match a name.
     pub fn find(&self, name: &str, targets: &mut BTreeSet<u64>) {
-        // In MQTT, a filter that begins with a wildcard does not match the topics that servers keep for themselves.
+        // In MQTT, a filter that starts with a wildcard does not match the reserved `$` topics.
         let mut takes_wildcards = self.gateway != Gateway::Mqtt || !name.starts_with('$');
         let (mut reached, mut next) = (vec![&self.root], Vec::new());
         if takes_wildcards {
@@ -92,19 +92,19 @@ impl Routes {
         targets.extend(reached.iter().flat_map(|node| &node.targets));
     }
 
-    /// What stands for one level.
+    /// Returns the single-level wildcard.
     fn one(&self) -> &'static str {
         if self.gateway == Gateway::Mqtt { "+" } else { "*" }
     }
 
-    /// An empty routing key has no level.
+    /// Splits a name into levels. An empty routing key has none.
     fn levels<'a>(&self, name: &'a str) -> impl Iterator<Item = &'a str> + use<'a> {
         let separator = if self.gateway == Gateway::Mqtt { '/' } else { '.' };
         name.split(separator).skip(usize::from(name.is_empty()))
     }
 
-    /// The places of a pattern's wildcards. A `#` before the end shifts the levels behind it, so such a pattern has a
-    /// shape to itself.
+    /// Returns a pattern's shape: the positions of its wildcards. A non-final `#` shifts the following levels, so such
+    /// a pattern gets a unique shape.
     fn shape(&self, pattern: &str) -> String {
         let mark = |level| match level {
             ANY => '#',
@@ -120,12 +120,12 @@ impl Routes {
 }
 
 impl Node {
-    /// This node, and those that a `#` without any level leads to.
+    /// Returns this node and the nodes reached by letting `#` match zero levels.
     fn with_any(&self) -> impl Iterator<Item = &Node> {
         std::iter::successors(Some(self), |node| node.children.get(ANY))
     }
 
-    /// Returns how many targets the pattern has left, if it had this one.
+    /// Removes `target` and returns the number of targets left on the pattern, or `None` if `target` was absent.
     fn remove<'a>(
         &mut self,
         levels: &mut impl Iterator<Item = &'a str>,

@@ -1,4 +1,4 @@
-//! The names by which rights know a message of MQTT or AMQP, or the place to which it is published.
+//! The resource names used to authorize access to an MQTT or AMQP message or publish destination.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,13 +9,13 @@ use super::{
 };
 use crate::properties;
 
-/// What the names of AMQP's resources begin with in rules.
+/// Prefix of AMQP resource names in ACL rules.
 pub const AMQP_PREFIX: &str = "amqp:";
 
-/// A resource of AMQP. The first text is the virtual host.
+/// An AMQP resource. The first field of each variant is the virtual host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AmqpResource<'a> {
-    /// All of a virtual host.
+    /// An entire virtual host.
     Host(&'a str),
     /// An exchange.
     Exchange(&'a str, &'a str),
@@ -30,21 +30,22 @@ impl fmt::Display for AmqpResource<'_> {
             AmqpResource::Exchange(host, name) => (host, "exchange:", name),
             AmqpResource::Queue(host, name) => (host, "queue:", name),
         };
-        // Otherwise a rule for the host `a` would cover the host `a:b`.
+        // Escape colons; otherwise a rule for the virtual host `a` would also cover `a:b`.
         write!(f, "{AMQP_PREFIX}{}:{kind}{name}", host.replace(':', "%3A"))
     }
 }
 
-/// See the module.
+/// The names under which ACL rules can match an MQTT or AMQP message or destination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target<'a> {
     /// The RocketMQ topic that stores the message.
     pub topic: &'a str,
-    /// The topic that would store it if that existed: the first level, the exchange, or the queue.
+    /// The RocketMQ topic that would store the message if that topic existed: the first MQTT topic level, the exchange,
+    /// or the queue.
     pub name: &'a str,
-    /// Its MQTT topic, or a filter.
+    /// The message's MQTT topic, or a topic filter.
     pub mqtt_topic: Option<Cow<'a, str>>,
-    /// The exchange or the queue through which a client of AMQP reaches it.
+    /// The exchange or queue through which an AMQP client accesses the message.
     pub amqp: Option<AmqpResource<'a>>,
 }
 
@@ -59,8 +60,8 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// A message that was sent to `topic`. Names that lead to another topic do not count: a consumer that forwards a
-    /// message keeps its properties.
+    /// Builds the target of a message sent to `topic`. Properties that refer to a different topic are ignored, because
+    /// a consumer that forwards a message keeps its properties.
     pub fn of_message(topic: &'a str, message: &'a [u8]) -> Target<'a> {
         let property = |name| properties::get(message, name);
         let origin = property(ORIGIN_TOPIC).or_else(|| property(FIRST_MQTT_TOPIC));
@@ -81,12 +82,12 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Whether a topic stores the messages of many names.
+/// Returns whether `topic` is a fallback topic, shared by many MQTT topics or AMQP exchanges.
 pub fn is_default_topic(topic: &str) -> bool {
     topic == MQTT_TOPIC || topic == AMQP_TOPIC
 }
 
-/// The [`Target::name`] of what is published to an exchange with a key.
+/// Returns the [`Target::name`] of a message published to `exchange` with routing key `key`.
 pub fn amqp_name<'a>(exchange: &'a str, key: &'a str) -> &'a str {
     match exchange {
         "" => key,
