@@ -1,4 +1,4 @@
-//! Administrative calls about users, their rights, and the record of changes.
+//! Admin calls for users, ACLs and the audit log.
 
 use raftmq_protocol::body::{AclInfo, AclList, AuditLog, UserInfo, UserList};
 use raftmq_protocol::code::request;
@@ -9,15 +9,15 @@ use super::error::ClientError;
 use super::remote::{Answer, Ask};
 
 impl Admin {
-    /// Creates a user on a broker. A user that exists with the same password is a success.
+    /// Creates a user on a broker. Also succeeds if the user already exists with the same password.
     ///
     /// # Errors
-    /// When the broker refuses, or does not answer. This holds for all calls below.
+    /// When the broker rejects the request or does not respond. The same applies to all calls below.
     pub async fn create_user(&self, address: &str, user: &UserInfo) -> Result<(), ClientError> {
         self.send_user(request::AUTH_CREATE_USER, address, user).await
     }
 
-    /// Changes a user's password, type or status. What is not given stays.
+    /// Changes a user's password, type or status. Omitted fields keep their values.
     pub async fn update_user(&self, address: &str, user: &UserInfo) -> Result<(), ClientError> {
         self.send_user(request::AUTH_UPDATE_USER, address, user).await
     }
@@ -32,26 +32,26 @@ impl Admin {
         self.broker(address, &ask).await.map(drop)
     }
 
-    /// Deletes a user with its rights.
+    /// Deletes a user and its ACL.
     pub async fn delete_user(&self, address: &str, name: &str) -> Result<(), ClientError> {
         let ask = Ask::new(request::AUTH_DELETE_USER).with("username", name);
         self.broker(address, &ask).await.map(drop)
     }
 
-    /// A user, if it exists. Only a super user is told its password.
+    /// Returns a user, if it exists. The password is included only if the caller is a super user.
     pub async fn user(&self, address: &str, name: &str) -> Result<Option<UserInfo>, ClientError> {
         let ask = Ask::new(request::AUTH_GET_USER).with("username", name);
         if_any(&self.broker(address, &ask).await?)
     }
 
-    /// The users whose name contains a text.
+    /// Returns the users whose name contains `filter`.
     pub async fn users(&self, address: &str, filter: &str) -> Result<UserList, ClientError> {
         let ask = Ask::new(request::AUTH_LIST_USER).with("filter", filter);
         let list = |body: &[u8]| fastjson::decode(body, "list of users");
         self.broker(address, &ask).await?.decode(list)
     }
 
-    /// Gives a user rights, or replaces those for the same resources.
+    /// Grants permissions to a user, replacing existing permissions on the same resources.
     pub async fn update_acl(&self, address: &str, acl: &AclInfo) -> Result<(), ClientError> {
         let ask = Ask::new(request::AUTH_UPDATE_ACL)
             .with("subject", &acl.subject)
@@ -59,7 +59,7 @@ impl Admin {
         self.broker(address, &ask).await.map(drop)
     }
 
-    /// Takes a user's rights to a resource, or all of them.
+    /// Revokes a user's permissions on one resource, or on all resources.
     pub async fn delete_acl(
         &self,
         address: &str,
@@ -72,13 +72,13 @@ impl Admin {
         self.broker(address, &ask).await.map(drop)
     }
 
-    /// A user's rights, if it has any.
+    /// Returns a user's ACL, if any.
     pub async fn acl(&self, address: &str, subject: &str) -> Result<Option<AclInfo>, ClientError> {
         let ask = Ask::new(request::AUTH_GET_ACL).with("subject", subject);
         if_any(&self.broker(address, &ask).await?)
     }
 
-    /// The rights whose subject and resource contain these texts.
+    /// Returns the ACLs whose subject and resource contain the given substrings.
     pub async fn acls(
         &self,
         address: &str,
@@ -92,14 +92,14 @@ impl Admin {
         self.broker(address, &ask).await?.decode(list)
     }
 
-    /// What operators have changed in a broker's group, from a number on.
+    /// Returns the audit log of a broker's group, starting at record number `from`.
     pub async fn audit_log(&self, address: &str, from: u64) -> Result<AuditLog, ClientError> {
         let ask = Ask::new(request::GET_AUDIT_LOG).with("from", from);
         self.broker(address, &ask).await?.decode(AuditLog::decode)
     }
 }
 
-/// What an answer holds; brokers answer without a body if there is nothing.
+/// Decodes the response body, if any. Brokers send an empty body when nothing was found.
 fn if_any<B: JsonBody>(answer: &Answer) -> Result<Option<B>, ClientError> {
     if answer.body().is_empty() { Ok(None) } else { answer.decode(B::decode).map(Some) }
 }

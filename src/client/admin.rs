@@ -1,4 +1,4 @@
-//! Administrative calls, typed.
+//! Typed admin API.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub struct BrokerAddress {
 pub struct StoredMessage {
     /// The message.
     pub message: ReceivedMessage,
-    /// The topic in which the message is stored; of a retried message, the retry topic of the group.
+    /// The topic that stores the message. For a retried message, this is the consumer group's retry topic.
     pub topic: String,
     /// Length of the record in bytes.
     pub record_bytes: usize,
@@ -54,22 +54,22 @@ pub struct StoredMessage {
 /// Administrative calls.
 pub struct Admin {
     client: Client,
-    /// The common limit for waits without an answer. If there is none, each request has its own time limit.
+    /// Time budget shared by all requests that time out. With `None`, only the per-request timeout applies.
     patience: Option<Patience>,
 }
 
 impl Admin {
-    /// Administrative calls over a client.
+    /// Creates an admin handle on top of `client`.
     pub fn new(client: &Client) -> Admin {
         Admin { client: client.clone(), patience: None }
     }
 
-    /// Administrative calls of one command. The waits for brokers that do not answer have a common limit.
+    /// Creates an admin handle for one CLI command. `patience` bounds the total wait for unresponsive brokers.
     pub fn for_a_command(client: &Client, patience: Duration) -> Admin {
         Admin { client: client.clone(), patience: Some(Patience::new(patience)) }
     }
 
-    /// Begins a new command with a limit of its own.
+    /// Resets the timeout budget for a new command.
     pub fn renew_patience(&self) {
         if let Some(patience) = &self.patience {
             patience.renew();
@@ -80,7 +80,7 @@ impl Admin {
         self.ask_name_server(ask).await?.success()
     }
 
-    /// Sends a request to the first name server that answers, and returns the answer, whatever its code.
+    /// Tries the name servers in turn and returns the first response, regardless of its code.
     pub(super) async fn ask_name_server(&self, ask: &Ask) -> Result<Answer, ClientError> {
         self.client.shared.routes.ask_name_server(ask).await
     }
@@ -89,7 +89,7 @@ impl Admin {
         self.ask(address, ask).await?.success()
     }
 
-    /// Sends a request and returns the answer, whatever its code.
+    /// Sends a request and returns the response, regardless of its code.
     pub(super) async fn ask(&self, address: &str, ask: &Ask) -> Result<Answer, ClientError> {
         let remote = &self.client.shared.remote;
         let Some(patience) = &self.patience else { return remote.ask(address, ask).await };
@@ -103,8 +103,8 @@ impl Admin {
         answer
     }
 
-    /// As [`Admin::ask`], for requests that may take longer than usual. With a common limit, the server first has to
-    /// answer a quick request, so that a slow server is not mistaken for a silent one.
+    /// Like [`Admin::ask`], for slow requests. With a shared timeout budget, the server is first probed with a quick
+    /// request, so that a slow server is not mistaken for an unresponsive one.
     #[doc(hidden)]
     pub async fn ask_within(
         &self,
@@ -141,7 +141,7 @@ impl Admin {
         Ok(brokers_of(&info, None))
     }
 
-    /// The names and addresses of the brokers that a name server keeps out, because they have another history.
+    /// Returns the names and addresses of the brokers that a name server has fenced for having a different history id.
     #[doc(hidden)]
     pub async fn fenced_known_to(
         &self,
@@ -152,7 +152,7 @@ impl Admin {
         Ok(listed.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
     }
 
-    /// The brokers that have left a name server without an orderly stop.
+    /// Returns the brokers that disappeared from a name server without a graceful shutdown.
     #[doc(hidden)]
     pub async fn ended_known_to(&self, name_server: &str) -> Result<Vec<EndedBroker>, ClientError> {
         let ask = Ask::new(request::GET_BROKER_CLUSTER_INFO).with(ENDED_BROKERS, true);
@@ -163,7 +163,7 @@ impl Admin {
             .unwrap_or_default())
     }
 
-    /// The broker's configuration in effect.
+    /// Returns the broker's effective configuration.
     ///
     /// # Errors
     /// When the broker does not answer, or refuses.
@@ -309,7 +309,7 @@ impl Admin {
         answer.success()?.decode(ConsumerConnection::decode).map(Some)
     }
 
-    /// The message that an offset id names, from the broker that the id names.
+    /// Fetches a message by offset id, from the broker whose address is encoded in the id.
     pub async fn view_message(&self, id: &OffsetMessageId) -> Result<StoredMessage, ClientError> {
         let ask = Ask::new(request::VIEW_MESSAGE_BY_ID).with("offset", id.offset);
         let answer = self.broker(&id.store_host.to_string(), &ask).await?;
@@ -317,8 +317,8 @@ impl Admin {
         found.into_iter().next().ok_or_else(|| answer.refusal())
     }
 
-    /// The messages of a topic with a unique id. All broker names of the topic's route are asked, or those in one
-    /// cluster.
+    /// Looks up a topic's messages by unique id. Queries every broker group in the topic's route, or only those in
+    /// `cluster`.
     ///
     /// # Errors
     /// When the topic has no route, or none in that cluster, or when a broker does not answer. This holds for all
@@ -335,8 +335,8 @@ impl Admin {
         Ok(found)
     }
 
-    /// The messages of a topic with a key that were stored within a span of time. Each broker name of the route
-    /// returns up to a number of messages.
+    /// Looks up a topic's messages by key and store-time range. Each broker group in the route returns at most
+    /// `messages_max` messages.
     pub async fn query_by_key(
         &self,
         topic: &str,
@@ -402,7 +402,7 @@ impl Admin {
     }
 }
 
-/// The keys and values of a properties text.
+/// Parses the key-value pairs of a properties file.
 pub(super) fn properties_of(body: &[u8]) -> BTreeMap<String, String> {
     let text = String::from_utf8_lossy(body);
     let lines = text.lines().filter(|line| !line.starts_with('#'));

@@ -1,4 +1,4 @@
-//! Operators' requests to a controller. In this cluster every name server is a controller.
+//! Admin requests to a controller. In raftmq every name server is a controller.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::admin::{Admin, properties_of};
 use super::error::ClientError;
 use super::remote::Ask;
 
-/// A group transfers leadership within its election timeout or not at all.
+/// Request timeout that covers a leadership transfer, which completes within the election timeout or fails.
 const ELECTION_LIMIT: Duration = Duration::from_secs(5);
 
 /// The controllers of a group, and their leader.
@@ -34,7 +34,7 @@ pub struct Elected {
     pub address: String,
     /// The term in which the member leads.
     pub term: i64,
-    /// Version of the set of members in sync.
+    /// Version of the in-sync replica set.
     pub sync_state_set_epoch: i64,
     /// Addresses of the group's members by broker id.
     pub members: BTreeMap<i64, String>,
@@ -58,7 +58,7 @@ impl Admin {
         })
     }
 
-    /// The leader and the members in sync of these groups. Unknown groups are left out.
+    /// Returns the leader and the in-sync members of the given broker groups. Unknown groups are omitted.
     pub async fn sync_state(
         &self,
         controller: &str,
@@ -95,7 +95,7 @@ impl Admin {
         })
     }
 
-    /// The controller's settings in effect.
+    /// Returns the controller's effective configuration.
     pub async fn controller_config(
         &self,
         controller: &str,

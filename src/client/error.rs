@@ -1,4 +1,4 @@
-//! Errors of client calls, with advice.
+//! Client errors. Their messages suggest a remedy.
 
 use std::time::Duration;
 
@@ -47,10 +47,10 @@ pub enum ClientError {
     /// No member of the group is registered as its leader.
     #[error("broker {0} has no leader in the route: try again after the election")]
     NoLeader(String),
-    /// The time limit of the call has passed.
+    /// The call's overall timeout expired.
     #[error("no success within {waited:?} and {attempts} attempts; the last error: {last}")]
     Budget {
-        /// The whole time limit.
+        /// The overall timeout.
         waited: Duration,
         /// Number of attempts.
         attempts: u32,
@@ -85,7 +85,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Whether the request failed on its way, without an answer of the peer.
+    /// Returns whether the request failed at the transport level, without a response from the peer.
     pub fn is_transport(&self) -> bool {
         self.is_unsent() || matches!(self, ClientError::Transport { .. })
     }

@@ -1,10 +1,10 @@
-//! The cluster as a front end for another protocol sees it: routes, settings, and requests to leaders.
+//! Cluster access for a protocol front end: routes, topic and group settings, and requests to leaders.
 //!
-//! All requests go by remoting to the broker that leads. If that is the broker beside the front end, they do not pass
-//! through a socket ([`Gateway::take_shortcut`]).
+//! All requests use the remoting protocol and go to the leader. If the leader runs in the same process, they bypass the
+//! socket ([`Gateway::take_shortcut`]).
 //!
-//! Invariant: an election delays a request and does not fail it, as long as the caller's deadline allows. So a request
-//! may arrive twice and must have the same effect then.
+//! Invariant: an election delays a request but does not fail it, as long as the caller's deadline allows. Retries may
+//! deliver a request twice, so requests must be idempotent.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -38,19 +38,19 @@ use super::security::ClientSecurity;
 use super::selector::RoundRobin;
 use super::transaction::Question;
 
-/// The longest time for one attempt, so that another one fits into the usual deadline of 3 s.
+/// Timeout of one attempt, short enough to allow a retry within the usual 3 s deadline.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How much later than agreed a broker may answer a request that waited for messages. It is longer than clients
-/// wait, because only with the answer can the front end make the messages visible again.
+/// Grace period for a response beyond the long-polling time. It exceeds the clients' timeout, because the front end
+/// needs the response to make undelivered messages visible again.
 const POLL_MARGIN: Duration = Duration::from_secs(60);
-/// How long a name server that has just started may need before it knows all topics. Clients wait at most 3 s.
+/// Maximum wait for a freshly started name server to learn all topics. Clients wait at most 3 s.
 const READY_WITHIN: Duration = Duration::from_millis(2_500);
-/// For how long the settings of a topic or group are used without asking again.
+/// Cache TTL of topic and group settings.
 const SETTINGS_FRESH: Duration = Duration::from_secs(5);
-/// The most topics, and the most groups, whose settings are remembered.
+/// Maximum number of entries in each of the topic and group settings caches.
 const SETTINGS_MAX: usize = 10_000;
 
-/// What a front end needs of the cluster. Cheap to clone.
+/// A front end's handle to the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Gateway {
     client: Client,
@@ -59,7 +59,7 @@ pub struct Gateway {
     groups: Arc<Recent<SubscriptionGroupConfig>>,
 }
 
-/// Settings that were asked for a moment ago.
+/// A short-lived cache of settings, by name.
 struct Recent<T>(Mutex<HashMap<String, (Instant, Arc<T>)>>);
 
 impl Gateway {
@@ -85,18 +85,18 @@ impl Gateway {
         })
     }
 
-    /// From now on takes the shortcut to the broker of this process.
+    /// Enables the in-process transport for requests to this process's broker.
     #[cfg(not(madsim))]
     pub fn take_shortcut(&self, shortcut: Shortcut) {
         self.client.shared.remote.connections().take_shortcut(shortcut);
     }
 
-    /// Looks routes up at these name servers from now on.
+    /// Replaces the name servers used for route lookups.
     pub fn set_name_servers(&self, addresses: &[String]) {
         *self.client.shared.routes.asked.lock() = addresses.into();
     }
 
-    /// Says who leads the group of this process, as far as its member knows.
+    /// Records the leader of this process's broker group, as reported by the local member.
     pub fn set_leader(&self, broker_name: &str, leader: Option<&str>) {
         self.client.shared.routes.set_leader(broker_name, leader);
     }
@@ -106,7 +106,8 @@ impl Gateway {
         self.client.shared.remote.connections()
     }
 
-    /// Whether the leader of any route in use answers, and still leads. Without such a route, any group's counts.
+    /// Returns whether the leader of any route in use responds and is still leader. If no route is in use, checks the
+    /// leaders of all broker groups.
     pub async fn reaches_a_leader(&self) -> bool {
         let (ask, routes) = (Ask::new(request::RAFT_STATUS), &self.client.shared.routes);
         let mut leaders = routes.addresses(true);
@@ -115,7 +116,7 @@ impl Gateway {
             leaders.extend(brokers.filter(|it| it.broker_id == MASTER_ID).map(|it| it.address));
         }
         let answers = join_all(leaders.iter().map(|address| self.ask_broker(address, &ask))).await;
-        // RocketMQ's brokers have no such status.
+        // RocketMQ's brokers do not report a Raft status, so any response counts.
         let leads =
             |answer: Answer| answer.decode(RaftStatus::decode).map_or(true, |it| it.serving);
         answers.into_iter().flatten().any(leads)
@@ -163,8 +164,8 @@ impl Gateway {
             .await
     }
 
-    /// Sends a message that `ask` puts into a request: to `queue`, or to the next one in turn. Returns the queue with
-    /// the broker's answer, which is a success or says how safely the message was stored.
+    /// Sends the message request built by `ask` to `queue`, or to the next queue in round-robin order. Returns the
+    /// queue and the broker's response, which is a success or reports reduced durability.
     pub async fn send(
         &self,
         topic: &str,
@@ -194,7 +195,7 @@ impl Gateway {
         }
     }
 
-    /// Sends a request to the leader of a broker name.
+    /// Sends a request to the leader of a broker group.
     pub async fn ask_leader(
         &self,
         topic: &str,
@@ -207,7 +208,7 @@ impl Gateway {
         self.client.ask_leader(topic, broker_name, ask, limits).await
     }
 
-    /// Asks the leader of a broker name for messages: see [`Client::poll_leader`].
+    /// Long-polls the leader of a broker group for messages: see [`Client::poll_leader`].
     pub async fn poll(
         &self,
         topic: &str,
@@ -218,14 +219,14 @@ impl Gateway {
         self.client.poll_leader(topic, broker_name, until, POLL_MARGIN, ask).await
     }
 
-    /// Joins a producer group, so that its brokers may ask here for the outcome of transactions.
+    /// Joins a producer group, so that brokers can send transaction status checks to this front end.
     pub fn join_producers(&self, group: &str) -> Result<mpsc::Receiver<Question>, ClientError> {
         let questions = self.client.add_checker(group)?;
         self.client.add_producer(group);
         Ok(questions)
     }
 
-    /// Leaves a producer group. Brokers are told in the background.
+    /// Leaves a producer group. Brokers are notified in the background.
     pub fn leave_producers(&self, group: &str) {
         self.client.remove_checker(group);
         self.client.remove_producer(group);
@@ -243,17 +244,17 @@ impl Gateway {
         self.client.shared.remote.ask_within(address, ask, ATTEMPT_TIMEOUT).await
     }
 
-    /// Tells the leaders of all routes in use which clients this front end has. False if one of them did not answer.
+    /// Reports this front end's clients to the leaders of all routes in use. Returns false if a leader did not respond.
     pub async fn tell_clients(&self, clients: &FrontEndClients) -> bool {
         let ask = Ask::new(request::TELL_FRONT_END_CLIENTS).with_body(clients.encode());
         let shared = &self.client.shared;
         let leaders = shared.routes.addresses(true);
         let told = leaders.iter().map(|address| shared.remote.ask(address, &ask));
-        // A broker of an earlier version refuses this. It lists the front end itself.
+        // An older broker rejects this request, and lists the front end as the client instead.
         join_all(told).await.iter().all(Result::is_ok)
     }
 
-    /// Sends a request to every member that has a topic. Only the leaders have to answer, because another member may be
+    /// Sends a request to every member that hosts `topic`. Only the leaders must respond, because a follower may be
     /// down.
     pub async fn tell_members(
         &self,
@@ -280,17 +281,18 @@ impl Gateway {
         join_all(told).await.into_iter().try_for_each(|answer| answer.map(drop))
     }
 
-    /// The subscriptions to lite topics that clients of this front end lose to others.
+    /// Returns a channel of notifications that a client of this front end lost a lite topic subscription to another
+    /// client.
     pub fn lite_losses(&self) -> mpsc::Receiver<LiteLoss> {
         self.client.lite_losses()
     }
 
-    /// Changes when a route in use does.
+    /// Returns a watch channel that fires when a route in use changes.
     pub fn route_changes(&self) -> watch::Receiver<u64> {
         self.client.shared.routes.changes()
     }
 
-    /// Asks the leaders of a topic's broker names, one after the other, until one answers.
+    /// Tries the leaders of a topic's broker groups in turn until one responds.
     async fn ask_any_leader(&self, topic: &str, ask: &Ask) -> Result<Answer, ClientError> {
         let route = self.route(topic).await?;
         let mut last = ClientError::NoRoute(topic.to_owned());
@@ -311,7 +313,8 @@ impl<T> Default for Recent<T> {
 }
 
 impl<T> Recent<T> {
-    /// The value if it is fresh, and otherwise a new one. While no new one can be had, the old one stays in use.
+    /// Returns the cached value if it is fresh, and otherwise fetches a new one. Falls back to the stale value if the
+    /// fetch gets no response.
     async fn get_or(
         &self,
         name: &str,
@@ -339,7 +342,7 @@ impl<T> Recent<T> {
     }
 }
 
-/// Whether a send with this answer has stored its message.
+/// Returns whether a send's response code means that the message was stored.
 fn is_stored(code: i32) -> bool {
     matches!(
         code,

@@ -1,4 +1,4 @@
-//! A client of this process: its connections, routes, heartbeats and groups.
+//! A client instance: its connections, routes, heartbeats, and producer and consumer groups.
 //!
 //! Invariant: every broker of every route in use learns of all groups within the heartbeat interval. It learns of
 //! them at once after a connection broke, a leader changed or a group was added.
@@ -35,11 +35,11 @@ use super::route::Routes;
 use super::security::ClientSecurity;
 use super::transaction::Question;
 
-/// The pause after a heartbeat that did not reach every broker.
+/// Retry delay after a heartbeat that did not reach every broker.
 const HEARTBEAT_RETRY: Duration = Duration::from_secs(1);
-/// The most questions of operators that wait for one consumer.
+/// Maximum number of queued admin status requests per consumer.
 const QUESTIONS_MAX: usize = 16;
-/// The most questions of brokers about transactions that wait for one producer. Brokers repeat further ones later.
+/// Maximum number of queued transaction status checks per producer. Brokers resend dropped checks later.
 const CHECKS_MAX: usize = 1_000;
 
 /// A RocketMQ client. Cheap to clone; stops when the last clone is dropped.
@@ -70,16 +70,16 @@ struct Signals {
     heartbeat: Notify,
     /// Counts brokers' notices that a consumer group changed.
     rebalance: watch::Sender<u64>,
-    /// The channels for operators' questions to consumers, by group.
+    /// Channels for admin status requests to consumers, by group.
     questions: Mutex<BTreeMap<String, mpsc::Sender<Inquiry>>>,
     replies: Arc<Replies>,
-    /// The channels for brokers' questions about transactions, by producer group.
+    /// Channels for brokers' transaction status checks, by producer group.
     checks: Mutex<BTreeMap<String, mpsc::Sender<Question>>>,
-    /// Takes brokers' notices of lost subscriptions to lite topics.
+    /// Channel for brokers' notifications of lost lite topic subscriptions.
     lite_losses: Mutex<Option<mpsc::Sender<LiteLoss>>>,
 }
 
-/// A consumer has lost its subscription to a lite topic to another one.
+/// Notification that a consumer lost its lite topic subscription to another consumer.
 pub struct LiteLoss {
     /// The consumer.
     pub client_id: String,
@@ -87,16 +87,16 @@ pub struct LiteLoss {
     pub lite_topic: String,
 }
 
-/// An operator's question to a consumer.
+/// An admin request for a consumer's status.
 pub(super) struct Inquiry {
-    /// The topic in which the consumer's offsets are wanted. Without one, the question is about its whole state.
+    /// The topic whose consumer offsets are requested. `None` requests the consumer's full status.
     pub offsets_in: Option<String>,
-    /// Takes the answer.
+    /// Sends the response.
     pub responder: Responder,
 }
 
 impl Signals {
-    /// Passes an operator's question to the consumer of a group.
+    /// Forwards an admin status request to a group's consumer.
     fn ask_consumer(&self, request: Request, group_field: &str, offsets_in: Option<String>) {
         let group = request.command.ext_fields.get(group_field).unwrap_or_default();
         let asked = self.questions.lock().get(group).cloned();
@@ -115,7 +115,7 @@ impl Signals {
 }
 
 impl Signals {
-    /// Passes a broker's question about a transaction to the producer of its group.
+    /// Forwards a broker's transaction status check to the group's producer.
     fn ask_producer(&self, request: &Request) {
         let record = RecordView::parse(&request.command.body);
         let group = record.ok().and_then(|record| record.property(PGROUP)).unwrap_or_default();
@@ -129,7 +129,7 @@ impl Signals {
 }
 
 impl Signals {
-    /// Passes on that a consumer lost a subscription. Brokers repeat it until the consumer knows.
+    /// Forwards a lost-subscription notification. Brokers resend it until the consumer has been notified.
     fn lost_lite_topic(&self, notice: &RemotingCommand) {
         let field = |name| notice.ext_fields.get(name).unwrap_or_default().to_owned();
         let loss = LiteLoss { client_id: field("clientId"), lite_topic: field("liteTopic") };
@@ -225,7 +225,7 @@ impl Client {
         Ok(Client { shared })
     }
 
-    /// From now on passes on which subscriptions to lite topics are lost.
+    /// Subscribes to notifications of lost lite topic subscriptions.
     pub(super) fn lite_losses(&self) -> mpsc::Receiver<LiteLoss> {
         let (tell, losses) = mpsc::channel(CHECKS_MAX);
         *self.shared.signals.lite_losses.lock() = Some(tell);
@@ -256,7 +256,7 @@ impl Client {
         }
     }
 
-    /// Adds a producer of transactions. Brokers' questions about them arrive on the returned channel.
+    /// Registers a transaction producer. Brokers' transaction status checks arrive on the returned channel.
     pub(super) fn add_checker(&self, group: &str) -> Result<mpsc::Receiver<Question>, ClientError> {
         let mut checks = self.shared.signals.checks.lock();
         if checks.contains_key(group) {
@@ -272,7 +272,7 @@ impl Client {
         self.shared.signals.checks.lock().remove(group);
     }
 
-    /// Adds a consumer. Operators' questions to it arrive on the returned channel.
+    /// Registers a consumer. Admin status requests for it arrive on the returned channel.
     pub(super) fn add_consumer(
         &self,
         consumer: ConsumerData,
@@ -298,7 +298,7 @@ impl Client {
         self.shared.signals.replies.expect(correlation_id)
     }
 
-    /// Changes when a broker tells that a consumer group changed.
+    /// Returns a watch channel that fires when a broker reports a consumer group change.
     pub(super) fn rebalance_notices(&self) -> watch::Receiver<u64> {
         self.shared.signals.rebalance.subscribe()
     }

@@ -1,7 +1,7 @@
-//! Requests that only the leader of a broker group can answer.
+//! Requests that only a broker group's leader can serve, with retries across failovers.
 //!
-//! Invariant: an election delays such a request and does not fail it, as long as its time limit allows. So a request
-//! may arrive twice and must have the same effect then.
+//! Invariant: an election delays a request but does not fail it, as long as its timeout allows. Retries may deliver a
+//! request twice, so requests must be idempotent.
 
 use std::time::Duration;
 
@@ -14,50 +14,50 @@ use super::producer::{Next, Producer, classify};
 use super::remote::{Answer, Ask};
 use super::route::Routes;
 
-/// The range of the pause between attempts.
+/// Bounds of the backoff between attempts.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 pub(super) const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// How many times a request is repeated that a broker refused for a reason other than not being the leader.
+/// Number of retries after a broker rejects a request for a reason other than not being the leader.
 pub(super) const RETRIES: u32 = 1;
 
-/// How long a request may take.
+/// Timeouts of a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
-    /// One attempt.
+    /// Timeout of one attempt.
     pub attempt: Duration,
-    /// All attempts together.
+    /// Total timeout across all attempts.
     pub whole: Duration,
 }
 
-/// The attempts of one request.
+/// Retry state of one request.
 pub(super) struct Attempts<'a> {
     routes: &'a Routes,
     began: Instant,
     deadline: Instant,
     retries: u32,
-    /// The number of attempts, with the present one.
+    /// Number of attempts, including the current one.
     pub count: u32,
     refusals: u32,
     pause: Duration,
 }
 
 impl<'a> Attempts<'a> {
-    /// The first attempt. A request that is refused, although there is a leader, is repeated `retries` times.
+    /// Creates the retry state. A request that a leader rejects is retried up to `retries` times.
     pub(super) fn until(deadline: Instant, retries: u32, routes: &'a Routes) -> Attempts<'a> {
         let (began, pause) = (Instant::now(), PAUSE_MIN);
         Attempts { routes, began, deadline, retries, count: 1, refusals: 0, pause }
     }
 
-    /// The time that is left.
+    /// Returns the time left until the deadline.
     pub(super) fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// Prepares the next attempt: waits, and looks the route up again unless it is newer than `generation`, which is
-    /// zero if there was none.
+    /// Prepares the next attempt: backs off, then refreshes the route unless the cached one is newer than `generation`.
+    /// `generation` is zero if the failed attempt had no route.
     ///
     /// # Errors
-    /// When there should be no other attempt.
+    /// When the error is not retryable, or the retries or the deadline are exhausted.
     pub(super) async fn after(
         &mut self,
         error: ClientError,
@@ -89,7 +89,7 @@ impl<'a> Attempts<'a> {
 }
 
 impl Producer {
-    /// As [`Client::ask_leader`], within the time limits of sends.
+    /// Like [`Client::ask_leader`], with the producer's send timeouts.
     pub(super) async fn ask_leader(
         &self,
         topic: &str,
@@ -103,7 +103,7 @@ impl Producer {
 }
 
 impl Client {
-    /// Sends a request to the leader of a broker group. Returns its successful answer.
+    /// Sends a request to a broker group's leader, with retries. Returns the successful response.
     pub(super) async fn ask_leader(
         &self,
         topic: &str,
@@ -123,8 +123,8 @@ impl Client {
         }
     }
 
-    /// Asks the leader of a broker group for messages, for which it may wait until `until`. `ask` gets the time that is
-    /// left. The answer may come later than agreed by `margin`. It has messages or none.
+    /// Long-polls a broker group's leader for messages until `until`. `ask` builds the request from the remaining time.
+    /// `margin` is the grace period for a late response. The response may contain no messages.
     pub(super) async fn poll_leader(
         &self,
         topic: &str,
@@ -147,7 +147,7 @@ impl Client {
         }
     }
 
-    /// Sends a request to the leader of a broker group. Also returns the generation of the route by which it was found.
+    /// Sends one request to a broker group's leader. Also returns the generation of the route used.
     async fn ask_leader_once(
         &self,
         topic: &str,
@@ -167,7 +167,7 @@ impl Client {
     }
 }
 
-/// Whether a request for messages with this answer was carried out.
+/// Returns whether a response code means that the poll completed, with or without messages.
 fn is_polled(code: i32) -> bool {
     matches!(code, response::SUCCESS | response::PULL_NOT_FOUND | response::POLLING_TIMEOUT)
 }

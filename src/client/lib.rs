@@ -1,9 +1,9 @@
 //! A RocketMQ client: producer, push consumer and administrative calls over the remoting protocol.
 //!
-//! One [`Client`] holds the connections, the routes and the heartbeat of a process. Producers and consumers use it.
-//! The client talks to the broker with id 0 of each broker name. When a connection breaks, or a broker says that it
-//! does not lead, the client looks the route up at once. So a change of leader takes as long as the election, and no
-//! polling interval is added.
+//! One [`Client`] holds the connections, routes and heartbeat of a process, shared by its producers and consumers. The
+//! client talks to each broker group's leader, which has broker id 0. When a connection breaks or a broker reports that
+//! it is not the leader, the client refreshes the route immediately. A failover therefore takes only as long as the
+//! election, with no route polling delay.
 //!
 //! Invariant: a send that returns `Ok` was acknowledged by the broker. An offset is committed only after every
 //! message before it was consumed.

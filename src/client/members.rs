@@ -19,8 +19,8 @@ impl Admin {
         Ok((answer.decode(RaftStatus::decode)?, members_in(&answer, address)?))
     }
 
-    /// Begins a change of the members of a broker's group. `add` has the form of `dLegerPeers`, and `remove` has names
-    /// with semicolons. The call may be repeated.
+    /// Starts a membership change in a broker's group. `add` has the format of `dLegerPeers`, and `remove` is a
+    /// semicolon-separated list of member names. Safe to retry.
     pub async fn change_group_members(
         &self,
         address: &str,
@@ -31,7 +31,7 @@ impl Admin {
         members_in(&self.broker(address, &ask).await?, address)
     }
 
-    /// Adds members that follow the group without a vote. `add` has the form of `dLegerPeers`.
+    /// Adds standbys (non-voting members). `add` has the format of `dLegerPeers`.
     pub async fn add_standbys(
         &self,
         address: &str,
@@ -43,7 +43,8 @@ impl Admin {
         )
     }
 
-    /// Begins to make these members the voters, and all others standbys. `voters` has names with semicolons.
+    /// Starts a membership change that makes `voters`, a semicolon-separated list of names, the voters and all other
+    /// members standbys.
     pub async fn switch_site(
         &self,
         address: &str,
@@ -55,12 +56,12 @@ impl Admin {
         )
     }
 
-    /// [`Admin::group_members`] without the standbys.
+    /// Like [`Admin::group_members`], but omits the standbys.
     pub async fn members(&self, address: &str) -> Result<(RaftStatus, Membership), ClientError> {
         self.group_members(address).await.map(|(status, members)| (status, members.into()))
     }
 
-    /// [`Admin::change_group_members`], whose answer lacks the standbys.
+    /// Like [`Admin::change_group_members`], but omits the standbys from the result.
     pub async fn change_members(
         &self,
         address: &str,

@@ -18,7 +18,8 @@ use super::error::ClientError;
 
 /// The value of the message type property for a reply.
 const REPLY: &str = "reply";
-/// The largest `maxMessageSize`. Without a limit, a stored body could grow to a thousand times its size.
+/// Maximum size of a decompressed body, equal to the largest `maxMessageSize`. Without a limit, a body could expand a
+/// thousandfold.
 const INFLATED_BYTES_MAX: u64 = 128 << 20;
 
 /// A message to send.
@@ -87,10 +88,11 @@ impl Message {
         message
     }
 
-    /// Makes the message the output of an input that `group` has consumed. It is stored once, however often the input
-    /// is delivered, and the first attempt wins. An input has one output for each topic and `number`.
+    /// Marks the message as the exactly-once output of an input message consumed by `group`. The output is stored once,
+    /// however often the input is redelivered, and the first attempt wins. An input can have one output per topic and
+    /// `number`.
     ///
-    /// If the input had its output already, the send succeeds with the queue offset -1.
+    /// If the output for this input was already stored, the send succeeds with queue offset -1.
     #[must_use]
     pub fn as_output_of(self, group: &str, input: &ReceivedMessage, number: u8) -> Message {
         let name = InputName {
@@ -106,19 +108,19 @@ impl Message {
         }
     }
 
-    /// Sets the key by which a topic with `dedup=true` recognises copies, in place of the unique id.
+    /// Sets the key by which a topic with `dedup=true` detects duplicates, instead of the unique id.
     #[must_use]
     pub fn with_dedup_key(self, key: &str) -> Message {
         self.with_property(exactly_once::DEDUP_KEY, key)
     }
 
-    /// Makes the message delete its key in a compacted topic.
+    /// Marks the message as a tombstone, which deletes its key in a compacted topic.
     #[must_use]
     pub fn as_deletion(self) -> Message {
         self.with_property(retention::DELETED, "true")
     }
 
-    /// The message without a property.
+    /// Returns the message with the property `name` removed.
     pub(super) fn without_property(mut self, name: &str) -> Message {
         self.properties.retain(|(known, _)| known != name);
         self
@@ -172,10 +174,10 @@ impl Message {
     }
 }
 
-/// How safely a message was stored.
+/// The durability that a send achieved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendStatus {
-    /// As safely as the broker is configured to.
+    /// Stored with the broker's configured durability.
     SendOk,
     /// Stored, but not flushed in time.
     FlushDiskTimeout,
@@ -200,7 +202,7 @@ impl SendStatus {
 /// Where a message was stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SendResult {
-    /// How safely the message was stored.
+    /// The durability that the send achieved.
     pub status: SendStatus,
     /// The unique id, which this client created.
     pub message_id: String,
@@ -210,15 +212,15 @@ pub struct SendResult {
     pub queue: MessageQueue,
     /// The offset in the queue; of a batch, the offset of the first message.
     pub queue_offset: i64,
-    /// How often the message was sent. The outcome of the earlier attempts is unknown, so up to this many copies may
-    /// be stored.
+    /// Number of send attempts. The outcome of the earlier attempts is unknown, so the message may be stored up to this
+    /// many times.
     pub attempts: u32,
 }
 
 /// A received message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceivedMessage {
-    /// The topic; of a retried message, the topic to which it was first sent.
+    /// The topic. For a retried message, this is the original topic.
     pub topic: String,
     /// Name of the broker group that stores the message.
     pub broker_name: String,
@@ -242,14 +244,14 @@ pub struct ReceivedMessage {
     pub store_host: std::net::SocketAddr,
     /// Number of failed attempts to consume the message.
     pub reconsume_times: i32,
-    /// Body, inflated if it was compressed with zlib and has no more than 128 MiB then.
+    /// The body. A zlib-compressed body is decompressed unless the result would exceed 128 MiB.
     pub body: Bytes,
     is_inflated: bool,
     properties: Bytes,
 }
 
 impl ReceivedMessage {
-    /// Copies a record out of a pull answer.
+    /// Copies a record out of a pull response.
     pub(super) fn from_record(view: &RecordView<'_>, broker_name: &str) -> ReceivedMessage {
         let original_topic = view.property(properties::RETRY_TOPIC);
         let topic = original_topic.filter(|_| names::is_retry_topic(view.topic));

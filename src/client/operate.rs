@@ -21,7 +21,7 @@ use super::error::ClientError;
 use super::message::ReceivedMessage;
 use super::remote::Ask;
 
-/// The broker has to ask the consumer first, and waits this long at most.
+/// Timeout of requests that the broker must relay to a consumer.
 const CLIENT_LIMIT: Duration = Duration::from_secs(15);
 
 /// Maintenance work of a broker.
@@ -38,9 +38,9 @@ pub enum Upkeep {
 /// How a group gets its messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConsumeMode {
-    /// Its members share the queues, and each pulls from its own.
+    /// Queues are divided among the group's members, and each member pulls from its own queues.
     Pull,
-    /// Its members take messages from any queue, which the broker hands out.
+    /// The broker hands out messages from any queue to any member of the group.
     Pop,
 }
 
@@ -55,7 +55,7 @@ impl ConsumeMode {
 }
 
 impl Admin {
-    /// The state of replication: of a leader's followers, or of a follower towards its leader.
+    /// Returns the replication status: a leader reports on its followers, a follower on its link to the leader.
     ///
     /// # Errors
     /// When the broker refuses, or does not answer. This holds for all calls below.
@@ -86,7 +86,7 @@ impl Admin {
         self.broker(address, &ask).await?.decode(ProducerTable::decode)
     }
 
-    /// Index units of a queue from an index on, each with whether a group's filter accepts it.
+    /// Returns a queue's index entries starting at `index`, each marked with whether `group`'s filter matches it.
     pub async fn queue_units(
         &self,
         address: &str,
@@ -142,7 +142,7 @@ impl Admin {
         answer.success()?.decode(SubscriptionGroupConfig::decode).map(Some)
     }
 
-    /// Creates or changes topics on a broker. Attributes are given as changes.
+    /// Creates or updates topics on a broker. Attributes are given as deltas.
     pub async fn update_topics(
         &self,
         address: &str,
@@ -152,7 +152,7 @@ impl Admin {
         self.broker(address, &ask).await.map(drop)
     }
 
-    /// Creates or changes groups on a broker. Attributes are given as changes.
+    /// Creates or updates consumer groups on a broker. Attributes are given as deltas.
     pub async fn update_groups(
         &self,
         address: &str,
@@ -174,7 +174,7 @@ impl Admin {
         answer.decode(ConsumeStatsList::decode)
     }
 
-    /// Sets on a broker how a group gets the messages of a topic. With [`ConsumeMode::Pop`], so many of its members
+    /// Sets a group's consume mode for a topic on a broker. With [`ConsumeMode::Pop`], `sharing_members` consumers
     /// share a queue.
     pub async fn set_consume_mode(
         &self,
@@ -227,8 +227,8 @@ impl Admin {
         answer.decode(ConsumedDirectly::decode)
     }
 
-    /// Makes a leader ask producers again about a given-up transaction. `message` is the message that the
-    /// transaction left.
+    /// Makes a leader resume status checks for a transaction that exceeded its check limit. `message` is the
+    /// transaction's discarded half message.
     pub async fn resume_transaction(
         &self,
         address: &str,
@@ -275,7 +275,7 @@ impl Admin {
         self.every_name_server(&ask).await
     }
 
-    /// The settings in effect of a name server.
+    /// Returns a name server's effective configuration.
     pub async fn name_server_config(
         &self,
         name_server: &str,

@@ -11,7 +11,7 @@ pub struct ClientOptions {
     pub instance_name: String,
     /// Distinguishes clients of different sites of a company; part of the client id.
     pub unit_name: Option<String>,
-    /// The time limit of requests that have none of their own.
+    /// Default request timeout.
     pub request_timeout: Duration,
     /// The interval between heartbeats to every broker.
     pub heartbeat_interval: Duration,
@@ -33,7 +33,7 @@ impl ClientOptions {
         }
     }
 
-    /// The same client with another instance name.
+    /// Sets the instance name.
     #[must_use]
     pub fn with_instance_name(mut self, instance_name: impl Into<String>) -> ClientOptions {
         self.instance_name = instance_name.into();

@@ -1,8 +1,8 @@
-//! Limits how long an operator's command waits for servers that do not answer.
+//! Bounds how long an admin command waits for unresponsive servers.
 //!
-//! Invariant: a server that did not answer in time is not asked again. All waits without an answer take no longer
-//! than the limit, plus a moment for each further silent server. So a command on a cluster with paused members takes
-//! a few seconds, however many requests would go to them.
+//! Invariant: a server that timed out is not contacted again. The total time spent in timeouts is at most the budget,
+//! plus a short minimum timeout for each further unresponsive server. A command on a cluster with paused members
+//! therefore takes a few seconds, however many requests would go to them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use parking_lot::Mutex;
 
 use super::error::ClientError;
 
-/// The least time that a server gets, even after many silent ones.
+/// Minimum request timeout, even when the budget is exhausted.
 const MOMENT: Duration = Duration::from_millis(300);
 
-/// The limit of one command.
+/// The timeout budget of one admin command.
 #[derive(Debug)]
 pub(super) struct Patience {
     total: Duration,
@@ -32,7 +32,7 @@ impl Patience {
         Patience { total, state: Mutex::new(State { left: total, silent: BTreeSet::new() }) }
     }
 
-    /// How long an answer from this address may take.
+    /// Returns the timeout for a request to `address`. Fails if that server has already timed out.
     pub(super) fn with(&self, address: &str, usual: Duration) -> Result<Duration, ClientError> {
         let state = self.state.lock();
         if state.silent.contains(address) {
@@ -43,14 +43,14 @@ impl Patience {
         Ok(usual.min(state.left.max(MOMENT)))
     }
 
-    /// Notes that this address did not answer within the time `waited`.
+    /// Marks `address` as unresponsive and charges `waited` to the budget.
     pub(super) fn in_vain(&self, address: &str, waited: Duration) {
         let mut state = self.state.lock();
         state.left = state.left.saturating_sub(waited);
         state.silent.insert(address.to_owned());
     }
 
-    /// Resets the limit and forgets which servers were silent.
+    /// Resets the budget and the set of unresponsive servers.
     pub(super) fn renew(&self) {
         *self.state.lock() = State { left: self.total, silent: BTreeSet::new() };
     }

@@ -1,10 +1,10 @@
-//! Sends messages, and repeats failed attempts within a time limit.
+//! The producer: sends messages and retries failed attempts until a deadline.
 //!
-//! After a connection error or an answer that says "not the leader", the producer looks the route up until there is
-//! a leader, with short pauses. So an election delays a send and does not fail it.
+//! After a connection error or a not-leader response, the producer refreshes the route with a short backoff until there
+//! is a leader. An election therefore delays a send but does not fail it.
 //!
-//! Invariant: an attempt with an unknown outcome is repeated with the same unique id, so that a consumer can
-//! recognise the second copy if both were stored.
+//! Invariant: an attempt with an unknown outcome is retried with the same unique id, so that a consumer can detect the
+//! duplicate if both were stored.
 
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -35,21 +35,20 @@ use super::transaction::Running;
 pub struct ProducerOptions {
     /// The producer group.
     pub group: String,
-    /// The time limit of a send with all its attempts. It is longer than the 3 s of the official clients, so that an
-    /// election fits in.
+    /// Total timeout of a send, including retries. Longer than the official clients' 3 s, to cover a leader election.
     pub send_timeout: Duration,
     /// The time limit of one attempt.
     pub attempt_timeout: Duration,
-    /// The number of attempts after the first, if a broker refuses for a reason other than not being the leader.
+    /// Number of retries after a broker rejects a send for a reason other than not being the leader.
     pub retries: u32,
     /// Longest body accepted, in bytes.
     pub body_bytes_max: usize,
-    /// The most asynchronous sends in flight.
+    /// Maximum number of asynchronous sends in flight.
     pub async_in_flight_max: usize,
 }
 
 impl ProducerOptions {
-    /// The defaults, for a group.
+    /// Returns the default settings for `group`.
     pub fn new(group: impl Into<String>) -> ProducerOptions {
         ProducerOptions {
             group: group.into(),
@@ -79,7 +78,7 @@ struct Inner {
 /// The content of a send: one message, or several as a batch.
 struct Payload<'a> {
     topic: &'a str,
-    /// The name of the input, if the message or the first one of the batch is an output.
+    /// Identifies the input message, if this message (or the first of the batch) is an exactly-once output.
     input: Option<&'a str>,
     properties: String,
     flag: i32,
@@ -92,17 +91,17 @@ struct Payload<'a> {
     unique_id: String,
 }
 
-/// What a broker says of a message that it has stored.
+/// A broker's acknowledgement of a stored message.
 pub(super) struct Sent {
     /// Where the message is stored.
     pub result: SendResult,
-    /// Takes back a message with a delivery time.
+    /// Handle for recalling a message that has a delivery time.
     pub recall_handle: Option<String>,
     /// Whether the broker wants the message to be traced.
     is_traced: bool,
 }
 
-/// The route and the broker of the last attempt. All sends that failed by one route share its next lookup, because
+/// Route generation and broker of the last attempt. Sends that failed on the same route share one refresh, because
 /// thousands may be in flight when a leader dies.
 #[derive(Default)]
 struct Tried {
@@ -112,9 +111,9 @@ struct Tried {
 
 /// How to handle a failed attempt.
 pub(super) enum Next {
-    /// Look the route up and repeat until the time limit.
+    /// Refresh the route and retry until the deadline.
     AwaitLeader,
-    /// Repeat a few times.
+    /// Retry a limited number of times.
     Retry,
     /// Return the error to the caller.
     GiveUp,
@@ -135,7 +134,7 @@ impl Producer {
         Ok(Producer { inner, tracer: None })
     }
 
-    /// The same producer, whose messages are traced from now on.
+    /// Enables message tracing for this producer.
     #[must_use]
     pub fn with_tracer(mut self, tracer: &Tracer) -> Producer {
         self.tracer = Some(tracer.clone());
@@ -150,7 +149,7 @@ impl Producer {
         &self.inner.options
     }
 
-    /// Sends a message, and has it traced.
+    /// Sends a message and records its trace.
     pub(super) async fn deliver_one(
         &self,
         message: &Message,
@@ -159,7 +158,7 @@ impl Producer {
         self.deliver(self.inner.payload(message)?, queue, from_ref(message)).await
     }
 
-    /// Sends a payload with these messages, and has them traced.
+    /// Sends the payload built from `messages` and records their traces.
     async fn deliver(
         &self,
         payload: Payload<'_>,
@@ -175,7 +174,7 @@ impl Producer {
         Ok(sent)
     }
 
-    /// Sends a message to the next queue in turn.
+    /// Sends a message to the next queue in round-robin order.
     ///
     /// # Errors
     /// When no broker acknowledged the message within the time limit. The message may still have been stored.
@@ -258,7 +257,7 @@ impl Producer {
     ) -> Result<ReceivedMessage, ClientError> {
         let client = &self.inner.client;
         if client.shared.routes.cached(&message.topic).is_none() {
-            // Apache's brokers know the waiting client only from its heartbeats.
+            // Apache RocketMQ brokers can route the reply to this client only after receiving its heartbeat.
             client.shared.routes.for_sending(&message.topic).await?;
             client.heartbeat().await;
         }
@@ -280,7 +279,7 @@ impl Producer {
         timeout(limit, replied).await.unwrap_or_else(|_| Err(nobody()))
     }
 
-    /// Sends a half message, which consumers do not see until its transaction is committed. Each attempt has another
+    /// Sends a half message, which consumers do not see until its transaction is committed. Each attempt gets a new
     /// unique id.
     pub(super) async fn send_half(
         &self,
@@ -386,7 +385,7 @@ impl Inner {
         let known = message.property(properties::UNIQ_KEY).map(str::to_owned);
         let unique_id = known.unwrap_or_else(|| self.client.unique_id());
         let mut again = Message::new(&*stored.topic, message.body.clone());
-        // A message that once waited for a transaction is sent as an ordinary one.
+        // A former transactional message is resent as an ordinary message.
         for (name, value) in message.properties().filter(|(name, _)| *name != properties::TRAN_MSG)
         {
             again = again.with_property(name, value);
@@ -470,7 +469,8 @@ impl Inner {
             };
             attempts.after(error, payload.topic, tried.generation).await?;
             if let Some(transaction) = payload.opens {
-                // The message of the last attempt may be stored, and must not be confused with the next one.
+                // Use a new id: the previous attempt's half message may have been stored, and must not be confused with
+                // the retry's.
                 payload.rename(self.client.unique_id());
                 transaction.is_known_by(&payload.unique_id);
             }

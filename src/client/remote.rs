@@ -1,4 +1,4 @@
-//! Requests and answers in the client's own terms, on top of the remoting client.
+//! The client's request and response types, on top of the remoting client.
 
 use std::fmt::{Display, Write as _};
 use std::ops::Range;
@@ -11,15 +11,15 @@ use raftmq_protocol::static_topic::IS_LOGICAL;
 
 use super::error::ClientError;
 
-/// Room for the fields of a usual send.
+/// Initial capacity for the header fields of a typical send.
 const FIELDS: usize = 16;
 const VALUES_BYTES: usize = 256;
 
-/// A request without an opaque.
+/// A request that has not been assigned its correlation id (`opaque`) yet.
 #[derive(Debug, Clone)]
 pub struct Ask {
     code: i32,
-    /// The name of each field, and the place of its value in `values`.
+    /// Each field's name and the byte range of its value in `values`.
     fields: Vec<(&'static str, Range<usize>)>,
     values: String,
     body: Bytes,
@@ -60,7 +60,8 @@ impl Ask {
             command.ext_fields.insert(name, &self.values[place.clone()]);
         }
         if self.fields.iter().any(|(name, _)| matches!(*name, "queueId" | "e")) {
-            // This client uses the physical queues of a static topic, although it reports Java's language.
+            // This client addresses the physical queues of a static topic, although it identifies itself as a Java
+            // client.
             command.ext_fields.insert(IS_LOGICAL, false);
         }
         command.body = self.body.clone();
@@ -68,7 +69,7 @@ impl Ask {
     }
 }
 
-/// An answer and the address that it came from.
+/// A response and the address that it came from.
 #[derive(Debug)]
 pub struct Answer {
     pub address: String,
@@ -97,12 +98,12 @@ impl Answer {
         value.ok_or_else(|| ClientError::Field { address: self.address.clone(), field })
     }
 
-    /// The answer, if it is a success.
+    /// Returns the response if its code is `SUCCESS`, and an error otherwise.
     pub fn success(self) -> Result<Answer, ClientError> {
         if self.code() == response::SUCCESS { Ok(self) } else { Err(self.refusal()) }
     }
 
-    /// The answer as an error.
+    /// Converts the response into a rejection error.
     pub fn refusal(&self) -> ClientError {
         ClientError::Refused {
             address: self.address.clone(),
@@ -132,22 +133,22 @@ impl Remote {
         Remote { client, timeout }
     }
 
-    /// The connections themselves.
+    /// Returns the underlying remoting client.
     pub(super) fn connections(&self) -> &RemotingClient {
         &self.client
     }
 
-    /// The usual time limit of a request.
+    /// Returns the default request timeout.
     pub(super) fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// Sends a request and returns the answer, whatever its code. The usual time limit applies.
+    /// Sends a request with the default timeout and returns the response, regardless of its code.
     pub(super) async fn ask(&self, address: &str, ask: &Ask) -> Result<Answer, ClientError> {
         self.ask_within(address, ask, self.timeout).await
     }
 
-    /// Sends a request and returns the answer, whatever its code.
+    /// Sends a request and returns the response, regardless of its code.
     pub(super) async fn ask_within(
         &self,
         address: &str,
@@ -170,7 +171,7 @@ impl Remote {
         }
     }
 
-    /// Sends a request without waiting for an answer. Failures are not reported.
+    /// Sends a one-way request. Failures are not reported.
     pub(super) fn tell(&self, address: &str, ask: &Ask) {
         self.client.invoke_oneway(address, ask.command());
     }

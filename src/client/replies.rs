@@ -19,7 +19,7 @@ use super::message::ReceivedMessage;
 #[derive(Default)]
 pub(super) struct Replies(Mutex<HashMap<String, oneshot::Sender<ReceivedMessage>>>);
 
-/// A request that waits for a reply until this is dropped.
+/// A request awaiting its reply. Dropping this value unregisters the request.
 pub(super) struct Expected {
     replies: Arc<Replies>,
     correlation_id: String,
@@ -66,7 +66,7 @@ enum ReplyError {
     Content(#[from] RecordError),
 }
 
-/// A reply as a message: its fields are those of a record, without a place in a log.
+/// Decodes a reply into a message. A reply has the fields of a record, but no log position.
 fn read(command: &RemotingCommand) -> Result<ReceivedMessage, ReplyError> {
     let header = PushReplyHeader::decode(&command.ext_fields)?;
     let parts = RecordParts {
@@ -91,7 +91,8 @@ fn read(command: &RemotingCommand) -> Result<ReceivedMessage, ReplyError> {
     Ok(ReceivedMessage::from_record(&RecordView::parse(&record)?, ""))
 }
 
-/// The address in a reply. A broker may name a host that is no address; the reply matters more.
+/// Parses a host field of a reply. If the broker sent something other than a socket address, returns `0.0.0.0:0` rather
+/// than failing the reply.
 fn host(text: &str) -> SocketAddr {
     text.parse().unwrap_or(SocketAddr::from(([0, 0, 0, 0], 0)))
 }

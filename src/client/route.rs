@@ -1,8 +1,8 @@
-//! The routes of the topics in use, with the leader of each broker name.
+//! Route cache for the topics in use, including each broker group's leader.
 //!
-//! Invariant: a route is replaced only by one that a NameServer returned later. While no NameServer answers, the
-//! last known route stays in use. Callers that fail at the same time share one lookup. A leader that is known
-//! from Raft counts before the one in a route.
+//! Invariant: a route is replaced only by one that a NameServer returned later. While no NameServer responds, the last
+//! known route stays in use. Callers that fail at the same time share one lookup. A leader known from Raft takes
+//! precedence over the leader in a route.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -27,16 +27,16 @@ use tokio::time::{Duration, sleep};
 use super::error::ClientError;
 use super::remote::{Answer, Ask, Remote};
 
-/// The most queues of a topic that the first send creates.
+/// Maximum number of queues of a topic that is auto-created by its first send.
 const AUTO_CREATE_QUEUES_MAX: i32 = 4;
-/// After this time without an answer the next NameServer is asked too. It is far below the time limit of any call.
+/// Delay before a hedged request goes to the next NameServer. Far below the timeout of any call.
 const HEDGE_AFTER: Duration = Duration::from_millis(300);
 
 /// A topic's route, ready to use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicRoute {
     pub data: TopicRouteData,
-    /// The queues for sends. Queues of broker names without a leader are included only if no broker name has one.
+    /// The queues for sends. Queues of leaderless broker groups are included only if no group has a leader.
     pub publish: Vec<MessageQueue>,
     /// The queues for consumers.
     pub subscribe: Vec<MessageQueue>,
@@ -79,8 +79,9 @@ impl TopicRoute {
         TopicRoute { data, publish, subscribe, provisional, generation }
     }
 
-    /// A queue for an output in the broker group of its input, which the value of its property names. None if the topic
-    /// has no such queue: then any broker refuses the output, and says why.
+    /// Picks a queue for an exactly-once output in the broker group that stores its input. `input` is the value of the
+    /// `OUTPUT_OF` property. Returns `None` if the topic has no queue there; any broker then rejects the output with an
+    /// explanation.
     pub fn queue_for_output(&self, topic: &str, input: &str) -> Option<MessageQueue> {
         let broker_name = InputName::parse(input)?.broker_name;
         let queues = self.data.queue_datas.iter().find(|it| it.broker_name == broker_name)?;
@@ -97,13 +98,13 @@ impl TopicRoute {
         self.data.broker_datas.iter().find(|broker| broker.broker_name == broker_name)
     }
 
-    /// The address of a broker name's leader.
+    /// Returns the address of a broker group's leader.
     pub(super) fn leader(&self, broker_name: &str) -> Result<&str, ClientError> {
         let leader = self.broker(broker_name).and_then(BrokerData::master);
         leader.ok_or_else(|| ClientError::NoLeader(broker_name.to_owned()))
     }
 
-    /// Addresses of brokers that can answer questions about the whole topic, leaders first.
+    /// Returns the addresses of brokers that can serve topic-wide queries, leaders first.
     pub(super) fn any_addresses(&self) -> impl Iterator<Item = &str> {
         let leaders = self.data.broker_datas.iter().filter_map(BrokerData::master);
         let others = self.data.broker_datas.iter().flat_map(|b| b.broker_addrs.range(1..));
@@ -115,11 +116,11 @@ impl TopicRoute {
 pub(super) struct Routes {
     remote: Arc<Remote>,
     name_servers: Vec<String>,
-    /// Where routes are looked up: the same, unless a front end was given others.
+    /// The name servers used for lookups: `name_servers`, unless a front end has replaced them.
     pub(super) asked: Mutex<Arc<[String]>>,
     /// The NameServer that answered last.
     current: AtomicUsize,
-    /// False in a front end, which reaches the members of a group without its balancer.
+    /// False in a front end, which connects to a group's members directly, bypassing the load balancer.
     pub(super) is_application: AtomicBool,
     table: Mutex<HashMap<String, Arc<TopicRoute>>>,
     /// The name of the group that this process is a member of, and the address of its leader. Locked after `table`.
@@ -156,8 +157,8 @@ impl Routes {
         &self.name_servers
     }
 
-    /// Asks the NameServers until one answers, beginning with the one that answered last. The answer of one that is cut
-    /// off counts only if there is no other.
+    /// Tries the NameServers until one responds, starting with the last one that did. A response from a NameServer that
+    /// reports being partitioned from the brokers is used only as a last resort.
     pub(super) async fn ask_name_server(&self, ask: &Ask) -> Result<Answer, ClientError> {
         let name_servers = &Arc::clone(&self.asked.lock());
         let (start, count) = (self.current.load(Ordering::Relaxed), name_servers.len());
@@ -184,7 +185,8 @@ impl Routes {
         }
     }
 
-    /// The present route from the NameServer, without any cache. Tools get the members' own addresses in any case.
+    /// Fetches the current route from the NameServer, bypassing the cache. Tools always get the members' direct
+    /// addresses.
     pub(super) async fn fetch(
         &self,
         topic: &str,
@@ -194,7 +196,7 @@ impl Routes {
             .with("topic", topic)
             .with("acceptStandardJsonOnly", true)
             .with_some(FOR_APPLICATION, is_application.then_some(true))
-            // This client finds a new leader by itself.
+            // Request no route aliases: this client discovers a new leader by itself.
             .with(alias::WITHOUT, true);
         let answer = self.ask_name_server(&ask).await?;
         match answer.code() {
@@ -238,7 +240,8 @@ impl Routes {
         }
     }
 
-    /// The cached route for requests to leaders. That of a topic which a send is about to create will do.
+    /// Returns the cached route for requests to leaders. The provisional route of a topic about to be auto-created is
+    /// acceptable.
     pub(super) async fn for_asking(&self, topic: &str) -> Result<Arc<TopicRoute>, ClientError> {
         match self.cached(topic) {
             Some(route) => Ok(route),
@@ -246,7 +249,7 @@ impl Routes {
         }
     }
 
-    /// Looks the route up again, unless there was a lookup after the one numbered `seen`.
+    /// Refreshes the route, unless the cached one is already newer than generation `seen`.
     pub(super) async fn refresh(
         &self,
         topic: &str,
@@ -261,7 +264,7 @@ impl Routes {
         seen: u64,
         may_create: bool,
     ) -> Result<Arc<TopicRoute>, ClientError> {
-        // A NameServer may be slower than Raft.
+        // Raft may report a new leader before the NameServer responds, so also watch for the cached route to change.
         let mut changes = self.changes();
         let replaced = async {
             loop {
@@ -321,7 +324,8 @@ impl Routes {
         Arc::new(TopicRoute::new(topic, data, provisional, generation))
     }
 
-    /// Puts a group's leader into all routes. Without one, the NameServers count again from the next lookup on.
+    /// Overrides a group's leader in all routes. With `None`, the NameServers' leader applies again from the next
+    /// lookup.
     pub(super) fn set_leader(&self, broker_name: &str, leader: Option<&str>) {
         let mut table = self.table.lock();
         *self.own_leader.lock() = leader.map(|at| (broker_name.to_owned(), at.to_owned()));

@@ -1,4 +1,4 @@
-//! Reads parts of a queue for operators, without the offsets of a group.
+//! Reads ranges of a queue for admin tools, independently of consumer group offsets.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use super::admin::{Admin, StoredMessage, stored_messages};
 use super::error::ClientError;
 use super::remote::{Answer, Ask};
 
-/// The most messages in one part, because a broker does not return more at once.
+/// Maximum number of messages per range, because a broker returns no more per pull.
 pub const STRETCH_MESSAGES: usize = 32;
-/// What a search asks for at once. Brokers that are configured for more than 32 give more.
+/// Number of records that a search requests per pull. Brokers return more than 32 only if configured to.
 const RECORDS_MAX: usize = 256;
 
-/// The content of a part of a queue.
+/// The outcome of reading a range of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StretchStatus {
     /// There are messages.
@@ -26,7 +26,7 @@ pub enum StretchStatus {
     NoMatchedMsg,
     /// There are no messages yet.
     NoNewMsg,
-    /// There are no messages, because the queue begins later or ends before.
+    /// The offset is out of the queue's range.
     OffsetIllegal,
 }
 
@@ -42,14 +42,14 @@ impl StretchStatus {
     }
 }
 
-/// A part of a queue.
+/// A range of messages read from a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stretch {
     /// Whether there are messages.
     pub status: StretchStatus,
     /// The messages.
     pub found: Vec<StoredMessage>,
-    /// The offset at which the next part begins.
+    /// The offset at which the next range begins.
     pub next_offset: i64,
 }
 
@@ -78,7 +78,7 @@ impl Admin {
         answer.success()?.number("offset")
     }
 
-    /// The messages of a queue from an offset on that have one of the tags (`*`, or `A || B`).
+    /// Reads a queue's messages starting at offset `from`, filtered by a tag expression (`*`, or `A || B`).
     pub async fn stretch(
         &self,
         queue: &MessageQueue,
@@ -115,8 +115,8 @@ impl Admin {
         Ok(stored_messages(answer.success()?.body(), &broker.broker_name)?.pop())
     }
 
-    /// The records of a queue from an offset on as a broker has them, and the offset behind them. The broker may hold
-    /// the request back for `limit`, as it does with every reader that is far behind.
+    /// Returns a queue's raw records starting at an offset, and the next offset to read. `limit` is the timeout, which
+    /// must allow for the broker throttling lagging readers.
     #[doc(hidden)]
     pub async fn records_at(
         &self,
@@ -137,7 +137,7 @@ impl Admin {
         }
     }
 
-    /// The messages in such records.
+    /// Decodes raw records into messages.
     #[doc(hidden)]
     pub fn messages_in(
         records: &Bytes,

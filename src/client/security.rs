@@ -1,6 +1,7 @@
-//! How a client proves who it is, and whether others can read what it sends.
+//! Client authentication and TLS settings.
 //!
-//! These settings are not part of [`super::ClientOptions`], because programs write all fields of that structure.
+//! These settings are not part of [`super::ClientOptions`], because adding fields would break callers that construct it
+//! with a struct literal.
 
 use raftmq_net::tls::Dialer;
 use raftmq_protocol::credentials::Credentials;
@@ -16,21 +17,21 @@ pub struct ClientSecurity {
 }
 
 impl Default for ClientSecurity {
-    /// No user, and TLS if the command line of this process says so.
+    /// No credentials. TLS is on if this process's command line enables it.
     fn default() -> ClientSecurity {
         ClientSecurity { credentials: None, tls: Dialer::of_process() }
     }
 }
 
 impl ClientSecurity {
-    /// The same settings with TLS, or without it.
+    /// Enables or disables TLS.
     #[must_use]
     pub fn with_tls(mut self, tls: impl Into<Option<Dialer>>) -> ClientSecurity {
         self.tls = tls.into();
         self
     }
 
-    /// The same settings for a client that signs as a user, or as nobody.
+    /// Sets or clears the credentials that sign requests.
     #[must_use]
     pub fn with_credentials(
         mut self,

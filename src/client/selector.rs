@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use raftmq_protocol::queue::MessageQueue;
 
-/// Takes the queues of a topic in turn.
+/// Selects a topic's queues in round-robin order.
 #[derive(Debug, Default)]
 pub(super) struct RoundRobin(AtomicUsize);
 

@@ -181,8 +181,8 @@ async fn sends_that_fail_together_share_a_lookup() {
     let new = server(|_| Some(stored())).await;
     let (new_address, moved) = (new.local_addr(), leader.clone());
     let received = Mutex::new(0);
-    // Refuses all sends and disconnects with the last. Each send then fails by a route that another send has
-    // renewed.
+    // Rejects all sends and disconnects on the last. Each send then fails on a route that another send has already
+    // refreshed.
     let old = server(move |command| {
         if command.code == request::SEND_MESSAGE_V2 {
             *received.lock() += 1;
@@ -397,7 +397,7 @@ async fn a_message_that_is_not_taken_back_is_offered_again_until_it_is() {
         let asked = timeout(LIMIT, sent_back.recv()).await.unwrap().unwrap();
         assert_eq!(asked, ["1000", "g", "7", TOPIC, "5"]);
     }
-    // A message that the broker took back no longer holds the offset.
+    // Once the broker accepts the send-back, the message no longer blocks the offset commit.
     while timeout(LIMIT, commits.recv()).await.unwrap() != Some(13) {}
     timeout(LIMIT, consumer.shutdown()).await.unwrap();
     assert!(sent_back.try_recv().is_err(), "taken once, and not sent back again");
@@ -422,7 +422,7 @@ async fn broker_of_a_queue(end: Arc<Mutex<i64>>, pulled: i64) -> RemotingServer 
                     body.extend_from_slice(&record(offset, "A", &offset.to_string()));
                 }
                 if body.is_empty() {
-                    // The consumer asks again soon.
+                    // Flow control makes the consumer retry soon.
                     return Some(RemotingCommand::error(response::FLOW_CONTROL, "nothing more"));
                 }
                 let mut answer = success.with_ext("nextBeginOffset", next);

@@ -1,4 +1,4 @@
-//! Messages that consumers see at a time that their producer chooses, and may take back until then.
+//! Scheduled messages: the producer chooses the delivery time and can recall the message until then.
 //!
 //! Invariant: after a successful recall no consumer gets the message.
 
@@ -13,14 +13,13 @@ use super::message::{Message, SendResult};
 use super::producer::Producer;
 use super::remote::Ask;
 
-/// The result of sending a message that consumers see later.
+/// The result of sending a scheduled message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TimedResult {
     /// Where the message was stored.
     pub sent: SendResult,
-    /// Takes the message back: see [`Producer::recall`]. None if the message has no delivery time, or the broker gives
-    /// no handles.
+    /// Handle for [`Producer::recall`]. `None` if the message has no delivery time, or the broker issues no handles.
     pub recall_handle: Option<String>,
 }
 
@@ -77,8 +76,8 @@ impl Producer {
         Ok(TimedResult { sent: sent.result, recall_handle: sent.recall_handle })
     }
 
-    /// Takes back a message that no consumer has seen yet. Returns its unique id. Brokers allow this if their setting
-    /// `recallMessageEnable` is true.
+    /// Recalls a scheduled message before its delivery and returns its unique id. Requires `recallMessageEnable=true`
+    /// on the broker.
     ///
     /// # Errors
     /// When the message was delivered already, or the broker does not allow recalls.

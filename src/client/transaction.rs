@@ -32,7 +32,7 @@ use super::producer::{Producer, ProducerOptions};
 use super::remote::Ask;
 use super::trace::Tracer;
 
-/// The most concurrent checks.
+/// Maximum number of concurrent transaction status checks.
 const CHECKS_AT_ONCE: usize = 16;
 
 /// The outcome of a local transaction.
@@ -42,7 +42,7 @@ pub enum TransactionState {
     Commit,
     /// The transaction failed. Consumers never see the message.
     Rollback,
-    /// The outcome is not known yet. The broker asks again.
+    /// The outcome is not known yet. The broker checks again later.
     Unknown,
 }
 
@@ -57,7 +57,7 @@ pub struct TransactionResult {
     pub is_ended: bool,
 }
 
-/// A broker's question about the outcome of a transaction.
+/// A broker's status check of a transaction.
 pub struct Question {
     pub command: RemotingCommand,
     pub connection: Arc<Connection>,
@@ -70,7 +70,7 @@ type Check =
 #[derive(Debug, Default)]
 struct Ids(Mutex<BTreeMap<u64, String>>);
 
-/// A transaction that is running until this is dropped.
+/// Guard that marks a transaction as running until it is dropped.
 pub(super) struct Running {
     all: Arc<Ids>,
     number: u64,
@@ -179,7 +179,7 @@ impl TransactionProducer {
         Ok(TransactionProducer { producer, client, group, running })
     }
 
-    /// The same producer, whose half messages are traced from now on.
+    /// Enables tracing of this producer's half messages.
     #[must_use]
     pub fn with_tracer(mut self, tracer: &Tracer) -> TransactionProducer {
         self.producer = self.producer.with_tracer(tracer);
@@ -260,7 +260,7 @@ fn flag(state: TransactionState) -> i32 {
     }
 }
 
-/// Answers brokers' questions while the producer exists.
+/// Serves brokers' transaction status checks while the producer exists.
 async fn answer(
     mut questions: mpsc::Receiver<Question>,
     group: Arc<str>,
@@ -313,9 +313,9 @@ async fn answer_one(
         msg_id: asked.msg_id,
         transaction_id: asked.transaction_id,
     };
-    // The answer uses the connection of the question. If that is closed, the broker asks again.
+    // Reply on the connection that carried the check. If that connection is closed, the broker checks again.
     let mut outcome = header.to_request();
-    // It is a request of its own, and goes past the remoting client, which signs all others.
+    // Sign here: the outcome is a separate request and bypasses the remoting client, which signs all other requests.
     if let Some(user) = user {
         signature::sign(&mut outcome, &user);
     }

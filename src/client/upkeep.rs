@@ -24,7 +24,7 @@ pub struct ResetOffsets<'a> {
     pub timestamp_ms: i64,
     /// Whether offsets may also move forwards.
     pub force: bool,
-    /// Resets only this queue, to the given offset instead of a time if there is one.
+    /// Restricts the reset to one queue, optionally with an explicit offset instead of the timestamp.
     pub queue: Option<(i32, Option<i64>)>,
 }
 
@@ -135,7 +135,7 @@ impl Admin {
         self.broker(name_server, &ask).await?.number(count)
     }
 
-    /// One of the tables that raftmq's brokers have beside their counters, as JSON.
+    /// Returns a raftmq-specific statistics table from a broker, as JSON.
     #[cfg(not(madsim))]
     #[doc(hidden)]
     pub async fn table(
@@ -149,7 +149,7 @@ impl Admin {
         Ok(self.broker(address, &ask).await?.body().clone())
     }
 
-    /// Sends an operation on the state of MQTT or AMQP, and returns what was done. Both are JSON.
+    /// Sends an admin operation on the MQTT or AMQP state and returns its result. Both are JSON.
     #[cfg(not(madsim))]
     #[doc(hidden)]
     pub async fn update_gateway(
@@ -164,7 +164,7 @@ impl Admin {
             .clone())
     }
 
-    /// The broker's counters under a name; none if it never counted anything under it.
+    /// Returns the broker's statistics for a name and key, or `None` if nothing was ever recorded.
     pub async fn broker_stats(
         &self,
         address: &str,
@@ -181,16 +181,16 @@ impl Admin {
     }
 }
 
-/// Calls about the retirement of a broker group.
+/// Calls for retiring (decommissioning) a broker group.
 #[doc(hidden)]
 impl Admin {
-    /// Retires a broker's group, or takes that back.
+    /// Retires a broker's group, or cancels the retirement.
     pub async fn set_retired(&self, address: &str, is_retired: bool) -> Result<(), ClientError> {
         let ask = Ask::new(request::SET_RETIRED).with("retired", is_retired);
         self.broker(address, &ask).await.map(drop)
     }
 
-    /// What a broker's group still holds for consumers.
+    /// Returns the backlog that a broker's group still holds for consumers.
     pub async fn remains(&self, address: &str) -> Result<Remains, ClientError> {
         self.broker(address, &Ask::new(request::GET_REMAINS)).await?.decode(Remains::decode)
     }

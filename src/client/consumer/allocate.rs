@@ -5,8 +5,8 @@
 
 use raftmq_protocol::queue::MessageQueue;
 
-/// The member's part of the sorted queues. It is contiguous, and the first members get one queue more if the queues
-/// do not divide evenly. Empty if the member is not in the list.
+/// Returns the member's contiguous share of the sorted queues. The first members get one extra queue if the queues do
+/// not divide evenly. Empty if the member is not in the list.
 pub fn averagely(queues: &[MessageQueue], members: &[String], member: &str) -> Vec<MessageQueue> {
     let mut queues = queues.to_vec();
     // All RocketMQ clients sort by topic, broker name and queue.

@@ -1,4 +1,4 @@
-//! The queues that the application named.
+//! Queues that the application assigned to the consumer manually.
 //!
 //! Invariant: if the application pauses or seeks a queue before its first pull, that takes effect with the first
 //! pull, however long it takes to find the queue's broker.
@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::Mutex;
 use raftmq_protocol::queue::MessageQueue;
 
-/// The queues that the application named; see the module.
+/// The manually assigned queues, with their pending pauses and seeks.
 pub(super) struct Assigned(Mutex<Content>);
 
 struct Content {
     queues: BTreeSet<MessageQueue>,
-    /// Of the queues that are not pulled yet: those that begin paused, and the offsets at which to begin.
+    /// For queues that are not being pulled yet: which ones start paused, and their start offsets.
     paused: BTreeSet<MessageQueue>,
     offsets: BTreeMap<MessageQueue, i64>,
 }
@@ -36,7 +36,7 @@ impl Assigned {
         content.queues = queues;
     }
 
-    /// Sets the offset at which a queue begins. `false` if the queue is not assigned.
+    /// Sets a queue's start offset. Returns `false` if the queue is not assigned.
     pub(super) fn begin_at(&self, queue: &MessageQueue, offset: i64) -> bool {
         let mut content = self.0.lock();
         let is_assigned = content.queues.contains(queue);
@@ -62,7 +62,7 @@ impl Assigned {
         self.0.lock().offsets.get(queue).copied()
     }
 
-    /// Notes that the queue is pulled from now on. Returns whether it begins paused.
+    /// Records that pulling has started for the queue. Returns whether the queue starts paused.
     pub(super) fn begins(&self, queue: &MessageQueue) -> bool {
         let mut content = self.0.lock();
         content.offsets.remove(queue);

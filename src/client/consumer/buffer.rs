@@ -1,7 +1,7 @@
 //! Messages that wait until the application polls.
 //!
-//! Invariant: no message of a queue that was given up or moved is returned any more. Returned messages count as
-//! consumed only at the next poll, so that a crash repeats them.
+//! Invariant: once a queue is revoked or its offset is moved, its buffered messages are never returned. Returned
+//! messages count as consumed only at the next poll, so that they are redelivered after a crash.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::puller::Puller;
 use crate::message::ReceivedMessage;
 
-/// See the module. The limits of the pullers bound its size.
+/// Pulled messages waiting for a poll. The pullers' in-flight limits bound the size.
 #[derive(Default)]
 pub(super) struct Buffer {
     content: Mutex<Content>,
@@ -31,8 +31,8 @@ impl Buffer {
     /// Adds the messages of a pull.
     pub(super) fn push(&self, puller: &Arc<Puller>, messages: Vec<ReceivedMessage>) {
         let mut content = self.content.lock();
-        // Checked under the lock: when a queue is given up, its puller is marked first and its messages are removed
-        // afterwards.
+        // Checked under the lock: when a queue is revoked, its puller is marked abandoned before its messages are
+        // removed.
         if messages.is_empty() || puller.is_abandoned() {
             return;
         }

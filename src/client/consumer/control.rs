@@ -1,6 +1,6 @@
 //! Requests of a polling application to its coordinator. Only the coordinator changes the pullers.
 //!
-//! Invariant: the answer comes after the change, so that later polls reflect it.
+//! Invariant: the reply is sent after the change takes effect, so that later polls reflect it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use tokio::sync::oneshot;
 use super::coordinator::{Pullers, commit};
 use super::{ClientError, Shared};
 
-/// A request with the channel for its answer.
+/// A request to the coordinator, with its reply channel.
 pub(super) enum Control {
-    /// Continues a queue at another offset.
+    /// Seeks a queue to another offset.
     Seek(MessageQueue, i64, oneshot::Sender<Result<(), ClientError>>),
     /// Pauses these queues, or resumes them.
     Pause(BTreeSet<MessageQueue>, bool, oneshot::Sender<()>),
@@ -21,12 +21,11 @@ pub(super) enum Control {
     Commit(oneshot::Sender<()>),
     /// Returns the queues that are consumed now.
     Assignment(oneshot::Sender<BTreeSet<MessageQueue>>),
-    /// Tells that the application named other queues.
+    /// Signals that the application changed the manual queue assignment.
     Reassigned(oneshot::Sender<()>),
 }
 
-/// Carries out a request. If the queues have to be distributed again, returns the sender for the answer, which is
-/// due after that.
+/// Executes a request. If a rebalance is needed, returns the reply sender, to be used after the rebalance.
 pub(super) async fn obey(
     shared: &Arc<Shared>,
     pullers: &mut Pullers,
@@ -34,7 +33,7 @@ pub(super) async fn obey(
 ) -> Option<oneshot::Sender<()>> {
     match control {
         Control::Seek(queue, offset, done) => {
-            // Here and below, the send fails if the application no longer waits. It then needs no answer.
+            // Here and below, the send fails only if the application stopped waiting for the reply, which is harmless.
             let _ = done.send(seek(shared, pullers, &queue, offset));
             None
         }

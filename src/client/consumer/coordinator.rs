@@ -1,8 +1,8 @@
-//! The coordinator of a consumer: it distributes the group's queues and commits offsets.
+//! A consumer's coordinator task: rebalances the group's queues and commits offsets.
 //!
-//! Invariant: each queue has one puller. When a queue goes to another member, its offset is committed before the
-//! puller is removed, and never afterwards. A consumer in order pulls a queue only while it holds the queue's lock,
-//! and unlocks it only after the last listener call has ended.
+//! Invariant: each queue has one puller. When a queue moves to another member, its offset is committed before the
+//! puller is removed, and never afterwards. An orderly consumer pulls a queue only while it holds the queue's lock, and
+//! unlocks the queue only after the last listener call has returned.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use super::{ClientError, Shared};
 use crate::instance::Inquiry;
 use crate::remote::Ask;
 
-/// The pause after a round that could not be completed.
+/// Retry delay after an incomplete rebalance.
 const ROUND_RETRY: Duration = Duration::from_secs(1);
 
 /// Runs until the consumer is shut down or dropped.
@@ -44,8 +44,7 @@ pub(super) async fn run(
     let mut next_commit = next_round + shared.options.commit_interval;
     let mut next_renewal = next_round;
     for topic in shared.subscriptions.keys() {
-        // The rounds below look the routes up again. This lookup only tells the first heartbeat which brokers to
-        // contact.
+        // Each rebalance looks the routes up again. This lookup only determines which brokers get the first heartbeat.
         let _ = shared.client.shared.routes.for_reading(topic).await;
     }
     shared.client.heartbeat().await;
@@ -90,8 +89,8 @@ pub(super) async fn run(
     };
     let pulling: Vec<Arc<Puller>> = pullers.values().cloned().collect();
     pulling.iter().for_each(|puller| puller.stop_pulling());
-    // The next consumer of a locked queue has to start behind the last listener call, so the calls are awaited even
-    // if this consumer was dropped.
+    // The next consumer of a locked queue must start after the last listener call, so wait for running calls even if
+    // this consumer was dropped.
     if shared.buffer.is_none() && (orderly || shared.locks()) {
         let all_idle = async {
             for puller in &pulling {
@@ -123,7 +122,7 @@ fn round_pause(shared: &Shared, settled: bool) -> Duration {
 
 pub(super) type Pullers = BTreeMap<MessageQueue, Arc<Puller>>;
 
-/// Distributes the queues of every topic once. `false` if another round is needed soon.
+/// Rebalances every topic once. Returns `false` if another round is needed soon.
 async fn rebalance(shared: &Arc<Shared>, pullers: &mut Pullers) -> bool {
     let mut settled = true;
     for topic in shared.subscriptions.keys() {
@@ -189,14 +188,14 @@ async fn rebalance_topic(
     take(shared, new, pullers).await
 }
 
-/// Begins to consume queues. `false` if one of them cannot be consumed yet.
+/// Starts consuming `queues`. Returns `false` if one of them cannot be consumed yet.
 async fn take(
     shared: &Arc<Shared>,
     queues: Vec<MessageQueue>,
     pullers: &mut Pullers,
 ) -> Result<bool, ClientError> {
     let locked = match shared.locks() && !queues.is_empty() {
-        // The lock of a queue whose last listener call is still running is not requested.
+        // Do not request the lock of a queue whose previous listener call is still running.
         true => {
             let free = queues.iter().filter(|queue| shared.turns.free(queue).is_some());
             let free: Vec<&MessageQueue> = free.collect();

@@ -56,7 +56,7 @@ async fn consume(shared: Arc<Shared>, puller: Arc<Puller>, mut batch: Arc<[Recei
     puller.consumed(&batch);
 }
 
-/// Sends messages back to the broker and marks those that it took as consumed. Returns the others.
+/// Sends messages back to the broker for retry and marks the accepted ones as consumed. Returns the rest.
 pub(super) async fn send_back(
     shared: &Shared,
     puller: &Puller,

@@ -1,4 +1,4 @@
-//! Describes a consumer for operators, who ask through a broker, for example with `consumerStatus`.
+//! Builds the consumer status that operators request through a broker, for example with `consumerStatus`.
 
 use std::collections::BTreeMap;
 

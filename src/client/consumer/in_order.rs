@@ -1,8 +1,8 @@
 //! Consumes a queue in order.
 //!
-//! Invariant: each queue has at most one listener call at a time in this process, in the order of offsets. A call
-//! begins only while this consumer holds the queue's lock, as far as it knows. A message is offered only after the
-//! message before it was consumed or sent to the dead letter topic.
+//! Invariant: each queue has at most one listener call at a time in this process, in offset order. A call starts only
+//! while this consumer's lease on the queue lock is valid. A message is delivered only after the previous one was
+//! consumed or dead-lettered.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,20 +17,20 @@ use super::puller::Puller;
 use super::{ConsumeResult, Shared, deliver};
 use crate::message::ReceivedMessage;
 
-/// After this time without a renewal, another consumer may hold the lock.
+/// Client-side lease on a queue lock. After this long without a renewal, another consumer may hold the lock.
 const LOCK_VALIDITY: Duration = Duration::from_secs(30);
 /// The delay level that sends messages to the dead letter topic.
 const GIVE_UP_LEVEL: i32 = -1;
 
 type Turn = Arc<tokio::sync::Mutex<()>>;
 
-/// The right to call the listener, for each queue. It is kept apart from the pullers: a listener call of a dropped
-/// puller may still run when the next puller begins.
+/// Per-queue mutexes that serialize listener calls. Kept outside the pullers, because a dropped puller's listener call
+/// may still be running when the next puller starts.
 #[derive(Default)]
 pub(super) struct Turns(Mutex<BTreeMap<raftmq_protocol::queue::MessageQueue, Turn>>);
 
 impl Turns {
-    /// The queue's turn; none while a listener call or an unlock request still holds it.
+    /// Returns the queue's listener mutex, or `None` while a listener call or an unlock request holds it.
     pub(super) fn free(&self, queue: &raftmq_protocol::queue::MessageQueue) -> Option<Turn> {
         let turn = self.0.lock().entry(queue.clone()).or_default().clone();
         let is_free = turn.try_lock().is_ok();
@@ -38,10 +38,10 @@ impl Turns {
     }
 }
 
-/// The messages of a queue in order, and the right to consume them.
+/// State for consuming one queue in order: pending messages, queue lock lease and listener mutex.
 pub(super) struct Line {
     waiting: Mutex<VecDeque<ReceivedMessage>>,
-    /// The time at which the present lock was requested. None for a broadcast consumer, which needs no lock.
+    /// When the current queue lock was requested. `None` for a broadcast consumer, which needs no lock.
     locked_at: Option<Mutex<Instant>>,
     /// Notified when messages arrived, the lock was renewed, or the puller was stopped.
     wakeup: Notify,
@@ -66,7 +66,7 @@ impl Line {
         self.wake();
     }
 
-    /// Whether no other consumer can hold the queue's lock.
+    /// Returns whether the lease on the queue lock is still valid, so that no other consumer can hold the lock.
     pub(super) fn holds(&self) -> bool {
         let locked_at = self.locked_at.as_ref().map(|locked_at| *locked_at.lock());
         locked_at.is_none_or(|locked_at| locked_at.elapsed() < LOCK_VALIDITY)
@@ -78,13 +78,13 @@ impl Line {
         Some(clock::now_ms() - i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
     }
 
-    /// Adds messages behind all others.
+    /// Appends messages to the pending list.
     pub(super) fn push(&self, messages: Vec<ReceivedMessage>) {
         self.waiting.lock().extend(messages);
         self.wake();
     }
 
-    /// Removes the waiting messages, because they are not to be consumed.
+    /// Discards the pending messages.
     pub(super) fn clear(&self) {
         self.waiting.lock().clear();
     }
@@ -94,7 +94,7 @@ impl Line {
         self.wakeup.notify_one();
     }
 
-    /// Waits until the present listener call is over. No other call begins until the result is dropped.
+    /// Waits for the running listener call to return. No other call starts until the guard is dropped.
     pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
         self.turn.clone().lock_owned().await
     }
@@ -118,7 +118,7 @@ pub(super) async fn consume(shared: Arc<Shared>, puller: Arc<Puller>) {
     }
 }
 
-/// Offers messages until the listener is done with them, or the puller is stopped.
+/// Delivers a batch repeatedly until the listener is done with it or the puller is stopped.
 async fn offer(
     shared: &Arc<Shared>,
     puller: &Arc<Puller>,
@@ -130,7 +130,7 @@ async fn offer(
         if puller.is_stopped() {
             return;
         }
-        // If the broker moved the group to another offset, these messages are not to be consumed any more.
+        // Drop messages that became obsolete because the broker moved the group's offset.
         batch.retain(|message| puller.is_in_flight(message.queue_offset));
         if batch.is_empty() {
             return;
@@ -163,7 +163,7 @@ async fn offer(
     }
 }
 
-/// The messages to offer again, each with one more attempt.
+/// Applies the listener's result. Returns the messages to redeliver, with their retry counts incremented.
 async fn left(
     shared: &Shared,
     puller: &Puller,

@@ -1,4 +1,4 @@
-//! A consumer that the application polls. Its queues are distributed in its group, or the application names them.
+//! A consumer that the application polls. Its queues are assigned by group rebalancing, or manually.
 //!
 //! Invariant: messages that a poll returned are committed only after the next poll began, or when the application
 //! commits.
@@ -20,15 +20,15 @@ use super::{ClientError, ConsumeResult, ConsumerOptions, Shared, coordinator, pu
 use crate::instance::Client;
 use crate::message::ReceivedMessage;
 
-/// Requests of the application that wait for the coordinator.
+/// Capacity of the channel for application requests to the coordinator.
 const CONTROLS_MAX: usize = 16;
 
-/// Settings of a consumer that is polled.
+/// Settings of a polling consumer.
 #[derive(Debug, Clone)]
 pub struct LitePullOptions {
     /// Group, subscriptions and limits. Settings of listeners have no effect.
     pub consumer: ConsumerOptions,
-    /// The most messages that one poll returns.
+    /// Maximum number of messages per poll.
     pub poll_messages_max: usize,
     /// Whether offsets are committed while the application continues to poll. Otherwise only
     /// [`LitePullConsumer::commit`] commits them.
@@ -36,7 +36,7 @@ pub struct LitePullOptions {
 }
 
 impl LitePullOptions {
-    /// The official clients' defaults, for a group.
+    /// Returns the official clients' default settings for `group`.
     pub fn new(group: impl Into<String>) -> LitePullOptions {
         let mut consumer = ConsumerOptions::new(group);
         consumer.pull_batch_max = 10;
@@ -132,17 +132,16 @@ impl LitePullConsumer {
         taken.unwrap_or_default()
     }
 
-    /// Commits the offsets of all messages polled so far. If a broker does not take an offset, it is committed again
-    /// later.
+    /// Commits the offsets of all messages polled so far. A commit that fails at the broker is retried later.
     ///
     /// # Errors
-    /// When the consumer has ended.
+    /// When the consumer has shut down.
     pub async fn commit(&self) -> Result<(), ClientError> {
         self.buffer.consumed();
         self.ask(Control::Commit).await
     }
 
-    /// Continues an assigned queue at another offset.
+    /// Seeks an assigned queue to `offset`.
     ///
     /// # Errors
     /// When the queue is not assigned, or does not contain the offset.
@@ -160,7 +159,7 @@ impl LitePullConsumer {
     /// longer paused.
     ///
     /// # Errors
-    /// When the consumer has ended.
+    /// When the consumer has shut down.
     pub async fn pause(&self, queues: BTreeSet<MessageQueue>) -> Result<(), ClientError> {
         self.ask(|done| Control::Pause(queues, true, done)).await
     }
@@ -168,7 +167,7 @@ impl LitePullConsumer {
     /// Resumes pulling these queues, at their last offset or at that of a later [`LitePullConsumer::seek`].
     ///
     /// # Errors
-    /// When the consumer has ended.
+    /// When the consumer has shut down.
     pub async fn resume(&self, queues: BTreeSet<MessageQueue>) -> Result<(), ClientError> {
         self.ask(|done| Control::Pause(queues, false, done)).await
     }
@@ -176,7 +175,7 @@ impl LitePullConsumer {
     /// The queues that this consumer consumes now.
     ///
     /// # Errors
-    /// When the consumer has ended.
+    /// When the consumer has shut down.
     pub async fn assignment(&self) -> Result<BTreeSet<MessageQueue>, ClientError> {
         self.ask(Control::Assignment).await
     }
@@ -184,8 +183,8 @@ impl LitePullConsumer {
     /// Replaces the set of queues to consume.
     ///
     /// # Errors
-    /// When the group distributes the queues of this consumer, or a queue belongs to a topic that it did not start
-    /// with.
+    /// When this consumer's queues are assigned by rebalancing, or a queue belongs to a topic that the consumer was not
+    /// started with.
     pub async fn assign(&self, queues: BTreeSet<MessageQueue>) -> Result<(), ClientError> {
         let illegal = |what: String| Err(ClientError::IllegalArgument(what));
         let Some(assigned) = &self.shared.assigned else {

@@ -1,8 +1,8 @@
-//! Requests, renews and releases the locks of a consumer in order.
+//! Acquires, renews and releases the queue locks of an orderly consumer.
 //!
-//! Invariant: the validity of a lock counts from the time of the request, so the client never relies on it longer
-//! than the broker grants it. A queue is unlocked only after its listener call has ended and its offset is
-//! committed. It is not locked again while a request to unlock it may still be under way.
+//! Invariant: a lease is measured from when the request was sent, so the client never relies on a lock for longer than
+//! the broker grants it. A queue is unlocked only after its listener call has returned and its offset is committed. It
+//! is not locked again while an unlock request may still be in flight.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,10 +23,9 @@ use crate::remote::{Answer, Ask};
 
 /// The interval between two renewals.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
-/// The pause after a renewal that some broker did not answer.
+/// Retry delay after a broker failed to respond to a renewal.
 const RENEWAL_RETRY: Duration = Duration::from_secs(1);
-/// The length of a lease. After this time the broker holds no lock from before, whatever happened to a request to
-/// unlock.
+/// Broker-side lease duration. After this long a lock has expired, whether or not the unlock request arrived.
 const LEASE: Duration = Duration::from_secs(60);
 
 /// The result of a lock request.
@@ -64,8 +63,8 @@ pub(super) async fn lock(
     locked
 }
 
-/// Renews the locks of all queues and gives up the queues that other consumers hold. Returns the pause until the
-/// next renewal, and whether a queue was lost.
+/// Renews all queue locks and drops the queues that other consumers hold. Returns the delay until the next renewal, and
+/// whether a queue was lost.
 pub(super) async fn renew(shared: &Shared, pullers: &mut Pullers) -> (Duration, bool) {
     let locked = lock(shared, pullers.keys()).await;
     for queue in &locked.held {
@@ -95,7 +94,7 @@ pub(super) async fn give_back(shared: Arc<Shared>, queue: MessageQueue, puller: 
 
 /// Releases the lock of a queue that was never consumed.
 pub(super) async fn give_back_unused(shared: Arc<Shared>, queue: MessageQueue) {
-    // If the queue's turn is taken, the task that holds it releases the lock.
+    // If another task holds the queue's listener mutex, that task releases the queue lock.
     let turn = shared.turns.free(&queue).and_then(|turn| turn.try_lock_owned().ok());
     if let Some(turn) = turn {
         unlock(&shared, &queue, turn).await;
@@ -134,7 +133,7 @@ fn by_broker<'a>(
     by_broker
 }
 
-/// Why a request has no answer.
+/// A failed lock or unlock request.
 struct Unheard {
     /// The request was sent, so the broker may have carried it out, or may still do so.
     sent: bool,
@@ -148,7 +147,7 @@ impl From<ClientError> for Unheard {
     }
 }
 
-/// Asks the leader of a broker name about some of its queues.
+/// Sends a lock or unlock request for `queues` to the leader of their broker group.
 async fn ask(
     shared: &Shared,
     code: i32,

@@ -1,15 +1,14 @@
 //! A push consumer. It delivers each message at least once, concurrently or in order. The members of a group share
 //! the messages, or each member receives all of them (broadcast).
 //!
-//! A consumer has three kinds of tasks. The coordinator distributes the group's queues and commits offsets. Each
-//! queue has a puller, which keeps a bounded number of messages in flight. Listener calls run in tasks of their own,
-//! limited by permits.
+//! A consumer has three kinds of tasks. The coordinator rebalances the group's queues and commits offsets. Each queue
+//! has a puller, which keeps a bounded number of messages in flight. Listener calls run in their own tasks, limited by
+//! a semaphore.
 //!
-//! If the listener wants a message later, the consumer sends it back. The broker stores it again in the group's
-//! retry topic, to which every consumer of the group subscribes, and delivers it after a delay. Until then the
-//! queue's committed offset stays before the message. While no broker takes the message back, this process offers it
-//! again after a pause. A consumer in order sends back only messages that it gives up: every other message blocks
-//! its queue.
+//! If the listener requests a retry, the consumer sends the message back. The broker stores it in the group's retry
+//! topic, to which every consumer of the group subscribes, and redelivers it after a delay. Until the send-back
+//! succeeds, the queue's committed offset stays before the message, and this process redelivers it locally after a
+//! pause. An orderly consumer sends back only messages to be dead-lettered: any other failed message blocks its queue.
 //!
 //! Instead of using a listener, the application may poll, see [`LitePullConsumer`], or acknowledge each message, see
 //! [`PopConsumer`].
@@ -70,10 +69,10 @@ use super::message::ReceivedMessage;
 pub enum ConsumeResult {
     /// The messages are consumed.
     Success,
-    /// The messages are to be offered again later. The delay grows with each attempt, and the group's settings limit
-    /// the number of attempts.
+    /// Redeliver the messages later. The delay grows with each attempt, and the group's settings limit the number of
+    /// attempts.
     Later,
-    /// As [`ConsumeResult::Later`], with the delay of this level of the broker.
+    /// Like [`ConsumeResult::Later`], using the given broker delay level.
     LaterAtLevel(i32),
     /// The messages go to the group's dead letter topic.
     GiveUp,
@@ -91,11 +90,11 @@ impl ConsumeResult {
     }
 }
 
-/// The offset at which a group begins a queue for which it has none yet.
+/// Where a group starts consuming a queue for which it has no committed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConsumeFrom {
-    /// At the end of the queue. A young queue is consumed from its first message: otherwise the group would skip
-    /// messages that were sent to a new topic, or to new queues, before it noticed them.
+    /// At the end of the queue. A recently created queue is consumed from its first message: otherwise the group would
+    /// skip messages sent to a new topic or new queues before it discovered them.
     Last,
     /// At the oldest message that is kept.
     First,
@@ -115,35 +114,35 @@ pub struct ConsumerOptions {
     pub consume_from: ConsumeFrom,
     /// Whether each message goes to one member of the group or to all.
     pub model: MessageModel,
-    /// Whether the listener gets the messages of a queue one after the other. A message wanted later blocks its
-    /// queue until it is consumed, or has used up its attempts and is in the dead letter topic.
+    /// Whether the listener gets a queue's messages sequentially. A failed message blocks its queue until it is
+    /// consumed, or has exhausted its attempts and is dead-lettered.
     pub in_order: bool,
     /// The folder in which broadcast consumers keep their offsets, by instance name and group. Each process needs
     /// its own, permanent instance name.
     pub offsets_directory: PathBuf,
-    /// The most concurrent listener calls.
+    /// Maximum number of concurrent listener calls.
     pub concurrency: usize,
-    /// The most messages in one listener call.
+    /// Maximum number of messages per listener call.
     pub consume_batch_max: usize,
-    /// The most messages in one pull.
+    /// Maximum number of messages per pull.
     pub pull_batch_max: u32,
-    /// The most messages in flight from one queue. Its puller waits when they are reached.
+    /// Maximum number of in-flight messages per queue. Pulling pauses at this limit.
     pub queue_messages_max: usize,
-    /// The most bytes in flight from one queue.
+    /// Maximum in-flight bytes per queue.
     pub queue_bytes_max: usize,
     /// The largest distance between the oldest and the newest offset in flight of one queue.
     pub queue_span_max: i64,
-    /// Whether messages wanted later are sent back to the broker. Otherwise this process offers them again until
-    /// they are consumed.
+    /// Whether failed messages are sent back to the broker for retry. Otherwise this process redelivers them locally
+    /// until they are consumed.
     pub send_back: bool,
-    /// The number of attempts after the first one. If it is none, the group's settings apply, and a consumer in
-    /// order has no limit.
+    /// Maximum number of retries. With `None`, the group's settings apply, and an orderly consumer retries without
+    /// limit.
     pub max_reconsume_times: Option<i32>,
-    /// The pause before this process offers messages again.
+    /// Delay before this process redelivers messages locally.
     pub later_pause: Duration,
     /// The interval between commits of offsets.
     pub commit_interval: Duration,
-    /// The interval between checks of the distribution of queues.
+    /// The interval between periodic rebalances.
     pub rebalance_interval: Duration,
     /// How long a broker may hold a pull that finds no messages.
     pub suspend: Duration,
@@ -152,7 +151,7 @@ pub struct ConsumerOptions {
 }
 
 impl ConsumerOptions {
-    /// The official clients' defaults, for a group.
+    /// Returns the official clients' default settings for `group`.
     pub fn new(group: impl Into<String>) -> ConsumerOptions {
         ConsumerOptions {
             group: group.into(),
@@ -200,7 +199,7 @@ impl ConsumerOptions {
     }
 }
 
-/// The control channel of a consumer with a listener, which never gets requests.
+/// Returns a closed control channel, for push consumers, which get no control requests.
 fn nobody_asks() -> mpsc::Receiver<Control> {
     mpsc::channel(1).1
 }
@@ -226,23 +225,23 @@ struct Shared {
     listener: Box<Listener>,
     /// Permits for concurrent listener calls.
     permits: Arc<Semaphore>,
-    /// The right to call the listener, for each queue that is consumed in order.
+    /// Per-queue mutexes that serialize listener calls in an orderly consumer.
     turns: Turns,
     unused_locks: UnusedLocks,
-    /// Only in a broadcast consumer.
+    /// Locally stored offsets; only in a broadcast consumer.
     local_offsets: Option<LocalOffsets>,
     /// The messages that wait for a poll; only in a consumer that is polled.
     buffer: Option<Arc<Buffer>>,
     /// Whether the consumer commits offsets by itself.
     auto_commit: bool,
-    /// The queues to consume, if the application names them.
+    /// The manually assigned queues, if any.
     assigned: Option<Assigned>,
     started_ms: i64,
 }
 
 impl Shared {
-    /// Adds the group to the client's heartbeats. Returns the data that coordinator and pullers share, and the
-    /// channel on which operators' questions arrive.
+    /// Adds the group to the client's heartbeats. Returns the state shared by the coordinator and the pullers, and the
+    /// channel on which admin status requests arrive.
     fn join<L, F>(
         client: &Client,
         options: ConsumerOptions,
@@ -298,7 +297,7 @@ impl Shared {
         Ok((shared, questions))
     }
 
-    /// Gives up the queue of a puller.
+    /// Abandons a puller's queue and discards its buffered messages.
     fn abandon(&self, puller: &Arc<Puller>) {
         puller.abandon();
         self.buffer.iter().for_each(|buffer| buffer.forget(puller));

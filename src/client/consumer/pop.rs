@@ -1,10 +1,10 @@
-//! A consumer that acknowledges each message by itself (POP).
+//! A consumer that acks messages individually (POP).
 //!
-//! No queue belongs to a member of the group: each call gets the next messages of any queue, and brokers remember who
-//! has them. A message that is not acknowledged within its invisible time comes again, with one more attempt. After the
-//! group's last attempt it goes to the dead letter topic.
+//! Queues are not assigned to group members: each call gets the next messages of any queue, and brokers track the
+//! unacked ones. A message that is not acked within its visibility timeout (invisible time) is redelivered with its
+//! attempt count incremented. After the group's last attempt it is dead-lettered.
 //!
-//! Invariant: a message that was acknowledged in time does not come again, whichever member leads its broker group.
+//! Invariant: a message that was acked in time is not redelivered, even after a broker failover.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,31 +33,31 @@ use crate::remote::{Answer, Ask};
 
 /// Brokers hand out at most this many messages at a time.
 const MESSAGES_MAX: u32 = 32;
-/// How long a broker group may hold a call while other groups may have messages.
+/// Long-polling time per broker group when other broker groups may also have messages.
 const SHARED_HOLD: Duration = Duration::from_millis(200);
-/// The longest time for which a broker holds a call.
+/// Maximum long-polling time of a request.
 const HOLD_MAX: Duration = Duration::from_secs(15);
-/// How much later than agreed a broker may answer. It may make a group that is far behind wait for 5 s.
+/// Grace period for a response beyond the long-polling time. A broker may delay a badly lagging group by 5 s.
 const ANSWER_GRACE: Duration = Duration::from_secs(8);
-/// So much longer than agreed a call may take to find the next leader.
+/// Extra time beyond the long-polling time for finding a new leader.
 const NEXT_LEADER: Duration = Duration::from_millis(100);
-/// How long an acknowledgement may take. An election fits in.
+/// Timeouts of an ack, long enough to cover a leader election.
 const LIMITS: Limits = Limits { attempt: Duration::from_secs(3), whole: Duration::from_secs(10) };
 
 /// Settings of a [`PopConsumer`].
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct PopOptions {
-    /// Group, subscriptions, and where the group begins. Settings of listeners and queues have no effect.
+    /// Group, subscriptions and start position. Listener and queue settings have no effect.
     pub consumer: ConsumerOptions,
-    /// The most messages that one call returns, up to 32.
+    /// Maximum number of messages per call, up to 32.
     pub messages_max: u32,
     /// How long a message is invisible to other members of the group.
     pub invisible_time: Duration,
 }
 
 impl PopOptions {
-    /// The official clients' defaults, for a group.
+    /// Returns the official clients' default settings for `group`.
     pub fn new(group: impl Into<String>) -> PopOptions {
         PopOptions {
             consumer: ConsumerOptions::new(group),
@@ -95,7 +95,7 @@ impl PoppedMessage {
         self.handle.pop_time_ms
     }
 
-    /// Until when the message is invisible to other members of the group, by the same clock.
+    /// Returns when the message's visibility timeout expires, in milliseconds since 1970, by the broker group's clock.
     pub fn invisible_until_ms(&self) -> i64 {
         self.handle.pop_time_ms.saturating_add(self.handle.invisible_ms)
     }
@@ -121,7 +121,7 @@ impl PoppedMessage {
 pub struct PopConsumer {
     shared: Arc<Shared>,
     options: PopOptions,
-    /// Counts the broker groups that were asked, so that they are asked in turn.
+    /// Round-robin counter for choosing the broker group to poll.
     turn: AtomicUsize,
 }
 
@@ -143,10 +143,10 @@ impl PopConsumer {
         Ok(PopConsumer { shared, options, turn: AtomicUsize::new(0) })
     }
 
-    /// The next messages, or none if none come within the time limit. Messages of one call come from one broker group.
+    /// Returns the next messages, or none if `limit` elapses first. All messages of a call come from one broker group.
     ///
     /// # Errors
-    /// When no broker group could be asked within the time limit.
+    /// When no broker group could be polled before the timeout.
     pub async fn pop(&self, limit: Duration) -> Result<Vec<PoppedMessage>, ClientError> {
         let deadline = Instant::now() + limit;
         loop {
@@ -175,20 +175,19 @@ impl PopConsumer {
         }
     }
 
-    /// Acknowledges a message. If its invisible time is over, it may come again all the same.
+    /// Acks a message. If its visibility timeout has already expired, the message may still be redelivered.
     ///
     /// # Errors
-    /// When no leader took the acknowledgement.
+    /// When no leader accepted the ack.
     pub async fn acknowledge(&self, popped: &PoppedMessage) -> Result<(), ClientError> {
         self.ask_about(popped, Ask::new(request::ACK_MESSAGE)).await.map(drop)
     }
 
-    /// Makes a message visible to the group again after another time from now: sooner, if it is to be consumed
-    /// elsewhere, or later, if it takes longer. Returns the message with its new receipt handle; the old one no longer
-    /// counts.
+    /// Resets a message's visibility timeout, counted from now: shorten it to release the message to other consumers,
+    /// or extend it for slow processing. Returns the message with a new receipt handle; the old handle becomes invalid.
     ///
     /// # Errors
-    /// When the message was visible again already, or no leader took the request.
+    /// When the visibility timeout had already expired, or no leader accepted the request.
     pub async fn change_invisible_time(
         &self,
         popped: &PoppedMessage,
@@ -206,7 +205,7 @@ impl PopConsumer {
         Ok(PoppedMessage { handle, message: popped.message.clone() })
     }
 
-    /// Sends a request that names a message to the leader of the message's broker group.
+    /// Sends a request about a popped message to the leader of the message's broker group.
     async fn ask_about(&self, popped: &PoppedMessage, ask: Ask) -> Result<Answer, ClientError> {
         let PoppedMessage { message, handle } = popped;
         let (group, topic) = (&self.options.consumer.group, &message.topic);
@@ -224,7 +223,7 @@ impl PopConsumer {
         client.ask_leader(topic, &message.broker_name, &ask, LIMITS).await
     }
 
-    /// Every topic of the group on every broker group that has a leader.
+    /// Returns the (topic, broker name) pairs to poll: each subscribed topic on each broker group in its read route.
     async fn places(&self) -> Result<Vec<Place>, ClientError> {
         let mut places = BTreeSet::new();
         for topic in self.shared.subscriptions.keys() {
@@ -264,8 +263,8 @@ impl PopConsumer {
     }
 }
 
-/// The messages of an answer. Messages for a further attempt bring their receipt handles; the others' handles are put
-/// together from the answer's fields.
+/// Decodes the messages of a POP response. Retried messages carry their own receipt handles; the other handles are
+/// built from the response's fields.
 fn read(answer: &Answer, broker_name: &str) -> Result<Vec<PoppedMessage>, ClientError> {
     let (pop_time_ms, invisible_ms) = (answer.number("popTime")?, answer.number("invisibleTime")?);
     let revive_queue_id = answer.number("reviveQid").map(i32::try_from)?.unwrap_or_default();
@@ -299,7 +298,7 @@ fn unreadable(answer: &Answer, field: &'static str) -> ClientError {
     ClientError::Field { address: answer.address.clone(), field }
 }
 
-/// Answers operators' questions until the consumer ends. Then it tells the brokers that the group left.
+/// Serves admin status requests until the consumer is dropped, then unregisters it from the brokers.
 async fn answer_operators(shared: Arc<Shared>, mut questions: mpsc::Receiver<Inquiry>) {
     while let Some(question) = questions.recv().await {
         let nothing = Pullers::new();

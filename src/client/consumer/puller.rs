@@ -25,22 +25,22 @@ use super::{ClientError, ConsumeFrom, Shared, deliver};
 use crate::message::ReceivedMessage;
 use crate::remote::{Answer, Ask};
 
-/// The pause after a connection error, or after the answer of a broker that does not lead.
+/// Backoff after a connection error or a not-leader response.
 const PAUSE_FAILOVER: Duration = Duration::from_millis(50);
-/// The pause after any other error.
+/// Backoff after errors other than failover and flow control.
 const PAUSE_ERROR: Duration = Duration::from_secs(1);
 /// The pause after the broker asked to slow down.
 const PAUSE_FLOW_CONTROL: Duration = Duration::from_millis(20);
-/// The answer to a pull may take this much longer than the broker holds the pull.
+/// Grace period for a pull response beyond the long-polling time.
 const ANSWER_GRACE: Duration = Duration::from_secs(10);
 
 /// Pulls one of the queues that this member consumes.
 pub(super) struct Puller {
     pub(super) queue: MessageQueue,
     state: Mutex<ProcessQueue>,
-    /// The messages of the queue in order; only in a consumer in order.
+    /// The queue's pending messages and lease; only in an orderly consumer.
     pub(super) line: Option<Line>,
-    /// The rates of the queue's topic.
+    /// Pull and consume statistics of the queue's topic.
     pub(super) rates: Arc<Rates>,
     /// Notified when messages were consumed, or the puller was paused or stopped.
     progress: Notify,
@@ -111,8 +111,7 @@ impl Puller {
         puller
     }
 
-    /// Pauses or resumes the queue. Pausing also cancels a pull that waits at the broker. Messages that were pulled
-    /// before stay.
+    /// Pauses or resumes the queue. Pausing also cancels a pending long poll. Messages already pulled are kept.
     pub(super) fn set_paused(&self, paused: bool) {
         self.paused.store(paused, Ordering::Release);
         self.progress.notify_waiters();
@@ -131,7 +130,7 @@ impl Puller {
         self.line.iter().for_each(Line::wake);
     }
 
-    /// Gives the queue up: messages in flight are not offered again.
+    /// Abandons the queue: this consumer stops delivering its in-flight messages.
     pub(super) fn abandon(&self) {
         self.abandoned.store(true, Ordering::Release);
         self.stop_pulling();
@@ -294,7 +293,7 @@ async fn pull_once(shared: &Arc<Shared>, puller: &Arc<Puller>) -> Result<(), Cli
     let mut flags = pull::SUSPEND | if commit.is_some() { pull::COMMIT_OFFSET } else { 0 };
     let mut code = request::PULL_MESSAGE;
     if shared.buffer.is_some() {
-        // Brokers need not know the subscriptions of a consumer that is polled.
+        // Send the subscription with each pull, because brokers may not know a polling consumer's subscriptions.
         code = request::LITE_PULL_MESSAGE;
         flags |= pull::SUBSCRIPTION | pull::LITE_PULL;
     }
@@ -375,8 +374,8 @@ pub(super) async fn stored_offset(
     group_offset(shared, queue, false).await
 }
 
-/// The broker's offset for the group, if any. With `zero_if_young`, a group without an offset begins a young queue
-/// at zero.
+/// Returns the group's committed offset from the broker, if any. With `zero_if_young`, a missing offset of a recently
+/// created queue is reported as zero.
 async fn group_offset(
     shared: &Shared,
     queue: &MessageQueue,

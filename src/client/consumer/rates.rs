@@ -1,7 +1,6 @@
 //! How fast a consumer pulls and consumes one topic. Operators see it with `consumerStatus`.
 //!
-//! Invariant: the memory is bounded. An hour is kept in slots of ten seconds, and only those in which something was
-//! counted.
+//! Invariant: memory is bounded. One hour is kept in ten-second buckets, and empty buckets are not stored.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,19 +12,19 @@ use tokio::time::Instant;
 const SLOT_MS: u128 = 10_000;
 const MINUTE_SLOTS: u128 = 6;
 const HOUR_SLOTS: u128 = 360;
-/// Rates of a consumer that has just started are not computed over less.
+/// Minimum window over which rates are computed, for a consumer that has just started.
 const SPAN_MS_MIN: u128 = 1_000;
 
-/// The rates of one topic.
+/// Pull and consume statistics of one topic.
 pub(super) struct Rates {
     started: Instant,
     slots: Mutex<VecDeque<Slot>>,
 }
 
-/// What was counted in ten seconds.
+/// Counters of one ten-second bucket.
 #[derive(Default)]
 struct Slot {
-    /// Number of the slot since the start.
+    /// Index of the bucket, counted from the consumer's start.
     number: u128,
     pulls: u64,
     pull_time: Duration,

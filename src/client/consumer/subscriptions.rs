@@ -1,4 +1,4 @@
-//! The subscriptions of a consumer in the form for brokers.
+//! Converts a consumer's subscriptions to the wire format that brokers expect.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ pub(super) fn subscriptions(
     Ok(subscriptions)
 }
 
-/// A subscription with an SQL92 expression, or what is wrong with the expression.
+/// Builds an SQL92 subscription, or returns the expression's parse error.
 fn by_properties(topic: &str, expression: &str, version: i64) -> Result<SubscriptionData, String> {
     PropertyFilter::parse(expression).map_err(|error| format!("{topic}: {error}"))?;
     Ok(SubscriptionData {
@@ -64,8 +64,8 @@ fn by_properties(topic: &str, expression: &str, version: i64) -> Result<Subscrip
     })
 }
 
-/// Asks a broker of each topic with an SQL92 expression whether it accepts the expression. Without this check, a
-/// consumer could start at brokers that refuse it, and get no messages.
+/// Validates each SQL92 expression against a broker of its topic. Without this check, a consumer could start
+/// successfully and never get messages, because the brokers reject its expression.
 pub(super) async fn check_with_brokers(
     client: &Client,
     options: &ConsumerOptions,
@@ -77,7 +77,7 @@ pub(super) async fn check_with_brokers(
         if data.is_tag_expression() {
             continue;
         }
-        // A topic or broker that does not exist yet, or is away, cannot refuse the expression.
+        // Skip the check if the topic or broker does not exist yet or is unreachable.
         let Ok(route) = client.shared.routes.for_reading(&topic).await else { continue };
         let Some(address) = route.any_addresses().next() else { continue };
         let body = CheckClientBody {

@@ -1,8 +1,8 @@
-//! Locks that a consumer in order may hold on queues that it does not consume.
+//! Queue locks that an orderly consumer may hold without consuming the queues.
 //!
-//! This happens if the answer to a lock request was lost, or if there was no offset to start from. While the queue
-//! belongs to this consumer, it requests the lock again. When the queue goes to another member, that member would
-//! have to wait until the lease ends, so the lock is released.
+//! A lock stays unused if the lock response was lost, or if no start offset was available. While the queue is assigned
+//! to this consumer, the lock is requested again. When the queue moves to another member, the lock is released, so that
+//! the new owner need not wait for the lease to expire.
 //!
 //! Invariant: a queue that this consumer consumes is not in the set.
 

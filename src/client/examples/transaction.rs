@@ -25,7 +25,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     // Stands for a database table with the message id of each payment.
     let payments = Arc::new(Mutex::new(BTreeSet::<String>::new()));
 
-    // The broker asks when it has not heard the outcome of a transaction, for example after a crash of the producer.
+    // The broker checks back when it has not received a transaction's outcome, for example after a producer crash.
     let table = Arc::clone(&payments);
     let check = move |message: ReceivedMessage| {
         let table = Arc::clone(&table);

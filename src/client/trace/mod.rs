@@ -1,8 +1,8 @@
-//! Message trace: clients write down who sent and who consumed a message, and operators look it up with
+//! Message tracing: clients record who sent and who consumed a message, and operators query the trace with
 //! `queryMsgTraceById`.
 //!
-//! Invariant: what is traced never waits for its trace, and never fails because of it. While brokers do not take the
-//! records, a bounded number of them waits, and further ones are dropped.
+//! Invariant: tracing never blocks or fails the traced operation. While brokers do not accept trace records, a bounded
+//! number is queued and the rest are dropped.
 
 pub mod record;
 
@@ -26,18 +26,18 @@ use super::producer::{Producer, ProducerOptions};
 
 /// The producer group of traces, as Java's clients name it.
 const GROUP: &str = "_INNER_TRACE_PRODUCER";
-/// The most records that wait for the sending task.
+/// Maximum number of trace records queued for the sending task.
 const WAITING_MAX: usize = 2_048;
-/// The most records in one message.
+/// Maximum number of trace records per message.
 const RECORDS_MAX: usize = 20;
-/// A message is sent before it exceeds this length.
+/// Maximum body size of a trace message.
 const BODY_BYTES_MAX: usize = 128_000;
-/// The same for its keys, which are a property.
+/// Maximum size of a trace message's keys, which must fit in a property.
 const KEYS_BYTES_MAX: usize = 16_384;
-/// A record is sent after this time at the latest.
+/// Maximum time that a trace record is buffered before it is sent.
 const SEND_AFTER: Duration = Duration::from_secs(5);
 
-/// Writes down what producers send and what listeners consume. Cheap to clone.
+/// Records traces of sent and consumed messages. Cheap to clone.
 ///
 /// ```no_run
 /// use raftmq_client::{
@@ -70,12 +70,12 @@ pub struct Tracer {
 
 enum Event {
     Record(Record),
-    /// Everything before it is to be sent at once.
+    /// Sends all earlier records immediately.
     Flush(oneshot::Sender<Result<(), ClientError>>),
 }
 
 impl Tracer {
-    /// Starts to write traces to the topic that brokers have for them.
+    /// Starts a tracer that writes to the brokers' default trace topic.
     ///
     /// # Errors
     /// As [`Tracer::start_in`].
@@ -96,7 +96,7 @@ impl Tracer {
         Ok(Tracer { client: client.clone(), events })
     }
 
-    /// A listener for a consumer of `group`. It does what `listener` does, and its messages are traced.
+    /// Wraps the listener of a consumer in `group` so that its messages are traced.
     pub fn listener<L, F>(
         &self,
         group: &str,
@@ -129,15 +129,15 @@ impl Tracer {
     /// Sends the records that are not sent yet.
     ///
     /// # Errors
-    /// When brokers did not take all records since the last call. Those are lost.
+    /// When some records could not be sent since the last flush. Those records are lost.
     pub async fn flush(&self) -> Result<(), ClientError> {
         let (done, sent) = oneshot::channel();
         let asked = self.events.send(Event::Flush(done)).await;
-        // The sending task ends before its tracers only with the runtime, and then nobody waits here.
+        // The sending task outlives its tracers except at runtime shutdown, when the result no longer matters.
         if asked.is_err() { Ok(()) } else { sent.await.unwrap_or(Ok(())) }
     }
 
-    /// Writes down that messages were sent. The result of a batch has an id for each.
+    /// Records traces of sent messages. A batch's result contains one id per message.
     pub(super) fn sent(
         &self,
         group: &str,
@@ -159,17 +159,17 @@ impl Tracer {
     }
 }
 
-/// Brokers may ask clients not to trace.
+/// Returns false if the broker disabled tracing for the message.
 fn is_traced(message: &ReceivedMessage) -> bool {
     message.property(properties::TRACE_ON) != Some("false")
 }
 
-/// The records of the next message.
+/// The batch of records for the next trace message.
 #[derive(Default)]
 struct Next {
     records: usize,
     text: String,
-    /// Each once: a message is found once for each time that it names a key.
+    /// Deduplicated keys, because a query returns a message once per occurrence of the key.
     keys: BTreeSet<String>,
     keys_bytes: usize,
 }
@@ -228,13 +228,13 @@ async fn send_all(producer: Producer, topic: String, mut events: mpsc::Receiver<
             }
             Some(Event::Flush(done)) => {
                 all_sent = all_sent.and(next.send(&producer, &topic).await);
-                // Whoever asked may no longer wait.
+                // The caller of `flush` may have stopped waiting.
                 let _ = done.send(std::mem::replace(&mut all_sent, Ok(())));
             }
             None => break,
         }
     }
-    // A failure is in the log.
+    // `send` has already logged any failure.
     let _ = next.send(&producer, &topic).await;
     producer.shutdown().await;
 }

@@ -1,6 +1,6 @@
 //! The records of a trace, as Java's clients write them and RocketMQ's tools read them.
 //!
-//! Invariant: a record holds no separators but its own, because names and properties cannot contain them.
+//! Invariant: field values never contain separators, because names and properties cannot contain them.
 
 use std::time::Duration;
 
@@ -15,25 +15,25 @@ use super::super::message::{Message, ReceivedMessage, SendResult, SendStatus};
 pub const RECORD_END: char = '\u{2}';
 /// Separates the fields of a record.
 pub const FIELD_END: char = '\u{1}';
-/// What Java writes for a text that is not there.
+/// Java's placeholder for a missing string.
 pub const ABSENT: &str = "null";
 
-/// As Java numbers the kinds of messages.
+/// The Java client's message type codes.
 const NORMAL: u8 = 0;
 const HALF: u8 = 1;
 const DELAYED: u8 = 3;
-/// As Java numbers the outcomes of consuming.
+/// The Java client's consume result codes.
 const CONSUMED: u8 = 0;
 const FAILED: u8 = 4;
 
-/// What is written down about one message, and the keys by which it is found.
+/// One message's trace record, with the keys under which it is indexed.
 pub(super) struct Record {
     pub text: String,
     pub keys: String,
 }
 
 impl Record {
-    /// The keys are the message's id and its own keys.
+    /// Builds a trace record, indexed by the message's id and keys.
     fn new(fields: &[&str], id: &str, keys: Option<&str>) -> Record {
         let mut text = fields.join(FIELD_END.encode_utf8(&mut [0; 4]));
         text.push(RECORD_END);
@@ -42,7 +42,7 @@ impl Record {
     }
 }
 
-/// A group and the time at which it began to send or to consume.
+/// The group, timestamp and duration of a traced send or listener call.
 pub(super) struct Begun<'a> {
     pub group: &'a str,
     pub at_ms: i64,
@@ -66,7 +66,7 @@ fn kind(message: &Message) -> u8 {
     }
 }
 
-/// A message was sent. Of a batch, `id` and `offset_id` are those of this message.
+/// Builds the trace record of a send. In a batch, `id` and `offset_id` identify the individual message.
 pub(super) fn sent(
     message: &Message,
     (id, offset_id): (&str, &str),
@@ -94,7 +94,7 @@ pub(super) fn sent(
     Record::new(&fields, id, keys)
 }
 
-/// A listener gets a message. `call` is the same for all records of this call.
+/// Builds the trace record written before a listener call. `call` is an id shared by all records of that call.
 pub(super) fn offered(message: &ReceivedMessage, call: &str, begun: &Begun<'_>) -> Record {
     let (id, keys) = (message.message_id(), message.property(properties::KEYS));
     let fields = [
@@ -110,7 +110,7 @@ pub(super) fn offered(message: &ReceivedMessage, call: &str, begun: &Begun<'_>) 
     Record::new(&fields, &id, keys)
 }
 
-/// The listener is done with a message.
+/// Builds the trace record written after a listener call.
 pub(super) fn consumed(
     message: &ReceivedMessage,
     call: &str,
