@@ -1,8 +1,8 @@
-//! Adds [aliases](raftmq_protocol::alias) to the route of a topic that only one group takes sends for.
+//! Adds [aliases](raftmq_protocol::alias) to the route of a topic that is writable on only one broker group.
 //!
-//! Invariant: an alias has as many write queues as its group, so a selector by hash finds the same queue id however
-//! many aliases there are. That would not hold with two groups, whose producers need no aliases anyway. Aliases come
-//! last, because mqadmin takes a topic's settings from the first entry.
+//! Invariant: an alias has as many write queues as its group, so a hash-based selector picks the same queue id
+//! regardless of the number of aliases. That would not hold with two groups, whose producers need no aliases anyway.
+//! Aliases are listed last, because mqadmin reads a topic's settings from the first entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +13,18 @@ use raftmq_protocol::{alias, names};
 
 use super::route_table::{Group, RouteTable};
 
-/// More than a group has members.
+/// Maximum number of alias addresses per group; larger than any group.
 const ALIASES_MAX: usize = 32;
 
-/// The topics of a registration that aliases do not suit; none if it lists no topics.
+/// Returns the topics of a registration that must not get aliases, or `None` if the registration lists no topics.
 pub(super) fn unsuited(listed: &TopicConfigSerializeWrapper) -> Option<BTreeSet<String>> {
     let topics = &listed.topic_config_table;
     let unsuited = topics.iter().filter(|(_, topic)| !alias::suits(topic));
     (!topics.is_empty()).then(|| unsuited.map(|(name, _)| name.clone()).collect())
 }
 
-/// A group's aliases, spread over its followers among `addresses`. Without any they lead to the leader.
+/// Returns a group's aliases, spread over its followers in `addresses`. If no such follower is left, the aliases point
+/// to the leader.
 fn aliases(name: &str, group: &Group, addresses: &BTreeMap<i64, String>) -> Vec<BrokerData> {
     let followers = addresses.range(MASTER_ID + 1..).map(|(_, at)| at);
     let mut targets = Vec::from_iter(followers.filter(|at| group.alias_addresses.contains(at)));
@@ -41,7 +42,7 @@ fn aliases(name: &str, group: &Group, addresses: &BTreeMap<i64, String>) -> Vec<
 }
 
 impl RouteTable {
-    /// Takes the list of addresses and the [`unsuited`] topics from a leader's registration.
+    /// Stores the alias addresses and the [`unsuited`] topics from a leader's registration.
     pub(super) fn set_aliases(
         &mut self,
         broker_name: &str,
@@ -56,7 +57,8 @@ impl RouteTable {
         }
     }
 
-    /// Lets tools look up each name of a route. Aliases are in no cluster's list, so no tool counts a group twice.
+    /// Adds aliases to the broker table, so that tools can resolve every broker name in a route. Aliases are not listed
+    /// under any cluster, so no tool counts a group twice.
     pub(super) fn list_aliases(&self, info: &mut ClusterInfo) {
         for (name, group) in &self.groups {
             for alias in aliases(name, group, &group.addresses) {
@@ -69,7 +71,7 @@ impl RouteTable {
         let mut writable = route.queue_datas.iter().filter(|it| permission::is_writable(it.perm));
         let (Some(queues), None) = (writable.next().cloned(), writable.next()) else { return };
         let Some(group) = self.groups.get(&queues.broker_name) else { return };
-        // Tools find all groups by the routes of these topics, and add up what each says.
+        // Internal topics get no aliases: tools enumerate broker groups through their routes and sum the results.
         let is_internal = names::is_system_topic(topic)
             || names::is_retry_topic(topic)
             || names::is_dead_letter_topic(topic)

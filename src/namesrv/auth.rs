@@ -1,9 +1,10 @@
-//! Lets requests in whose senders have a right to them.
+//! Authenticates and authorizes requests to the name server.
 //!
-//! A name server has no accounts. It knows what brokers sign with, and asks a broker about everybody else.
+//! A name server has no user accounts. It verifies the brokers' own credentials itself, and delegates the check of all
+//! other callers to a broker.
 //!
-//! Invariant: while no broker can be asked, only brokers are let in. A broker that lets everybody in has no say,
-//! because everybody can create users there.
+//! Invariant: while no broker is reachable, only brokers are admitted. A broker with authentication disabled cannot
+//! authorize a request, because anyone can create users on it.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,18 +23,18 @@ use raftmq_protocol::route::MASTER_ID;
 
 use super::route_table::RouteTable;
 
-/// How long one broker may take.
+/// Timeout of an access check at one broker.
 const BROKER_LIMIT: Duration = Duration::from_millis(800);
-/// After so many brokers have not answered a question, the client is told to try again.
+/// Number of brokers that may fail an access check request before the client gets a retryable error.
 const FAILURES_MAX: usize = 3;
 
-/// The brokers that can be asked.
+/// Supplies the brokers to which access checks are delegated.
 pub(super) trait Brokers: Send + Sync + 'static {
-    /// The addresses of the brokers that are asked about a request: see [`judges`].
+    /// Returns the addresses of the brokers that can authorize a request: see [`judges`].
     fn judges(&self, command: &RemotingCommand) -> Vec<String>;
 }
 
-/// Passes requests on that may be carried out.
+/// A request handler that forwards only authorized requests to the inner handler.
 pub(super) struct Authorizer<H> {
     guard: Guard,
     inner: Arc<H>,
@@ -41,7 +42,7 @@ pub(super) struct Authorizer<H> {
     questions: Questions,
 }
 
-/// The guard that a configuration asks for.
+/// Builds the access guard from the configuration.
 pub(super) fn guard(config: &NamesrvConfig) -> Guard {
     Guard::new(GuardOptions {
         authenticates: config.authentication_enabled,
@@ -52,7 +53,7 @@ pub(super) fn guard(config: &NamesrvConfig) -> Guard {
 }
 
 impl<H: RequestHandler + Brokers> Authorizer<H> {
-    /// Guards `inner`. `client` asks the brokers.
+    /// Wraps `inner` with access checks. `client` sends the delegated checks to brokers.
     pub(super) fn new(guard: Guard, inner: Arc<H>, client: RemotingClient) -> Authorizer<H> {
         Authorizer { guard, inner, client, questions: Questions::default() }
     }
@@ -84,7 +85,7 @@ impl<H: RequestHandler + Brokers> RequestHandler for Authorizer<H> {
         let from = request.connection.peer_addr().ip();
         match self.guard.admit(&Accounts::default(), &request.command, from) {
             Ok(_) => self.inner.handle(request),
-            // An unsigned request need not be shown to a broker.
+            // An unsigned request can be rejected without consulting a broker.
             Err(denied) if !raftmq_net::remoting::signature::is_signed(&request.command) => {
                 request.responder.respond_error(denied.code, denied.remark);
             }
@@ -97,7 +98,8 @@ impl<H: RequestHandler + Brokers> RequestHandler for Authorizer<H> {
     }
 }
 
-/// What a client is told whose request is not let in; none if a broker would let it in.
+/// Delegates the access check to brokers. Returns the error response for the client, or `None` if the request is
+/// allowed.
 async fn refusal(
     client: &RemotingClient,
     leaders: &[String],
@@ -135,7 +137,7 @@ async fn refusal(
     if open == 0 || failed > 0 {
         return Some(RemotingCommand::error(response::SYSTEM_ERROR, NO_JUDGE));
     }
-    // Whoever reaches such brokers may use them, so it may know where they are.
+    // All these brokers have authentication disabled, so anyone may use them and may also look up their addresses.
     let is_lookup =
         matches!(command.code, request::GET_ROUTEINFO_BY_TOPIC | request::GET_BROKER_CLUSTER_INFO);
     let remark = "no registered broker checks accounts: set authenticationEnabled on the brokers, or sign with \
@@ -143,8 +145,9 @@ async fn refusal(
     (!is_lookup).then(|| RemotingCommand::error(response::NO_PERMISSION, remark))
 }
 
-/// The brokers that are asked about a request, in order: the leader of each group, or else one of its members. Clusters
-/// may share a name server and have different users, so the groups come first that the request is about.
+/// Returns the brokers to consult for an access check, in order: each group's leader, or another member if it has none.
+/// The groups that the request refers to come first, because clusters that share a name server may have different
+/// users.
 pub(super) fn judges(table: &RouteTable, command: &RemotingCommand) -> Vec<String> {
     let field = |name| command.ext_fields.get(name).map(str::trim);
     let of_topic = field("topic").and_then(|topic| table.topics.get(topic));
@@ -159,7 +162,7 @@ pub(super) fn judges(table: &RouteTable, command: &RemotingCommand) -> Vec<Strin
     all.sort_by_key(|(_, _, is_unled)| *is_unled);
     let (mut judges, others): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|(name, ..)| is_concerned(name));
-    // A route may be shown if all its groups are open, whatever other groups would say.
+    // A route is public if all of its groups have authentication disabled, so other groups are not consulted.
     let is_whole_route = command.code == request::GET_ROUTEINFO_BY_TOPIC
         && of_topic.is_some_and(|queues| queues.len() == judges.len());
     if !is_whole_route {

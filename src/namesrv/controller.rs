@@ -1,10 +1,10 @@
-//! Requests that operators' tools send to a RocketMQ controller: who leads each group, which members are in sync, and a
-//! handover to another member.
+//! Serves the admin requests meant for a RocketMQ controller: each group's leader, its in-sync members, and leadership
+//! transfer.
 //!
 //! In RocketMQ, a controller elects the leaders. Here each group elects its own, so any name server can answer for all
 //! groups: it passes the request to the leaders that it knows.
 //!
-//! Invariant: an answer contains what the groups' leaders report now. The name server stores none of it and decides
+//! Invariant: a response reflects what the groups' leaders currently report. The name server caches nothing and decides
 //! nothing: the group decides whether leadership moves.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -25,24 +25,24 @@ use tokio::time::Instant;
 
 use super::service::{Refusal, Service, named};
 
-/// Time limit for all requests to brokers behind one answer. mqadmin gives up after 5 s.
+/// Total timeout of the broker requests needed for one response. mqadmin times out after 5 s.
 const PATIENCE: Duration = Duration::from_secs(4);
-/// Time limit for one broker's report on its group. A silent broker is skipped.
+/// Timeout of one broker's Raft status request. An unresponsive broker is skipped.
 const STATUS_LIMIT: Duration = Duration::from_secs(1);
 /// The name of the controllers' group, which tools display.
 const GROUP: &str = "raftmq";
 
-/// A request that the brokers have to answer.
+/// A controller request that must be relayed to brokers.
 #[derive(Debug)]
 pub(super) enum Question {
     /// Which members of these groups are in sync.
     SyncState(Vec<BrokerData>),
-    /// Hand leadership of a group to this member, or to the one whose log is most complete.
+    /// Transfer a group's leadership to `member`, or to the most up-to-date member if none is given.
     Elect { group: BrokerData, member: Option<u64> },
 }
 
 impl Service {
-    /// Reads the request for the brokers from a controller's command.
+    /// Parses a controller command into the request to relay to brokers.
     pub(super) fn question(&self, command: &RemotingCommand) -> Result<Question, Refusal> {
         match command.code {
             request::CONTROLLER_ELECT_MASTER => self.elect(command),
@@ -50,7 +50,7 @@ impl Service {
         }
     }
 
-    /// Unknown groups are left out, as in RocketMQ's controller.
+    /// Parses a sync state request. Unknown groups are skipped, as in RocketMQ's controller.
     fn sync_state(&self, command: &RemotingCommand) -> Result<Question, Refusal> {
         let names: BTreeSet<String> = decode(&command.body, "list of broker names")?;
         let groups = names.iter().filter_map(|name| self.table.broker_data(name));
@@ -71,12 +71,13 @@ impl Service {
     }
 }
 
-/// Whether a command needs answers from brokers.
+/// Returns whether a request code must be relayed to brokers.
 pub(super) fn is_for_brokers(code: i32) -> bool {
     matches!(code, request::CONTROLLER_ELECT_MASTER | request::CONTROLLER_GET_SYNC_STATE_DATA)
 }
 
-/// The address of the controller: the one at which the tool has reached this name server.
+/// Builds the controller metadata response. The controller's address is the one on which the tool reached this name
+/// server.
 pub(super) fn metadata(reached_at: SocketAddr) -> RemotingCommand {
     RemotingCommand::response(response::SUCCESS)
         .with_ext("group", GROUP)
@@ -86,7 +87,7 @@ pub(super) fn metadata(reached_at: SocketAddr) -> RemotingCommand {
         .with_ext("peers", reached_at.to_string())
 }
 
-/// Asks the brokers, and combines their answers.
+/// Relays a request to the brokers and combines their responses.
 pub(super) async fn ask(client: &RemotingClient, question: Question) -> RemotingCommand {
     let asked = Asked { client, deadline: Instant::now() + PATIENCE };
     match question {
@@ -164,8 +165,8 @@ impl Asked<'_> {
         Ok(elected(group, &known, next, &after))
     }
 
-    /// A group's leader and its report. Right after an election the leader may not be registered
-    /// yet, but the other members name it.
+    /// Returns the address and Raft status of a group's leader. Right after an election the leader may not be
+    /// registered yet, but the other members report it.
     async fn leader(&self, group: &BrokerData) -> Option<(String, RaftStatus)> {
         let mut asked = BTreeSet::new();
         let mut next: VecDeque<String> = group.broker_addrs.values().cloned().collect();
@@ -193,7 +194,7 @@ impl Asked<'_> {
         Ok(RaftStatus::decode(&answer.body)?)
     }
 
-    /// A broker's answer, if it reports success.
+    /// Sends a request to a broker. Fails unless the response is a success.
     async fn broker(
         &self,
         address: &str,
@@ -236,7 +237,8 @@ fn replicas(group: &BrokerData, leader: &str, status: &RaftStatus) -> ReplicasIn
     info
 }
 
-/// A member at the address `told`, or else at the registered one. Followers are registered under their Raft ids.
+/// Describes a member, using the address `told` if given and otherwise the registered one. Followers are registered
+/// under their Raft ids.
 fn identity(group: &BrokerData, member: u64, told: Option<&str>, alive: bool) -> ReplicaIdentity {
     let broker_id = member.cast_signed();
     let registered = group.broker_addrs.get(&broker_id).map(String::as_str);

@@ -1,7 +1,7 @@
-//! Remembers the brokers that have gone without an orderly stop, so that `doctor` can say why, and can name a group of
-//! which no member is left.
+//! Tracks brokers that exited without a graceful shutdown, so that `doctor` can report the cause, and can report groups
+//! with no member left.
 //!
-//! Invariant: nothing here changes a route, and its memory is bounded.
+//! Invariant: this module never changes a route, and its memory is bounded.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,18 @@ use raftmq_protocol::ended::{EndedBroker, LastWords};
 
 use super::route_table::Departure;
 
-/// The most brokers that are remembered. The oldest makes room.
+/// Maximum number of tracked brokers. The oldest entry is evicted.
 const BROKERS_MAX: usize = 256;
 const REASON_BYTES_MAX: usize = 512;
-/// It covers a night.
+/// How long an exit is remembered: long enough to diagnose an overnight failure.
 const MEMORY_MS: i64 = 24 * 3_600_000;
 
-/// By broker name and address, when it has gone and what it said.
+/// Exit time and exit report, if any, by broker name and address.
 #[derive(Debug, Default)]
 pub(super) struct Ended(BTreeMap<(String, String), (i64, Option<LastWords>)>);
 
 impl Ended {
-    /// Notes brokers that have left without a word, unless they had said why.
+    /// Records brokers that disappeared, keeping any exit report that they already sent.
     pub fn note_departures(&mut self, now_ms: i64, departures: &[Departure]) {
         for Departure { broker_name, broker_addr, .. } in departures {
             self.0.entry((broker_name.clone(), broker_addr.clone())).or_insert((now_ms, None));
@@ -34,12 +34,13 @@ impl Ended {
         self.expire(now_ms);
     }
 
-    /// Forgets a broker that has registered again, or has stopped in order.
+    /// Forgets a broker that has registered again or shut down gracefully.
     pub fn forget(&mut self, broker_name: &str, address: &str) {
         self.0.remove(&(broker_name.to_owned(), address.to_owned()));
     }
 
-    /// Forgets the members of a group whose last one has stopped in order: an operator has shut it down.
+    /// Forgets all members of a group whose last member shut down gracefully, which means that an operator stopped the
+    /// group.
     pub fn forget_group(&mut self, broker_name: &str) {
         self.0.retain(|(name, _), _| name != broker_name);
     }

@@ -1,16 +1,17 @@
-//! Tells brokers which other group of their cluster serves MQTT or AMQP, so that they refuse messages for its clients.
+//! Reports to brokers which other group in their cluster serves MQTT or AMQP, so that they reject messages meant for
+//! that group's clients.
 
 use super::route_table::RouteTable;
 
 impl RouteTable {
-    /// Takes what a group's leader has said.
+    /// Records whether a group serves MQTT or AMQP, as reported by its leader.
     pub(super) fn set_serves_gateways(&mut self, broker_name: &str, serves_gateways: bool) {
         if let Some(group) = self.groups.get_mut(broker_name) {
             group.serves_gateways = serves_gateways;
         }
     }
 
-    /// Such a group in the cluster of this one.
+    /// Returns another group in the same cluster that serves MQTT or AMQP.
     pub(super) fn other_gateway_group(&self, broker_name: &str) -> Option<&str> {
         let cluster = &self.groups.get(broker_name)?.cluster;
         let serving = self

@@ -1,7 +1,7 @@
-//! Puts a [group's address](raftmq_protocol::group_address) into the routes of clients.
+//! Inserts a [group's load balancer address](raftmq_protocol::group_address) into client routes.
 //!
-//! Invariant: the address outlives the leader that named it, so a route has an id 0 during an election too. The table
-//! of the cluster keeps the members' own addresses, which tools need.
+//! Invariant: the address outlives the leader that registered it, so a route has a master (id 0) even during an
+//! election. The cluster table keeps the members' direct addresses, which tools need.
 
 use raftmq_config::split_host_port;
 use raftmq_net::remoting::ExtFields;
@@ -11,16 +11,17 @@ use raftmq_protocol::route::{MASTER_ID, TopicRouteData};
 
 use super::route_table::RouteTable;
 
-/// What a group's last leader has said.
+/// A group's load balancer address, as registered by its most recent leader.
 #[derive(Debug)]
 pub(super) struct GroupAddress {
     address: String,
-    /// The id under which the leader stays listed, so that it gets all heartbeats. None if no member is listed.
+    /// The broker id under which the leader's direct address stays in routes, so that the leader gets all client
+    /// heartbeats. `None` if routes list only the load balancer.
     leader_id: Option<i64>,
 }
 
 impl RouteTable {
-    /// Takes the address from the fields of a leader's registration.
+    /// Stores the load balancer address from a leader's registration.
     pub(super) fn set_group_address(&mut self, broker_name: &str, fields: &ExtFields) {
         let Some(group) = self.groups.get_mut(broker_name) else { return };
         let leader_id = fields.get_i64(LEADER_ID).ok().flatten().filter(|id| *id > MASTER_ID);
@@ -28,7 +29,8 @@ impl RouteTable {
         group.address = address.map(|it| GroupAddress { address: it.to_owned(), leader_id });
     }
 
-    /// Changes a route for the sender of a request with these fields.
+    /// Rewrites a route to use load balancer addresses, depending on the kind of client that the request fields `asked`
+    /// indicate.
     pub(super) fn use_group_addresses(&self, asked: &ExtFields, route: &mut TopicRouteData) {
         // raftmq's own clients find a new leader by themselves.
         let is_stock = asked.get(alias::WITHOUT).is_none();

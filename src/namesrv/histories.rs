@@ -1,9 +1,9 @@
-//! The history that is listed under each broker name.
+//! Tracks the history id (a Raft group's cluster id) registered under each broker name.
 //!
-//! Terms order the leaders of one history only. So this check comes before the route table's, and clears the table's
-//! terms when the history changes. A pure state machine without clock or I/O.
+//! Raft terms are comparable only within one history. This check therefore runs before the route table's term check,
+//! and clears the table's terms when the history changes. A pure state machine without clock or I/O.
 //!
-//! Invariant: the routes never name members of two histories under one broker name.
+//! Invariant: routes never list members with different history ids under one broker name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +14,16 @@ use super::route_table::{ConnectionId, Departure, RouteTable};
 
 /// After a forced recovery, members of the old history are refused for this long even if no new member is registered.
 const SUCCESSOR_MEMORY_MS: i64 = 24 * 60 * 60 * 1000;
-/// The most brokers that are remembered as fenced.
+/// Maximum number of fenced brokers that are tracked.
 const FENCED_MAX: usize = 256;
 
-/// What a registration says of its sender's history.
+/// The history information in a broker's registration.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Claimed {
-    /// None from a member whose group has no id, from one that has not learned it, and from other programs.
+    /// The sender's history. `None` if its group has no history id, it has not learned the id yet, or it is not raftmq.
     pub history: Option<History>,
-    /// The sender has learned that this term is the highest one here, and a majority has confirmed it as leader since.
-    /// So the whole group was set back to backups.
+    /// Proof that the whole group was rolled back to backups: the sender learned that this is the name server's highest
+    /// term, and a quorum has since confirmed the sender as leader.
     pub set_back_from: Option<i64>,
 }
 
@@ -35,19 +35,19 @@ struct Listed {
     confirmed_ms: i64,
 }
 
-/// See the module.
+/// The registered history of each broker name, and the brokers fenced for having a different one.
 #[derive(Debug, Default)]
 pub(super) struct Histories {
     listed: BTreeMap<String, Listed>,
-    /// Brokers of other histories, by broker name and address, with their connection and when they were heard last.
+    /// Brokers with a conflicting history, by broker name and address, with their connection and last-seen time.
     fenced: BTreeMap<(String, String), (ConnectionId, i64)>,
 }
 
 impl Histories {
-    /// Makes room in the table for a registration, and returns the brokers that had to leave.
+    /// Checks a registration's history, evicts the brokers that it supersedes from the table, and returns them.
     ///
     /// # Errors
-    /// With the listed history, if the registration belongs to another one.
+    /// Returns the registered history if the registration belongs to a conflicting one.
     pub fn admit(
         &mut self,
         now_ms: i64,
@@ -76,7 +76,7 @@ impl Histories {
                 }
                 _ => Vec::new(),
             },
-            // The members that are registered without an id have not learned it yet.
+            // Keep the members registered without a history id: they have not learned the id yet.
             None if history.origin != Origin::Recovered
                 && table.terms_of(name).next().is_some() =>
             {
@@ -97,7 +97,7 @@ impl Histories {
         Ok(departures)
     }
 
-    /// The listed history, if it keeps a registration out.
+    /// Returns the registered history if it conflicts with the registration.
     fn rival(
         &self,
         table: &RouteTable,
@@ -109,7 +109,7 @@ impl Histories {
         let is_rival = match claimed {
             Some(claimed) if claimed.id == listed.id || claimed.succeeds(Some(listed)) => false,
             Some(claimed) => runs || listed.succeeds(Some(claimed)),
-            // A recovered group has no members without its id, except new ones, which have no term either.
+            // In a force-recovered group, only new members lack the history id, and those have no term either.
             None => {
                 let has_term = registration.raft_term.is_some_and(|term| term > 0);
                 has_term && listed.origin == Origin::Recovered && (runs || listed.succeeds(None))
@@ -126,7 +126,7 @@ impl Histories {
             .any(|other| *other != registration.broker_addr && is_registered(table, name, other))
     }
 
-    /// Whether another member shows that the sender's group has been founded.
+    /// Returns whether another member's registration proves that the sender's group is already bootstrapped.
     pub fn group_exists(&self, table: &RouteTable, registration: &Registration) -> bool {
         let has_voted = |(address, term): (&str, Option<i64>)| {
             address != registration.broker_addr && term.is_some_and(|term| term > 0)
@@ -135,7 +135,7 @@ impl Histories {
             || table.terms_of(&registration.broker_name).any(has_voted)
     }
 
-    /// Notes a broker that runs with another history.
+    /// Records a broker that is fenced for having a different history id.
     pub fn note_fenced(&mut self, now_ms: i64, name: &str, address: &str, on: ConnectionId) {
         let key = (name.to_owned(), address.to_owned());
         if self.fenced.len() < FENCED_MAX || self.fenced.contains_key(&key) {
@@ -143,7 +143,7 @@ impl Histories {
         }
     }
 
-    /// The names and addresses of the brokers that run with another history.
+    /// Returns the names and addresses of the fenced brokers.
     pub fn fenced(&self) -> impl Iterator<Item = &(String, String)> {
         self.fenced.keys()
     }
@@ -152,7 +152,7 @@ impl Histories {
         self.fenced.retain(|_, (on, _)| *on != connection);
     }
 
-    /// Forgets what no registration has confirmed for too long.
+    /// Expires the histories and fenced brokers that have not been refreshed in time.
     pub fn expire(&mut self, now_ms: i64, table: &RouteTable) {
         self.fenced.retain(|_, (_, heard_ms)| now_ms - *heard_ms <= table.expired_timeout_ms);
         self.listed.retain(|name, listed| {
@@ -181,7 +181,7 @@ mod tests {
             Server(Histories::default(), RouteTable::new(120_000))
         }
 
-        /// Registers a leader, and returns the history that keeps it out.
+        /// Registers a leader. Returns the conflicting history if the registration is rejected.
         fn lead(&mut self, address: &str, term: i64, claimed: Claimed) -> Option<History> {
             let registration = registration(address, term);
             let refusal = self.0.admit(0, &mut self.1, &registration, &claimed).err();

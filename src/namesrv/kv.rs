@@ -30,7 +30,7 @@ pub enum KvError {
     Content {
         /// The file.
         path: PathBuf,
-        /// The place of the first error.
+        /// The parse error, with its location.
         source: serde_json::Error,
     },
 }

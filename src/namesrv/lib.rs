@@ -1,12 +1,13 @@
 //! The name server: who leads each broker group, and where each topic's queues are.
 //!
-//! Brokers register with every name server, and a client asks any one of them. Name servers do not talk to each other,
-//! and store only the operators' key-value settings. `route_table` is the state, `service` handles the requests, and
-//! `server` has the socket. Only `server` uses a clock, files or connections. `controller` answers requests for a
-//! RocketMQ controller by asking the brokers. `auth` checks who sends requests, and `record` has brokers record
-//! what operators change. `histories` keeps a second group of the same name out.
+//! Brokers register with every name server, and a client queries any one of them. Name servers do not talk to each
+//! other, and persist only the operators' key-value settings. `route_table` is the state, `service` handles the
+//! requests, and `server` owns the socket. Only `server` uses a clock, files or connections. `controller` serves
+//! RocketMQ controller requests by querying the brokers. `auth` authenticates callers, and `record` sends admin changes
+//! to a broker's audit log. `histories` fences a second group with the same name.
 //!
-//! Invariant: for a broker name, the highest Raft term of the listed history owns id 0.
+//! Invariant: under each broker name, broker id 0 (master) belongs to the leader with the highest Raft term in the
+//! registered history.
 //!
 //! This crate is internal to raftmq: any release may change it.
 

@@ -1,6 +1,6 @@
-//! What a simulation sees of a name server: every registration of a leader that it accepts.
+//! Simulation hook that records every leader registration that a name server accepts.
 //!
-//! Invariant: observing changes nothing.
+//! Invariant: recording does not affect the name server's behaviour.
 
 use std::cell::{Cell, RefCell};
 
@@ -8,32 +8,32 @@ use raftmq_protocol::route::MASTER_ID;
 
 use super::Registration;
 
-/// A name server took a leader's registration in.
+/// A leader registration that a name server accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mastery {
-    /// Which life of the name server.
+    /// The name server's incarnation number.
     pub life: u64,
     /// The broker's name.
     pub broker_name: String,
-    /// In which term it says that it leads.
+    /// The term in which the broker claims leadership.
     pub term: Option<i64>,
-    /// Its address.
+    /// The broker's address.
     pub address: String,
 }
 
 thread_local! {
-    /// A simulation lives on one thread.
+    /// Thread-local, because a simulation runs on a single thread.
     static MASTERIES: RefCell<Vec<Mastery>> = const { RefCell::new(Vec::new()) };
     static ROUTE_TABLES: Cell<u64> = const { Cell::new(0) };
 }
 
-/// A name server begins with nothing; the number of that life.
+/// Allocates an incarnation number for a name server that starts with empty state.
 pub(crate) fn new_route_table() -> u64 {
     ROUTE_TABLES.set(ROUTE_TABLES.get() + 1);
     ROUTE_TABLES.get()
 }
 
-/// A registration holds from now on.
+/// Records an accepted registration, if it comes from a leader.
 pub(crate) fn registered(life: u64, registration: &Registration) {
     if registration.broker_id == MASTER_ID {
         let mastery = Mastery {
@@ -46,7 +46,7 @@ pub(crate) fn registered(life: u64, registration: &Registration) {
     }
 }
 
-/// All leaders' registrations taken in since this was last asked, in the order of time.
+/// Drains the leader registrations accepted since the last call, oldest first.
 pub fn take_masteries() -> Vec<Mastery> {
     MASTERIES.take()
 }

@@ -15,7 +15,7 @@ use super::queries::UnitTopics;
 use super::record::Change;
 use super::service::{Answer, Keep, Refusal, Result, Service, named, success};
 
-/// Body of the answer to 901.
+/// Response body of `GET_BROKER_MEMBER_GROUP` (901).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct MemberGroupBody {
@@ -31,7 +31,7 @@ struct MemberGroup {
 }
 
 impl Service {
-    /// Answers the requests that come neither from brokers nor from clients.
+    /// Handles admin requests: those that come from neither brokers nor clients.
     pub(super) fn answer_operator(&mut self, command: &RemotingCommand) -> Result {
         match command.code {
             request::GET_BROKER_CLUSTER_INFO => Ok(self.cluster_info(command)),
@@ -168,7 +168,7 @@ impl Service {
         Ok(with_body(KvTable { table: table.clone() }.encode()))
     }
 
-    /// Applies properties to the configuration in effect: all of them, or none.
+    /// Applies property changes to the running configuration atomically.
     fn update_config(&mut self, command: &RemotingCommand) -> Result {
         let refuse = |remark: String| Refusal::new(response::SYSTEM_ERROR, remark);
         let text = std::str::from_utf8(&command.body);
@@ -213,14 +213,14 @@ impl Service {
         names.collect::<Vec<_>>().join(" ")
     }
 
-    /// Whether the signatures of such requests are checked before they come here.
+    /// Returns whether requests with this code are authenticated before they reach the service.
     pub(super) fn has_checked(&self, code: i32) -> bool {
         self.config.authentication_enabled && !self.config.authentication_whitelist.contains(&code)
     }
 }
 
 impl Answer {
-    /// The same, after an operator has changed something.
+    /// Attaches an admin change to the response, for the audit log.
     fn with_change(
         mut self,
         resource: String,

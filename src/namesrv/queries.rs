@@ -1,7 +1,7 @@
 //! Reads the route table for clients and tools, and changes it for operators.
 //!
-//! Invariant: an answer contains only brokers with addresses, and its lists are sorted. So equal
-//! tables give equal answers.
+//! Invariant: a response contains only brokers with addresses, and its lists are sorted, so equal tables give equal
+//! responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +13,11 @@ use super::route_table::{Group, RouteTable};
 /// Selects topics by their unit flags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnitTopics {
-    /// Topics of a unit.
+    /// Topics with RocketMQ's `UNIT` flag.
     Unit,
-    /// Topics with subscriptions of a unit.
+    /// Topics with the `UNIT_SUBSCRIBED` flag.
     UnitSubscribed,
-    /// Topics with subscriptions of a unit that belong to no unit.
+    /// Topics with the `UNIT_SUBSCRIBED` flag but without the `UNIT` flag.
     UnitSubscribedOnly,
 }
 
@@ -37,7 +37,7 @@ impl RouteTable {
         })
     }
 
-    /// The addresses behind a broker name.
+    /// Returns the member addresses registered under a broker name.
     pub fn broker_data(&self, broker_name: &str) -> Option<BrokerData> {
         let group = self.groups.get(broker_name)?;
         Some(broker_data(broker_name, group))
@@ -111,7 +111,8 @@ impl RouteTable {
     pub fn register_topic(&mut self, topic: &str, queues: Vec<QueueData>) {
         for data in queues {
             if let Some(group) = self.groups.get_mut(&data.broker_name) {
-                // A static topic comes with its group's whole list, so this one was made again as an ordinary topic.
+                // Static topics arrive only with a group's full topic list, so this topic was recreated as an ordinary
+                // topic.
                 group.mappings.remove(topic);
                 let known = self.topics.entry(topic.to_owned()).or_default();
                 known.insert(data.broker_name.clone(), data);

@@ -1,4 +1,4 @@
-//! Decides when a name server that has just started may say that a topic does not exist.
+//! Decides when a freshly started name server may report that a topic does not exist.
 //!
 //! At first the name server knows no topics, and the answer "no such topic" makes new clients fail
 //! although the topic exists. Until the brokers have had time to register, it answers `name server
@@ -10,7 +10,7 @@
 
 use raftmq_config::NamesrvConfig;
 
-/// Times that decide whether an unknown topic does not exist.
+/// Timestamps that determine the end of the startup grace period.
 #[derive(Debug)]
 pub struct Readiness {
     started_ms: i64,
@@ -35,13 +35,14 @@ impl Readiness {
             || waited_ms >= signed(config.wait_seconds_for_service * 1_000)
     }
 
-    /// For how much longer brokers that ran before this name server may still be absent.
+    /// Returns how much longer to wait for already running brokers to re-register after this name server's start.
     pub fn unsure_ms(&self, now_ms: i64, config: &NamesrvConfig) -> i64 {
         let wait_ms = signed(config.route_settle_ms.min(config.route_grace_ms));
         (wait_ms - (now_ms - self.started_ms)).clamp(0, wait_ms)
     }
 
-    /// Whether an unknown topic does not exist. Otherwise its broker may not have registered yet.
+    /// Returns whether the startup grace period is over, so that an unknown topic can be reported as nonexistent. Until
+    /// then, its broker may not have registered yet.
     pub fn knows_all(&self, now_ms: i64, config: &NamesrvConfig) -> bool {
         let settled = self
             .last_new_member_ms

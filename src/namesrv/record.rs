@@ -1,36 +1,37 @@
-//! Has a broker record what operators change here. A name server keeps no record of its own.
+//! Forwards admin changes to a broker's audit log. A name server has no audit log of its own.
 //!
-//! Invariant: no change waits for its record. The log of this process names every change, also one that no broker
-//! records.
+//! Invariant: a change never waits for its audit record. Every change is also written to this process's log, even if no
+//! broker records it.
 
 use std::time::Duration;
 
 use raftmq_net::remoting::{RemotingClient, RemotingCommand, Request, signature};
 use raftmq_protocol::code::{request, response};
 
-/// How long one broker may take.
+/// Timeout of an audit request to one broker.
 const BROKER_LIMIT: Duration = Duration::from_secs(3);
-/// The most brokers that are asked to record one change.
+/// Maximum number of brokers tried for one audit record.
 const BROKERS_MAX: usize = 3;
 
 /// What an operator's request has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// What was changed, such as `Route:Orders`.
+    /// The changed resource, such as `Route:Orders`.
     pub resource: String,
-    /// What it was; empty if it did not exist.
+    /// The old value; empty if the resource did not exist.
     pub before: String,
-    /// What it is now; empty if it does not exist any more.
+    /// The new value; empty if the resource was deleted.
     pub after: String,
 }
 
 impl Change {
-    /// A change, unless everything is as it was.
+    /// Returns a change, or `None` if the old and new values are equal.
     pub fn new(resource: String, before: String, after: String) -> Option<Change> {
         (before != after).then_some(Change { resource, before, after })
     }
 
-    /// What a broker gets, to record this change by `request`. `is_signed` says whether its signature was checked.
+    /// Builds the audit request for this change, which `request` made. `is_signed` is whether that request's signature
+    /// was verified.
     pub fn note(&self, request: &Request, is_signed: bool) -> RemotingCommand {
         let (command, connection) = (&request.command, &request.connection);
         let user = command.ext_fields.get(signature::ACCESS_KEY).filter(|_| is_signed);
@@ -47,7 +48,7 @@ impl Change {
     }
 }
 
-/// Hands the note to the first of these brokers that takes it.
+/// Logs the change and sends its audit record to the first of `leaders` that accepts it.
 pub async fn record(client: RemotingClient, leaders: Vec<String>, note: RemotingCommand) {
     let field = |name| note.ext_fields.get(name).unwrap_or_default();
     let (user, address, request) = (field("user"), field("address"), field("request"));

@@ -21,7 +21,7 @@ pub struct Registration {
     pub ha_server_addr: String,
     /// The broker's Raft term; `None` for a broker without Raft.
     pub raft_term: Option<i64>,
-    /// How long the broker may be silent, if the registration says so.
+    /// The broker's heartbeat timeout, if the registration sets one.
     pub heartbeat_timeout_ms: Option<i64>,
     /// Whether a slave may stand in for the master.
     pub enable_acting_master: bool,

@@ -1,7 +1,8 @@
-//! The name server's state: the addresses and the queues behind each broker name.
+//! The name server's state: the addresses and queues registered under each broker name.
 //!
-//! A pure state machine without clock or I/O. Clients depend on its fence: **for a broker name, the highest Raft term
-//! owns id 0.** A delayed or repeated registration, or one of a deposed leader, never moves id 0 back.
+//! A pure state machine without clock or I/O. Clients depend on its fencing rule: **under each broker name, the leader
+//! with the highest Raft term owns broker id 0 (master).** A delayed or duplicate registration, or one from a deposed
+//! leader, never gives id 0 back to an older leader.
 //!
 //! Invariants: an address has only one id under its broker name. Every id's address belongs to a member that has
 //! registered. A broker name without addresses has no queues.
@@ -32,12 +33,12 @@ pub struct RouteTable {
     /// Fences by broker name. A fence outlives the group's addresses, so that it stops a late
     /// registration of an old leader even after the new leader's connection has closed.
     pub(super) fences: BTreeMap<String, Fence>,
-    /// Tells this table from those of other processes in a simulation.
+    /// Incarnation number that distinguishes this table from those of other processes in a simulation.
     #[cfg(madsim)]
     life: u64,
 }
 
-/// The addresses behind a broker name.
+/// A broker group: the addresses registered under one broker name.
 #[derive(Debug, Default)]
 pub(super) struct Group {
     pub cluster: String,
@@ -46,11 +47,12 @@ pub(super) struct Group {
     pub addresses: BTreeMap<i64, String>,
     /// The address of the group's balancer.
     pub address: Option<GroupAddress>,
-    /// Whether its last leader served MQTT or AMQP.
+    /// Whether the group's most recent leader served MQTT or AMQP.
     pub serves_gateways: bool,
-    /// The followers with an alias, as the last leader said. They outlive it, because producers need them then.
+    /// Follower addresses for aliases, from the most recent leader. Kept after that leader dies, which is when
+    /// producers need them.
     pub alias_addresses: Vec<String>,
-    /// The topics that aliases do not suit.
+    /// The topics that must not get aliases.
     pub unaliased_topics: BTreeSet<String>,
     /// The mappings of its static topics.
     pub mappings: BTreeMap<String, RoutedMapping>,
@@ -58,7 +60,7 @@ pub(super) struct Group {
     pub topics_version: Option<DataVersion>,
 }
 
-/// The last owner of id 0, and its term.
+/// The address and term of the most recent leader (broker id 0), used to reject stale leaders.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Fence {
     pub term: i64,
@@ -74,7 +76,7 @@ pub(super) struct Member {
     pub term: Option<i64>,
     pub heard_ms: i64,
     pub timeout_ms: i64,
-    /// The number of name servers to which it sends heartbeats; zero if it sends none.
+    /// The number of name servers to which the broker sends heartbeats; zero if it sends none.
     pub name_servers: i64,
     pub data_version: DataVersion,
     pub ha_server_addr: String,
@@ -88,7 +90,7 @@ pub enum Outcome {
     Accepted {
         /// Whether the address was not known before.
         new_member: bool,
-        /// Whether id 0 has a new address.
+        /// Whether the leader (broker id 0) has a new address.
         leader_changed: bool,
     },
     /// The registration is older than the known one, and changes nothing.
@@ -166,7 +168,8 @@ impl RouteTable {
         if id == MASTER_ID
             && let Some(topics) = registration.topics
         {
-            // raftmq deletes the retry topics of pops by itself, so no tool removes them here.
+            // raftmq brokers delete POP retry topics automatically, so no admin tool would remove them from the name
+            // server.
             let delete_missing = |topic: &str| {
                 registration.delete_missing_topics
                     || (registration.raft_term.is_some() && names::is_retry_topic(topic))
@@ -310,12 +313,12 @@ impl RouteTable {
         Departure { broker_name, broker_addr, broker_id }
     }
 
-    /// Removes a group's fence, and its members of a term after `term`; all members without a `term`.
+    /// Removes a group's fence and its members with a term above `term`. Removes all members if `term` is `None`.
     pub(super) fn forget_terms(&mut self, broker_name: &str, term: Option<i64>) -> Vec<Departure> {
         self.fences.remove(broker_name);
         #[cfg(madsim)]
         {
-            // The terms that follow are not compared with the earlier ones.
+            // Start a new incarnation, so that the simulation does not compare later terms with earlier ones.
             self.life = crate::observe::new_route_table();
         }
         let gone = self.terms_of(broker_name).filter(|(_, own)| term.is_none() || *own > term);
@@ -366,7 +369,7 @@ impl RouteTable {
         groups.filter_map(|group| group.addresses.get(&MASTER_ID)).map(String::as_str)
     }
 
-    /// Whether any broker is known.
+    /// Returns whether no broker is registered.
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }

@@ -1,6 +1,6 @@
-//! A running name server: the service with its socket, clock, scan and files.
+//! A running name server: the service with its socket, clock, expiry scan and files.
 //!
-//! Invariant: an answer that confirms a durable change is sent after the change is durable.
+//! Invariant: a persistent change is acknowledged only after it is durable.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -143,7 +143,8 @@ async fn scan<D: Disk>(shared: Weak<Shared<D>>, period: Duration) {
         let Some(shared) = shared.upgrade() else { return };
         let mut service = shared.service.lock();
         if service.is_cut_off(shared.now_ms()) {
-            // Before their next request, because after a failed one they wait for a whole period.
+            // Disconnect stock clients before their next request, because after a failed request they wait a full route
+            // refresh interval.
             shared.stock_clients.lock().values().for_each(|client| client.close());
         }
         if is_due {
@@ -154,20 +155,18 @@ async fn scan<D: Disk>(shared: Weak<Shared<D>>, period: Duration) {
 
 struct Shared<D> {
     service: Mutex<Service>,
-    /// The service's time starts at zero and never jumps, because it measures how long brokers are
-    /// silent.
+    /// Origin of the service's monotonic clock, which measures broker heartbeat timeouts.
     started: Instant,
     /// The connections on which stock clients ask for routes.
     stock_clients: Mutex<BTreeMap<u64, Arc<Connection>>>,
     disk: D,
     config_file: Option<PathBuf>,
-    /// For requests to a controller, questions about signatures, and the record of operators' changes. No connection is
-    /// open before the first one.
+    /// Client for relayed controller requests, access checks and audit records. Connects lazily.
     brokers: RemotingClient,
 }
 
 impl<D: Disk> Shared<D> {
-    /// Answers a request that needs the brokers.
+    /// Serves a controller request by relaying it to brokers.
     fn handle_as_controller(&self, request: Request) {
         let question = self.service.lock().question(&request.command);
         let question = match question {
@@ -239,7 +238,8 @@ impl<D: Disk> RequestHandler for Shared<D> {
         let mut service = self.service.lock();
         let is_route = code == request::GET_ROUTEINFO_BY_TOPIC;
         let is_cut_off = is_route && service.is_cut_off(self.now_ms());
-        // A broker would leave the routes with its connection, and registers before it asks for any route.
+        // Only a connection that requests a route before any registration counts as a client's. Brokers register first,
+        // and closing a broker's connection would remove the broker from the routes.
         let is_first =
             (is_route || code == request::REGISTER_BROKER) && request.connection.note_first();
         if is_route && request.command.ext_fields.get(alias::WITHOUT).is_none() {

@@ -354,7 +354,7 @@ async fn groups_without_a_leader_are_told_as_such() {
     }
 }
 
-/// A broker that tells the test what it gets.
+/// A mock broker that forwards the requests it receives to the test.
 struct Recorder(mpsc::Sender<RemotingCommand>);
 
 impl RequestHandler for Recorder {

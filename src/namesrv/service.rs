@@ -1,7 +1,7 @@
-//! The requests to a name server and their answers, without sockets, clock or files.
+//! The name server's request handling, without sockets, clock or files.
 //!
-//! Invariant: every request gets exactly one answer. Changes that must be stored are returned with
-//! the answer, which is sent only once they are stored.
+//! Invariant: every request gets exactly one response. Changes that must be persisted are returned with the response,
+//! which is sent only after they are stored.
 
 use std::path::PathBuf;
 
@@ -57,7 +57,7 @@ impl Refusal {
     }
 }
 
-/// Changes that must be on disk before the answer is sent.
+/// Changes that must be on disk before the response is sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Keep {
     /// The key-value settings.
@@ -66,14 +66,14 @@ pub enum Keep {
     ConfigLines(Vec<(String, String)>),
 }
 
-/// An answer, with the changes to store before it is sent.
+/// A response, with the changes to persist before it is sent.
 #[derive(Debug)]
 pub struct Answer {
     /// The response.
     pub response: RemotingCommand,
     /// The changes to store first.
     pub keep: Option<Keep>,
-    /// What an operator has changed.
+    /// The admin change to record in the audit log.
     pub changed: Option<Change>,
 }
 
@@ -152,7 +152,8 @@ impl Service {
         }
     }
 
-    /// Whether clients should ask another name server: see [`super::silence`].
+    /// Returns whether this name server is partitioned from all leaders, so that clients should use another one: see
+    /// [`super::silence`].
     pub fn is_cut_off(&mut self, now_ms: i64) -> bool {
         let is_cut_off = self.table.is_cut_off(now_ms, self.was_cut_off);
         match (std::mem::replace(&mut self.was_cut_off, is_cut_off), is_cut_off) {
@@ -374,7 +375,7 @@ impl Service {
     }
 }
 
-/// What a registration says of its sender's history.
+/// Parses the history fields of a registration.
 fn claimed(command: &RemotingCommand) -> std::result::Result<Claimed, Refusal> {
     let unreadable = || Refusal::new(response::SYSTEM_ERROR, format!("{HISTORY} cannot be read"));
     let history = command.ext_fields.get(HISTORY).map(History::decode);

@@ -1,16 +1,16 @@
-//! Notices members whose heartbeats have stopped, long before their registrations expire.
+//! Detects members whose heartbeats have stopped, long before their registrations expire.
 //!
-//! A stock client stays with one name server for as long as that answers. So a name server that is cut off from all
-//! leaders closes the connections of such clients, and they ask another one.
+//! A stock client sticks to one name server as long as it responds. A name server that is partitioned from all leaders
+//! therefore closes stock clients' connections, so that they switch to another one.
 //!
-//! Invariant: silence takes neither a leader nor queues out of a route, because the fault may be this name server's. A
-//! name server that is the only one sends nobody away.
+//! Invariant: missed heartbeats never remove a leader or queues from a route, because the fault may be on this name
+//! server's side. A cluster's only name server never disconnects clients for this reason.
 
 use raftmq_protocol::route::{MASTER_ID, TopicRouteData};
 
 use super::route_table::{Member, RouteTable};
 
-/// Three heartbeats.
+/// A member counts as unresponsive after this long: three missed heartbeats.
 const SILENT_AFTER_MS: i64 = 3_500;
 
 impl Member {
@@ -20,7 +20,7 @@ impl Member {
 }
 
 impl RouteTable {
-    /// Notes that a member which has just registered sends heartbeats to so many name servers.
+    /// Records that a newly registered member sends heartbeats to `name_servers` name servers.
     pub(super) fn expect_heartbeats(&mut self, name: &str, address: &str, name_servers: i64) {
         if let Some(member) = self.members.get_mut(&(name.to_owned(), address.to_owned())) {
             member.name_servers = name_servers;
@@ -32,7 +32,8 @@ impl RouteTable {
         member.is_some_and(|member| !member.is_silent(now_ms))
     }
 
-    /// Takes silent followers out of a route, because clients wait for each member's answer to their heartbeats.
+    /// Removes unresponsive followers from a route, because clients wait for every member to respond to their
+    /// heartbeats.
     pub(super) fn omit_silent(&self, now_ms: i64, route: &mut TopicRouteData) {
         for broker in &mut route.broker_datas {
             let stays =
@@ -43,8 +44,8 @@ impl RouteTable {
         }
     }
 
-    /// Whether members have gone silent, and no leader has been heard since. `was_cut_off` is the last result, which
-    /// outlasts the registrations of those members.
+    /// Returns whether this name server appears partitioned: members' heartbeats have stopped and none arrive from any
+    /// leader. `was_cut_off` is the previous result, which persists after those members' registrations expire.
     pub(super) fn is_cut_off(&self, now_ms: i64, was_cut_off: bool) -> bool {
         let hears_leader = self.groups.iter().any(|(name, group)| {
             group.addresses.get(&MASTER_ID).is_some_and(|at| self.hears(now_ms, name, at))

@@ -12,10 +12,10 @@ use serde::Serialize;
 
 use super::route_table::RouteTable;
 
-/// What a registration says of static topics.
+/// The static topic mappings in a registration.
 #[derive(Default)]
 pub(super) struct ListedMappings {
-    /// The topics that it lists, of those that had a mapping.
+    /// The topics in the registration that previously had a mapping.
     replaced: Vec<String>,
     mappings: BTreeMap<String, RoutedMapping>,
 }
@@ -29,7 +29,7 @@ struct StaticRoute<'a> {
 }
 
 impl RouteTable {
-    /// Takes the mappings out of a group's registration. One that cannot be read counts as none.
+    /// Extracts the mappings from a group's registration, skipping unparsable ones.
     pub(super) fn listed_mappings(
         &self,
         broker_name: &str,
@@ -45,7 +45,7 @@ impl RouteTable {
         ListedMappings { replaced, mappings: mappings.collect() }
     }
 
-    /// Takes those of a leader's registration that is in effect.
+    /// Stores the mappings from an accepted leader registration.
     pub(super) fn set_mappings(&mut self, broker_name: &str, mut listed: ListedMappings) {
         let Some(group) = self.groups.get_mut(broker_name) else { return };
         for topic in &listed.replaced {
