@@ -1,13 +1,13 @@
-//! Rules between the keys about access.
+//! Cross-key validation of the authentication and authorization settings.
 //!
-//! Invariant: where clients have to sign, brokers and name servers can sign too.
+//! Invariant: if authentication is enabled, brokers and name servers have credentials for their own requests.
 
 use raftmq_protocol::credentials::Credentials;
 
 use super::broker_rules::contradiction;
 use super::{Problem, Properties};
 
-/// Completes what brokers and name servers sign with.
+/// Defaults the inter-server credentials to the initial user. Fails if authentication is enabled without any.
 pub(super) fn complete(
     authenticates: bool,
     first_user: &Option<Credentials>,
@@ -25,7 +25,7 @@ pub(super) fn complete(
     Ok(())
 }
 
-/// Refuses settings that would leave a broker open although they seem to close it.
+/// Rejects settings that appear to secure a broker but would leave it unprotected.
 pub(super) fn check(
     properties: &Properties,
     authenticates: bool,

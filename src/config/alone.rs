@@ -1,23 +1,23 @@
-//! A broker whose configuration names no Raft group, as with RocketMQ's own `broker.conf` or without a file. It
-//! becomes a group of one member.
+//! Standalone mode: a broker with no Raft group configured, as with RocketMQ's own `broker.conf` or without a file,
+//! becomes a single-member group.
 //!
-//! Invariant: a broker whose configuration names any part of a group, or makes it a slave, never becomes a group of
-//! one. Otherwise two brokers could both believe that they lead.
+//! Invariant: a broker that has any Raft group key set, or is configured as a slave, never becomes a single-member
+//! group. Otherwise two brokers could both act as leader.
 
 use super::broker_rules::{contradiction, given};
 use super::setting::PeerAddress;
 use super::{BrokerConfig, Problem, Properties};
 
 const GROUP_KEYS: [&str; 3] = ["dLegerGroup", "dLegerPeers", "dLegerSelfId"];
-/// The name of the group when `brokerName` is missing too. The host name would not do: it changes with every
-/// container, while the store stays.
+/// The group name if `brokerName` is also unset. The host name is unsuitable: it changes with every container, while
+/// the store persists.
 const UNNAMED_GROUP: &str = "DEFAULT_BROKER";
 const MEMBER_NUMBER: u32 = 0;
 const LOCAL: &str = "127.0.0.1";
-/// The Raft port when the system chooses `listenPort`.
+/// The Raft port if `listenPort` is 0 (chosen by the OS).
 const RAFT_PORT: u16 = 40_911;
 
-/// Turns the configuration into a group of one if it names no group; returns whether it did.
+/// Configures a single-member group if no Raft group is configured. Returns whether it did.
 pub(super) fn complete(
     config: &mut BrokerConfig,
     properties: &Properties,
@@ -57,7 +57,7 @@ impl BrokerConfig {
     }
 }
 
-/// The port on which RocketMQ's master listens for its slaves.
+/// Returns the default Raft port: the port on which a RocketMQ master would listen for its slaves.
 fn raft_port(listen_port: u16) -> u16 {
     match listen_port {
         0 => RAFT_PORT,

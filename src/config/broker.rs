@@ -23,9 +23,10 @@ const GIB: i64 = 1 << 30;
 settings_with_tls! {
     /// A broker's settings: one member of one broker group.
     BrokerConfig {
-        /// The file's keys without effect that leave messages elsewhere, or for less time, than the operator expects.
+        /// Dangerous ignored keys in the file: ignoring them stores messages in a different location, or for less time,
+        /// than the operator expects.
         costly_keys: Vec<String>,
-        /// The directories that the file names for new segments; none if the log has only its own.
+        /// The configured directories for new segments. Empty if the log uses only its main directory.
         segment_paths: Paths,
     };
 

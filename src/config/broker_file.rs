@@ -1,4 +1,4 @@
-//! Reads a broker's file into a [`BrokerConfig`], and answers what follows from it about the member.
+//! Reads a broker's configuration file into a [`BrokerConfig`], and derives the member's ids and ports from it.
 
 use super::budget::ENTRY_BYTES_MAX;
 use super::{
@@ -6,7 +6,7 @@ use super::{
     PeerAddress, Problem, Properties, Remark, Setting as _, access, alone, broker_rules, storage,
 };
 
-/// Values that a broker reports among its settings. They follow its role and cannot be set.
+/// Read-only keys that a broker reports with its settings. Their values depend on its current role.
 pub const ROLE_FACTS: &[&str] = &["brokerId", "brokerRole"];
 
 impl KeyTrait {
@@ -18,7 +18,7 @@ impl KeyTrait {
 }
 
 impl BrokerConfig {
-    /// Every key with its value, as a file that gives this configuration has it.
+    /// Returns every key with its value, in the form that reproduces this configuration when read from a file.
     pub fn as_file(&self) -> Vec<(&'static KeySpec, String)> {
         let mut all = self.effective();
         let paths = &self.segment_paths;
@@ -56,12 +56,12 @@ impl BrokerConfig {
             &mut config.inner_client_authentication_credentials,
         )?;
         broker_rules::check(&config, properties, &mut remarks)?;
-        // Entries of several messages stay below what members of every version accept.
+        // Cap batched entries at a size that members of every version accept.
         config.raft_entry_bytes_max = config.raft_entry_bytes_max.min(ENTRY_BYTES_MAX);
         Ok((config, remarks))
     }
 
-    /// The ports that the file asks for, by key.
+    /// Returns the configured ports, by key.
     pub(super) fn ports(&self) -> impl Iterator<Item = (&'static str, u16)> {
         let is_exported = self.metrics_exporter_type == MetricsExporterType::Prom;
         let ports = [

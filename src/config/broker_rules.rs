@@ -1,4 +1,4 @@
-//! Rules between the broker's keys: defaults that follow from other keys, and contradictions.
+//! Cross-key rules of the broker configuration: derived defaults and conflict checks.
 //!
 //! Invariant: in an accepted configuration, this member is among the peers, members are distinct, a segment holds
 //! the largest message, and the heartbeat interval is well below the election timeout.
@@ -12,17 +12,17 @@ use super::setting::{MetricsExporterType, Setting};
 use super::tls::{check_authority, check_pair};
 use super::{BrokerConfig, Environment, Finding, Problem, Properties, Remark, access};
 
-/// Room in a segment beside the largest body, for properties, topic, entry headers and commands.
+/// Space that a segment needs in addition to the largest body, for properties, topic, entry headers and commands.
 const ENTRY_OVERHEAD_BYTES: u64 = 48 * 1024;
 
-/// The thresholds of usual deletion, forced deletion and refusal of sends. They must rise in this order.
+/// Disk usage thresholds for normal deletion, forced deletion and rejecting sends. They must ascend in this order.
 const DISK_RATIO_KEYS: [&str; 3] =
     ["diskMaxUsedSpaceRatio", "diskSpaceCleanForciblyRatio", "diskSpaceWarningLevelRatio"];
-/// The distance from forced deletion to the refusal of sends when only the former is configured: forced deletion
-/// must have room to help first. The largest forced ratio plus this margin is within the range of the refusal ratio.
+/// Gap between the forced-deletion and send-rejection disk thresholds when only the former is configured, so that
+/// forced deletion can free space first. The largest forced ratio plus this margin is still a valid rejection ratio.
 const REFUSAL_MARGIN_PERCENT: u8 = 4;
 
-/// A shorter silence may come from a process that only waits for the processor.
+/// Minimum watchdog timeout. A shorter stall may just be a process waiting for the CPU.
 const WATCHDOG_TIMEOUT_MS_MIN: u64 = 100;
 const HOUR_MS: i64 = 3_600_000;
 
@@ -67,7 +67,7 @@ pub fn complete(config: &mut BrokerConfig, properties: &Properties, environment:
     if !given("memoryBudgetBytes") {
         let largest = match config.message_entry_bytes() {
             bytes if bytes <= ENTRY_BYTES_MAX => config.largest_entry_bytes(),
-            // Other sends need room beside it, because the leader proposes only while the largest entry would fit.
+            // Leave space for other sends, because the leader proposes only while a maximum-size entry would still fit.
             bytes => 2 * bytes,
         };
         let largest_parts = largest * (100 / WAITING_PERCENT);
@@ -92,8 +92,8 @@ pub fn complete(config: &mut BrokerConfig, properties: &Properties, environment:
     complete_disk_ratios(config, given);
 }
 
-/// RocketMQ takes a list of directories for its log. The first one has all files but the segments in the others.
-/// Earlier releases took the whole text for one name, and a log that they have put there stays in use.
+/// Picks the main log directory from a RocketMQ-style list: the first, which holds all files except the segments stored
+/// in the others. Earlier releases treated the whole list as one path; a log that exists at that path stays in use.
 pub fn one_log_directory(config: &mut BrokerConfig, remarks: &mut Vec<Remark>) {
     let directory = &mut config.store_path_dledger_commit_log;
     if directory.starts_with(&config.store_path_root_dir)
@@ -108,8 +108,8 @@ pub fn one_log_directory(config: &mut BrokerConfig, remarks: &mut Vec<Remark>) {
     remarks.push(Remark::OneDirectory { used: directory.display().to_string() });
 }
 
-/// Adjusts the ratios that are not configured to the configured ones, upwards before downwards. Where forced
-/// deletion reaches the refusal of sends, the refusal moves up and keeps its margin.
+/// Adjusts the unset disk thresholds to fit the configured ones, first raising and then lowering. If the
+/// forced-deletion threshold reaches the send-rejection threshold, the latter is raised to keep the margin.
 fn complete_disk_ratios(config: &mut BrokerConfig, given: impl Fn(&str) -> bool) {
     let [used_given, forced_given, warning_given] = DISK_RATIO_KEYS.map(given);
     let used = &mut config.disk_max_used_space_ratio;
@@ -281,7 +281,7 @@ fn check_members(config: &BrokerConfig) -> Result<(), Problem> {
             "list the group's members in dLegerPeers too",
         ));
     }
-    // Where members change, a preferred one may have been removed.
+    // After a membership change, a preferred leader may no longer be a member.
     let stranger = config.preferred_leader_id.0.iter().find(|name| !known(name));
     if let Some(stranger) = stranger.filter(|_| !config.raft_joins_group) {
         return Err(contradiction(

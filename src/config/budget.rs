@@ -1,7 +1,7 @@
 //! Divides `memoryBudgetBytes` among the queues of a broker.
 //!
-//! Invariant: the parts together never exceed the budget. Each part holds the largest message. The append messages
-//! in flight to one member fit the queue to that member.
+//! Invariant: the shares together never exceed the budget. Each share can hold the largest message. The append messages
+//! in flight to a peer fit in that peer's send queue.
 
 use super::BrokerConfig;
 
@@ -11,40 +11,40 @@ pub(super) const WAITING_PERCENT: usize = 25;
 const UNCOMMITTED_PERCENT: usize = 25;
 /// Percentage for the log's tail in memory: the newest committed entries, among them all that are not applied yet.
 const TAIL_PERCENT: usize = 25;
-/// Percentage for messages that wait for the connections to all other members together.
+/// Percentage for the send queues to all peers combined.
 const PEERS_PERCENT: usize = 25;
 const _: () = assert!(WAITING_PERCENT + UNCOMMITTED_PERCENT + TAIL_PERCENT + PEERS_PERCENT == 100);
 
-/// The percentage that a configured `sendQueueBytesMax` leaves at least to the other parts.
+/// Minimum percentage of the budget that an explicit `sendQueueBytesMax` must leave for the other shares.
 pub(super) const OTHERS_PERCENT_MIN: usize = 50;
 /// Append messages in flight to one member. Their size is chosen so that all of them fit its queue.
 const APPENDS_IN_FLIGHT: usize = 64;
 const APPEND_BYTES_MIN: usize = 16 << 10;
 const APPEND_BYTES_MAX: usize = 1 << 20;
-/// Upper bound for an entry, unless a single message needs a larger one. Batches of small messages need as much, with
-/// the fields that are stored around each.
+/// Maximum entry size, unless a single message needs more. A batch of small messages can need this much because of the
+/// per-record overhead.
 pub(super) const ENTRY_BYTES_MAX: usize = 16 << 20;
-/// Bytes that are stored around the messages of an ordinary entry.
+/// Allowance for an ordinary entry's overhead beyond its messages.
 const ENTRY_OVERHEAD_BYTES: usize = 1 << 20;
-/// Bytes that are stored at most around a single message: its properties and the fields of its record.
+/// Maximum storage overhead of one message: its properties and record header.
 const RECORD_OVERHEAD_BYTES: usize = 40 << 10;
 
-/// The parts of the budget, and the sizes that follow from them.
+/// The shares of the memory budget, and the limits derived from them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryShares {
-    /// Sends that wait for replication.
+    /// Byte limit for sends waiting for replication.
     pub waiting_bytes: usize,
-    /// Entries that are not committed.
+    /// Byte limit for uncommitted entries.
     pub uncommitted_bytes: usize,
-    /// Entries that are not applied.
+    /// Byte limit for unapplied entries.
     pub unapplied_bytes: usize,
-    /// The newest entries, which consumers at the end of a queue read. Entries that are not applied are among them.
+    /// Byte limit for the in-memory log tail, which caught-up consumers read. Includes the unapplied entries.
     pub tail_bytes: usize,
-    /// Messages that wait for one member.
+    /// Byte limit of one peer's send queue.
     pub peer_queue_bytes: usize,
-    /// The largest entry.
+    /// Maximum entry size.
     pub entry_bytes_max: usize,
-    /// Entries of one append message.
+    /// Byte limit for the entries in one append message.
     pub append_bytes: usize,
     /// The number of append messages in flight to one member.
     pub appends_in_flight: usize,
@@ -76,8 +76,8 @@ impl BrokerConfig {
         }
     }
 
-    /// Bytes of answers that may wait for slow clients, all clients together. This is as much as one part of the
-    /// budget, and comes on top of the budget.
+    /// Returns the byte limit for responses buffered for slow clients, across all clients. It equals one share of the
+    /// budget and is in addition to the budget.
     pub fn answers_bytes_max(&self) -> usize {
         (self.memory_budget_bytes / 4)
             .max(self.largest_entry_bytes())
@@ -94,7 +94,7 @@ impl BrokerConfig {
         self.max_message_size + ENTRY_OVERHEAD_BYTES
     }
 
-    /// The size of an entry that each part must hold in any case.
+    /// Returns the entry size that every share of the budget must be able to hold.
     pub(super) fn largest_entry_bytes(&self) -> usize {
         (self.max_message_size + ENTRY_OVERHEAD_BYTES)
             .max(self.raft_entry_bytes_max)

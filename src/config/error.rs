@@ -40,7 +40,7 @@ pub enum Problem {
     Missing {
         /// The key.
         key: &'static str,
-        /// What to write.
+        /// The suggested fix.
         fix: String,
     },
     /// The value contradicts other settings.
@@ -52,12 +52,12 @@ pub enum Problem {
         value: String,
         /// The key or rule that it contradicts.
         reason: String,
-        /// What to write.
+        /// The suggested fix.
         fix: String,
     },
 }
 
-/// Advice for a value with quotes, or with a comment behind it: Java properties have neither.
+/// Returns a hint for a value with quotes or a trailing comment: Java properties support neither.
 pub(super) fn more_than_the_value(value: &str) -> &'static str {
     if value.len() > 1 && value.starts_with(['"', '\'']) && value.ends_with(['"', '\'']) {
         "; write it without quotes"

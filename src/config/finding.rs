@@ -1,11 +1,12 @@
-//! Findings about a configuration that can be used.
+//! Non-fatal warnings about a valid configuration.
 
 use tracing::{info, warn};
 
 use super::ignored::IgnoredKeys;
 use super::{KeySpec, Properties};
 
-/// A finding. Programs match on all variants, so a new kind of finding goes to [`Remark`](super::Remark).
+/// A configuration warning. Callers match on this enum exhaustively, so add new kinds to [`Remark`](super::Remark)
+/// instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Finding {
     /// The key is unknown, most likely because of a typing error.
@@ -21,7 +22,7 @@ pub enum Finding {
         key: String,
         /// Why it has no effect.
         reason: &'static str,
-        /// Whether the user may miss its effect.
+        /// Whether the user probably relies on the key, which warrants a warning.
         missed: bool,
     },
     /// The key occurs more than once; the last value counts.
@@ -41,7 +42,7 @@ pub enum Finding {
         /// `metricsExporterType`.
         exporter: String,
     },
-    /// The broker name that clients see differs from the group's name, which members and their data carry.
+    /// The broker name that clients see differs from the Raft group name that identifies the members and their data.
     NamesDiffer {
         /// `brokerName`.
         broker_name: String,

@@ -1,27 +1,29 @@
-//! The settings that decide what a group keeps and accepts. They belong to the group, not to the member that leads.
+//! Group-wide settings that control retention and which requests are accepted. They do not depend on which member is
+//! leader.
 //!
-//! Each key with the trait `Group` has a row below. It is stored in the log, adopted from the files, and can be changed
-//! at run time.
+//! Each key with the trait `Group` has a row below. Its value is adopted from the configuration files, stored in the
+//! Raft log, and can be changed at run time.
 
 use std::cmp::{max, max_by_key, min};
 use std::collections::BTreeMap;
 
 use super::{BrokerConfig, Setting, TieredStorageLevel};
 
-/// Whether the group has an archive. No file has this key: it follows from those that name the archive.
+/// Pseudo-key for whether the group has an archive. It never appears in a file, but is derived from the archive
+/// location keys.
 pub const HAS_ARCHIVE: &str = "hasArchive";
 
-/// A row reads `field: Type = "key", value in a file, choice between two values;`.
+/// Each row has the form `field: Type = "key", value from the file, function that merges two values;`.
 macro_rules! group_settings {
     (|$file:ident| $($field:ident: $kind:ty = $key:expr, $value:expr, $safer:expr;)*) => {
-        /// See the module.
+        /// The values of the group-wide settings.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub struct GroupSettings {
             $(pub $field: $kind,)*
         }
 
         impl GroupSettings {
-            /// The values in one member's file.
+            /// Extracts the group-wide settings from one member's configuration.
             pub fn of($file: &BrokerConfig) -> GroupSettings {
                 GroupSettings { $($field: $value,)* }
             }
@@ -31,19 +33,20 @@ macro_rules! group_settings {
                 BTreeMap::from([$(($key, self.$field.render()),)*])
             }
 
-            /// These settings with the given values in their place. A value that cannot be read changes nothing.
+            /// Returns these settings overridden by the given values. Unparsable values are ignored.
             pub fn with<'a>(self, given: impl Fn(&str) -> Option<&'a str>) -> GroupSettings {
                 GroupSettings {
                     $($field: given($key).and_then(|text| Setting::parse(text).ok()).unwrap_or(self.$field),)*
                 }
             }
 
-            /// For each key of retention the value that keeps more messages. The other keys stay as they are.
+            /// Merges two sets of settings, taking for each retention key the value that keeps more messages. Other
+            /// keys keep the value of `self`.
             pub fn keeping_more(self, other: GroupSettings) -> GroupSettings {
                 GroupSettings { $($field: $safer(self.$field, other.$field),)* }
             }
 
-            /// Sets one value, if a file may have it. False if the key is not the group's.
+            /// Sets one value, validated as in a configuration file. Returns false if the key is not group-wide.
             pub fn read(&mut self, spec: &super::KeySpec, from: &super::Properties) -> Result<bool, super::Problem> {
                 $(if spec.key == $key {
                     self.$field = spec.read(from)?;
@@ -79,7 +82,7 @@ fn first<T>(one: T, _other: T) -> T {
     one
 }
 
-/// Zero hours or less mean for ever.
+/// Returns the longer retention time. Zero or negative means forever.
 fn longer(one: i64, other: i64) -> i64 {
     max_by_key(other, one, |hours| if *hours > 0 { *hours } else { i64::MAX })
 }

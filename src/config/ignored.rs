@@ -1,6 +1,6 @@
-//! RocketMQ's keys that have no effect here, with the reason. So they are not mistaken for typing errors.
+//! RocketMQ keys that raftmq ignores, with the reason, so that they are not reported as typos.
 //!
-//! Invariant: no key is both here and in the table of its configuration. A test checks this.
+//! Invariant: no key is listed as both ignored and supported. A test checks this.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use super::{BrokerConfig, Finding, Properties, Remark};
 pub struct IgnoredKeys {
     /// Why the keys have no effect.
     pub reason: &'static str,
-    /// Whether a user may miss the effect, which deserves a warning.
+    /// Whether a user may rely on these keys, which warrants a warning.
     pub missed: bool,
     /// The keys.
     pub keys: &'static [&'static str],
@@ -29,10 +29,10 @@ const TLS_FILE: IgnoredKeys = IgnoredKeys {
     keys: &["tls.config.file"],
 };
 
-/// Keys of proxy files.
+/// Ignored keys in proxy configuration files.
 pub const PROXY_KEYS: &[IgnoredKeys] = &[TLS_ALWAYS_SO, TLS_FILE];
 
-/// Switches that are always on here.
+/// RocketMQ feature flags that are always enabled in raftmq.
 const ALWAYS_ON: &[&str] = &[
     "brokerTopicEnable",
     "clusterTopicEnable",
@@ -46,7 +46,7 @@ const ALWAYS_ON: &[&str] = &[
     "validateSystemTopicWhenUpdateTopic",
 ];
 
-/// Decides by their values whether the effect of some keys of a broker is missed.
+/// Decides from their values whether certain ignored broker keys warrant a warning.
 pub(super) fn weigh(config: &BrokerConfig, properties: &Properties, remarks: &mut [Remark]) {
     for remark in remarks {
         let Remark::Finding(Finding::NoEffect { key, missed, .. }) = remark else { continue };
@@ -54,7 +54,8 @@ pub(super) fn weigh(config: &BrokerConfig, properties: &Properties, remarks: &mu
         let is_off = !value.eq_ignore_ascii_case("true");
         match &**key {
             _ if value.is_empty() => *missed = false,
-            // RocketMQ's own examples name a directory below the root, where the log is here too.
+            // No warning for a directory under the store root, as in RocketMQ's examples: raftmq keeps its log under
+            // that root too.
             "storePathCommitLog" => {
                 *missed = value.contains(',')
                     || !Path::new(value).starts_with(&config.store_path_root_dir);
@@ -71,7 +72,7 @@ pub(super) fn weigh(config: &BrokerConfig, properties: &Properties, remarks: &mu
     }
 }
 
-/// Keys of broker files.
+/// Ignored keys in broker configuration files.
 pub const BROKER_KEYS: &[IgnoredKeys] = &[
     TLS_ALWAYS_SO,
     TLS_FILE,
@@ -360,7 +361,7 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
     },
 ];
 
-/// Keys of name server files.
+/// Ignored keys in name server configuration files.
 pub const NAMESRV_KEYS: &[IgnoredKeys] = &[
     TLS_ALWAYS_SO,
     TLS_FILE,

@@ -84,7 +84,7 @@ pub trait Configuration: Sized {
         environment: &Environment,
     ) -> Result<(Self, Vec<Finding>), Problem>;
 
-    /// As [`Configuration::from_properties`], with all remarks about the configuration.
+    /// Like [`Configuration::from_properties`], but returns all warnings about the configuration.
     fn with_remarks(
         properties: &Properties,
         environment: &Environment,
@@ -93,7 +93,7 @@ pub trait Configuration: Sized {
         Ok((config, findings.into_iter().map(Remark::from).collect()))
     }
 
-    /// Reads `text` and uses no values of this machine. This is for tests and programs that embed the broker.
+    /// Parses `text` without machine-dependent defaults. For tests and programs that embed the broker.
     fn from_text(text: &str) -> Result<Self, ConfigError> {
         read("text", text, &[], &Environment::fixed())
     }

@@ -65,10 +65,10 @@ impl BrokerConfig {
         options
     }
 
-    /// The disk on which the log finds the segments of all its directories.
+    /// Returns a disk abstraction that spans all of the log's segment directories.
     ///
     /// # Errors
-    /// When a directory is missing, or another member's.
+    /// When a directory is missing or belongs to another member.
     pub fn log_disk<H: Host>(&self, host: &H) -> Result<SpreadDisk<H::Disk>, LogError> {
         let gauge = Box::new(host.disk_gauge());
         SpreadDisk::attach(host.disk(), &self.directories(), &self.log_options(host), gauge)

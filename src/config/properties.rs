@@ -110,7 +110,8 @@ fn lines_of(text: &str) -> impl Iterator<Item = &str> {
     text.lines().flat_map(|line| line.split('\r'))
 }
 
-/// Joins continued lines, and drops comments and empty lines. Each line has the number of its first part.
+/// Joins continued lines, and drops comments and empty lines. Each result carries the number of its first physical
+/// line.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let mut result = Vec::new();
     let mut lines = lines_of(text).enumerate();

@@ -1,6 +1,7 @@
-//! A broker's configuration in its released shape. Programs name every field, so the struct cannot grow.
+//! The broker configuration as frozen in the public API. Callers list every field, so adding one would be a breaking
+//! change.
 //!
-//! Invariant: the shapes never change, and the broker uses none of this.
+//! Invariant: these definitions never change, and the broker itself does not use them.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -16,7 +17,7 @@ use crate::{
 
 macro_rules! released_fields {
     ($($field:ident: $kind:ty,)*) => {
-        /// The released shape of [`crate::BrokerConfig`], which describes the fields and methods.
+        /// The frozen public version of [`crate::BrokerConfig`], which documents the fields and methods.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub struct BrokerConfig {
             $(pub $field: $kind,)*
@@ -35,7 +36,7 @@ macro_rules! released_fields {
         }
 
         impl crate::BrokerConfig {
-            /// This configuration with the values of a released one.
+            /// Returns this configuration overridden by the values of the frozen public struct.
             pub fn with_released(self, released: BrokerConfig) -> Self {
                 Self { $($field: released.$field,)* ..self }
             }

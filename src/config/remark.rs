@@ -1,20 +1,19 @@
-//! All remarks about a configuration at the start of a process: the [`Finding`]s, and remarks for which [`Finding`]
-//! has no variant.
+//! All configuration warnings logged at startup: the [`Finding`]s, plus warnings for which [`Finding`] has no variant.
 
 use tracing::warn;
 
 use super::Finding;
 use super::error::more_than_the_value;
 
-/// One remark.
+/// A configuration warning.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Remark {
     /// A finding of [`Configuration::from_properties`](super::Configuration::from_properties).
     Finding(Finding),
-    /// The broker is a group of one, because the configuration names no group.
+    /// The broker runs as a single-member group, because no Raft group is configured.
     Alone,
-    /// A value is taken as another one, as RocketMQ does.
+    /// A value is coerced to a different one, as in RocketMQ.
     CountsAs {
         /// The key.
         key: String,
@@ -23,21 +22,21 @@ pub enum Remark {
         /// The value that is used instead.
         counts_as: String,
     },
-    /// The value is text, and has quotes or a comment that belong to it here.
+    /// A string value contains quotes or a trailing comment, which are treated as part of the value.
     TakenWhole {
         /// The key.
         key: String,
         /// Its value.
         value: String,
     },
-    /// `maxMessageSize` allows messages that are refused, because `memoryBudgetBytes` has no room for them.
+    /// Messages of `maxMessageSize` are rejected, because `memoryBudgetBytes` is too small for them.
     MessageExceedsFrame {
         /// `maxMessageSize`.
         max_message_size: usize,
     },
     /// `storePathDLedgerCommitLog` lists several directories.
     OneDirectory {
-        /// The one that holds the log.
+        /// The directory that holds the log.
         used: String,
     },
 }

@@ -37,7 +37,7 @@ macro_rules! numeric {
 }
 numeric!(u8, u16, u32, u64, usize, i32, i64);
 
-/// A port whose default follows from the machine.
+/// A port whose default depends on the machine.
 impl Setting for Option<u16> {
     fn parse(text: &str) -> Result<Self, String> {
         if text.is_empty() {
@@ -143,7 +143,7 @@ impl Setting for Vec<String> {
     }
 }
 
-/// A user's name and secret. The secret is never printed, so what is printed does not read back.
+/// A user name and secret. The secret is masked when rendered, so the value does not round-trip.
 impl Setting for Option<Credentials> {
     const SECRET: bool = true;
     fn parse(text: &str) -> Result<Self, String> {
@@ -164,7 +164,7 @@ impl Setting for Option<Credentials> {
     }
 }
 
-/// Text that is never printed, so what is printed does not read back.
+/// A secret string. It is masked when rendered, so the value does not round-trip.
 impl Setting for Secret {
     const SECRET: bool = true;
     fn parse(text: &str) -> Result<Self, String> {
@@ -225,11 +225,11 @@ impl fmt::Display for FlushDiskType {
 pub enum MetricsExporterType {
     /// Metrics are not exported.
     Disable,
-    /// Prometheus fetches them.
+    /// Prometheus scrapes the metrics.
     Prom,
-    /// RocketMQ would push them. This broker does not export them.
+    /// RocketMQ's OTLP push exporter. Unsupported: no metrics are exported.
     OtlpGrpc,
-    /// RocketMQ would write them to its log. This broker does not export them.
+    /// RocketMQ's log exporter. Unsupported: no metrics are exported.
     Log,
 }
 
@@ -259,7 +259,7 @@ impl Setting for MetricsExporterType {
 pub struct Hours(pub Vec<u8>);
 
 impl Hours {
-    /// Whether `hour` is one of them.
+    /// Returns whether the list contains `hour`.
     pub fn contains(&self, hour: u8) -> bool {
         self.0.contains(&hour)
     }

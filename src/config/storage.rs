@@ -1,4 +1,4 @@
-//! What a broker's file says of the log's directories, its archive and its encryption.
+//! Broker settings for the log directories, the archive and encryption.
 
 use std::path::{Path, PathBuf};
 
@@ -36,14 +36,15 @@ impl Setting for Cipher {
     }
 }
 
-/// Whether messages stay in the archive when they leave the members' disks.
+/// Whether messages remain readable from the archive after they are deleted from the members' disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TieredStorageLevel {
-    /// Only if the group has such messages already. So a file that lacks the key costs no message.
+    /// Unset: tiering stays on only if the group already has offloaded messages, so omitting the key loses no data.
     AsSoFar,
-    /// They are deleted.
+    /// Tiering is off: messages removed from local disk are deleted.
     Disable,
-    /// They stay. RocketMQ's higher levels only say where a message is read that both tiers have.
+    /// Messages remain readable from the archive. RocketMQ's higher levels only choose which tier serves a message that
+    /// is in both.
     NotInDisk,
 }
 
@@ -66,8 +67,8 @@ impl Setting for TieredStorageLevel {
     }
 }
 
-/// Refuses a list of directories with semicolons, which would put the log into a new directory beside the disks. An
-/// earlier release may have done so, and then that directory stays in use.
+/// Rejects a semicolon-separated directory list, which would be treated as one new path outside the intended disks. If
+/// an earlier release already created that path, it stays in use.
 pub(super) fn check_separators(properties: &Properties) -> Result<(), Problem> {
     for key in [PATHS, DLEDGER_PATHS, "readOnlyCommitLogStorePaths"] {
         let value = properties.get(key).unwrap_or_default();
@@ -79,7 +80,7 @@ pub(super) fn check_separators(properties: &Properties) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The directories that a file names for new segments; none if the log has only its own directory.
+/// Returns the configured directories for new segments. Empty if the log uses only its main directory.
 pub(super) fn segment_paths(
     config: &BrokerConfig,
     properties: &Properties,
@@ -88,7 +89,7 @@ pub(super) fn segment_paths(
     let dledger =
         Paths::parse(properties.get(DLEDGER_PATHS).unwrap_or_default()).unwrap_or_default();
     let paths = config.store_path_commit_log.clone();
-    // RocketMQ's own examples name one directory below the root, where the log is here too.
+    // RocketMQ's examples configure one directory under the store root, where raftmq keeps its log anyway.
     let is_usual = match &paths.0[..] {
         [only] => only.starts_with(&config.store_path_root_dir),
         several => several.is_empty(),
@@ -100,7 +101,8 @@ pub(super) fn segment_paths(
         let (key, reason) = (PATHS.to_owned(), "storePathDLedgerCommitLog names the directories");
         remarks.push(Finding::NoEffect { key, reason, missed: true }.into());
     }
-    // Otherwise an earlier release has put a log below the whole text, commas included.
+    // If the first path is not the log directory, an earlier release created the log at the unsplit path, commas
+    // included.
     if dledger.0.len() < 2 || dledger.0.first() != Some(&config.store_path_dledger_commit_log) {
         return Paths::default();
     }
@@ -109,8 +111,9 @@ pub(super) fn segment_paths(
 }
 
 impl BrokerConfig {
-    /// The log's directory within one that the file names. RocketMQ's own files have the names of segments, and
-    /// several brokers may name one directory. So only the first directory is used as it is.
+    /// Returns the log's directory inside a configured one. Only the main directory is used directly. The others get a
+    /// per-member subdirectory, because RocketMQ's file names collide with segment names and several brokers may share
+    /// a directory.
     pub fn log_directory_in(&self, named: &Path) -> PathBuf {
         match named == self.store_path_dledger_commit_log {
             true => named.to_owned(),

@@ -18,22 +18,22 @@ pub enum Allowed {
     Between(i64, i64),
 }
 
-/// What a broker's row says of its key beside the [`KeySpec`]. A key is secret if its type is.
+/// Attributes of a broker key in addition to its [`KeySpec`]. Whether a key is secret depends on its type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyTrait {
     /// An address, path or credential of one member.
     Member,
-    /// Each member goes by its own file, and `doctor` names files that differ.
+    /// Should be equal on all members. Each member uses its own file's value, and `doctor` reports differences.
     Equal,
     /// The value is in the group's log, and can be changed at run time: see [`crate::group`].
     Group,
-    /// `-m` prints it.
+    /// The key is printed by the `-m` option.
     Important,
-    /// If the key is lost or mistyped, messages are not where, or not kept as, the operator expects.
+    /// A missing or mistyped key changes where or how messages are stored, contrary to what the operator expects.
     Costly,
 }
 
-/// One row of the table.
+/// The definition of one configuration key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeySpec {
     /// The heading under which the key stands in the reference.
@@ -85,9 +85,9 @@ impl KeySpec {
     }
 }
 
-/// Declares a typed configuration and its table in one place. A row reads
-/// `[traits] field: Type = "key" | "alias", "default", "unit", allowed, "meaning";`. Fields in braces behind the name
-/// have no key.
+/// Declares a typed configuration and its key table in one place. Each row has the form `[traits] field: Type = "key" |
+/// "alias", "default", "unit", allowed, "meaning";`. Fields in braces after the struct name are derived and have no
+/// key.
 macro_rules! settings {
     (
         $(#[$attribute:meta])* $name:ident $({ $($(#[$doc:meta])* $derived:ident: $derived_kind:ty,)* })?;
@@ -119,7 +119,7 @@ macro_rules! settings {
                 },)*)*
             ];
 
-            /// The traits of each of these keys.
+            /// The traits of each key, in the order of `KEYS`.
             #[allow(dead_code, reason = "only a broker's keys have traits")]
             pub(crate) const TRAITS: &'static [&'static [$crate::KeyTrait]] =
                 &[$($(&[$($($crate::KeyTrait::$trait),+)?],)*)*];

@@ -1,6 +1,6 @@
-//! The keys of TLS. Every server has them, with RocketMQ's names.
+//! TLS configuration keys, common to all servers and named as in RocketMQ.
 //!
-//! Invariant: a certificate comes with its key, and whoever checks the other side's certificate knows an authority.
+//! Invariant: a certificate is always configured with its private key, and peer verification always with a CA.
 
 use std::path::{Path, PathBuf};
 
@@ -71,7 +71,7 @@ impl Setting for TlsProtocols {
 }
 
 impl BrokerConfig {
-    /// How this member connects to the others; none for plain text.
+    /// Returns the TLS settings for connections between members, or `None` for plaintext.
     pub fn member_tls(&self) -> Option<MemberTls> {
         let files = CertificateFiles::given(&self.tls_peer_cert_path, &self.tls_peer_key_path);
         let certificate = files.filter(|_| self.tls_peer_mode != TlsMode::Disabled)?;
@@ -79,7 +79,7 @@ impl BrokerConfig {
         Some(MemberTls { mode: self.tls_peer_mode, certificate, authorities })
     }
 
-    /// The same, with all rules.
+    /// Returns the inter-member TLS settings, including host name verification and the key password.
     pub fn member_tls_rules(&self) -> Option<TlsRules<MemberTls>> {
         let (key, password) = (&self.tls_peer_key_path, &self.tls_peer_key_password);
         let mut rules = TlsRules::from(&self.member_tls()?);
@@ -114,7 +114,7 @@ pub(super) fn check_pair(
     Err(contradiction(alone.0, alone.1.display(), reason, &fix))
 }
 
-/// Checks that an authority is configured where certificates are to be checked.
+/// Checks that a CA is configured for a setting that requires certificate verification.
 pub(super) fn check_authority(
     asking: (&'static str, String),
     authority: (&'static str, &Path),
@@ -126,7 +126,7 @@ pub(super) fn check_authority(
     Err(contradiction(asking.0, asking.1, "no authority is known for these certificates", &fix))
 }
 
-/// Like `settings!`, with the keys of TLS as the last section.
+/// Like `settings!`, but appends the TLS configuration keys as the last section.
 macro_rules! settings_with_tls {
     ($(#[$attribute:meta])* $name:ident $({ $($derived:tt)* })?; $($section:literal => $rows:tt)*) => {
         $crate::table::settings! {
@@ -180,7 +180,7 @@ macro_rules! settings_with_tls {
         }
 
         impl $name {
-            /// How this server speaks TLS.
+            /// Returns this server's TLS settings.
             pub fn tls(&self) -> $crate::TlsSettings {
                 use $crate::{CertificateFiles, DialSettings, TlsMode, TlsSettings, tls};
                 let certificate =
@@ -204,7 +204,7 @@ macro_rules! settings_with_tls {
                 }
             }
 
-            /// The same, with all rules.
+            /// Returns this server's TLS settings, including host name verification and key passwords.
             pub fn tls_rules(&self) -> $crate::TlsRules {
                 let server = (&self.tls_server_key_path, &self.tls_server_key_password);
                 let client = (&self.tls_client_key_path, &self.tls_client_key_password);

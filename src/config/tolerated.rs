@@ -1,13 +1,12 @@
-//! Values that a key does not allow and RocketMQ accepts nevertheless. They have the same meaning here as in
-//! RocketMQ.
+//! Invalid values that RocketMQ tolerates. raftmq coerces them in the same way.
 //!
-//! Invariant: each such value is reported to the operator, with the value that is used instead. This holds for files
-//! only: an invalid change at run time is refused.
+//! Invariant: each coerced value is reported to the operator, with its replacement. Coercion applies only to files: an
+//! invalid change at run time is rejected.
 
 use super::table::Allowed;
 use super::{KeySpec, Properties, Remark};
 
-/// For these keys, a number beyond a bound counts as the bound.
+/// Keys whose out-of-range numbers are clamped.
 const BOUNDED: &[&str] = &[
     "diskMaxUsedSpaceRatio",
     "diskSpaceCleanForciblyRatio",
@@ -15,7 +14,7 @@ const BOUNDED: &[&str] = &[
     "registerNameServerPeriod",
 ];
 
-/// Replaces such values by the values that RocketMQ uses for them.
+/// Coerces tolerated invalid values as RocketMQ does.
 pub(super) fn as_rocketmq_takes_them(
     properties: &mut Properties,
     known: &'static [KeySpec],
@@ -31,7 +30,7 @@ pub(super) fn as_rocketmq_takes_them(
     remarks
 }
 
-/// The value that is used instead; none if the value is used as it is.
+/// Returns the coerced value, or `None` if the value is used unchanged.
 fn counts_as(spec: &KeySpec, value: &str) -> Option<String> {
     if value.is_empty() {
         return None;
