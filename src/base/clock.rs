@@ -30,7 +30,7 @@ mod skew {
     use madsim::task::NodeId;
 
     thread_local! {
-        /// A simulation runs on one thread.
+        /// Thread-local because a simulation runs on a single thread.
         static OFFSETS_MS: RefCell<BTreeMap<NodeId, i64>> = const { RefCell::new(BTreeMap::new()) };
     }
 

@@ -1,9 +1,9 @@
-//! Contains panics of libraries, so that they cost one piece of work and not the process.
+//! Catches panics in libraries, so that they fail one operation instead of the process.
 //!
-//! A panic in our own code means that an invariant is broken, so the process ends before it writes anything more.
-//! sled, however, panics when its files are damaged, and these files can be rebuilt.
+//! A panic in our own code means that an invariant is broken, so the process aborts before it writes anything more.
+//! sled, however, panics when its files are corrupt, and those files can be rebuilt.
 //!
-//! Invariant: every other panic ends the process, in whichever thread or task it occurs.
+//! Invariant: any panic that is not explicitly contained aborts the process, in whichever thread or task it occurs.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
@@ -15,7 +15,7 @@ thread_local! {
     static CONTAINED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The work panicked. The panic's message is on standard error.
+/// The closure panicked. The panic message is on standard error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("it panicked")]
 pub struct Panicked;
@@ -31,7 +31,7 @@ pub fn contained<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
     result.map_err(|_| Panicked)
 }
 
-/// From now on every panic ends the process, except in [`contained`] and in sled's threads.
+/// Installs a hook that aborts the process on any panic, except in [`contained`] and in sled's threads.
 pub fn end_on_panic() {
     let report = take_hook();
     set_hook(Box::new(move |panic| {

@@ -1,5 +1,4 @@
-//! What every other crate needs of its process and machine: the clock, output, limits, counters, and the hooks of the
-//! simulation.
+//! Process and OS utilities shared by the other crates: the clock, output, limits, metrics and simulation hooks.
 //!
 //! This crate is internal to raftmq: any release may change it.
 

@@ -1,6 +1,6 @@
 //! Decides when a repeated problem is logged again.
 //!
-//! Invariant: the same line does not come twice within [`REPEAT_LOG`].
+//! Invariant: consecutive identical lines are at least [`REPEAT_LOG`] apart.
 
 use tokio::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ const REPEAT_LOG: Duration = Duration::from_secs(60);
 pub struct LogThrottle(Option<(String, Instant)>);
 
 impl LogThrottle {
-    /// Whether to log the text now. If so, it counts as logged.
+    /// Returns whether `text` should be logged now, and if so records it as logged.
     pub fn is_due(&mut self, text: String) -> bool {
         if self.0.as_ref().is_some_and(|(said, at)| *said == text && at.elapsed() < REPEAT_LOG) {
             return false;

@@ -4,21 +4,22 @@
 //! system gives each new file the lowest free descriptor. So the descriptor's number is a lower bound for the number
 //! of open files, whichever code opened them. A client whose connection gets one of the last numbers is refused.
 //!
-//! Of the numbers that are kept from clients, the first half is for connections of other members.
+//! The first half of the reserved descriptors is for connections from other members.
 //!
-//! Invariant: a client has one of the last [`OpenFiles::kept`] numbers only until it is refused, and no connection
-//! keeps a number in the last half of those.
+//! Invariant: a client holds one of the last [`OpenFiles::kept`] descriptors only until it is rejected, and no
+//! connection keeps a descriptor in the upper half of that range.
 
 #[cfg(not(madsim))]
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
 
-/// A broker needs at most a few dozen files at once. Old segments are opened when they are read.
+/// Maximum number of reserved descriptors. A broker needs at most a few dozen files at once, because old segments are
+/// opened on demand.
 const KEPT_MAX: u64 = 1024;
-/// The files that one broker needs for its log and state, other members, name servers and metrics.
+/// Minimum number of reserved descriptors: enough for one broker's log, state, peers, name servers and metrics.
 const KEPT_MIN: u64 = 96;
 
-/// The most files that the ports for MQTT and AMQP leave to operators and RocketMQ's clients.
+/// Maximum number of descriptors that the MQTT and AMQP listeners leave free for operators and RocketMQ clients.
 const LEFT_BY_GATEWAYS_MAX: u64 = 4096;
 
 /// The limit on open files that this process has now.
@@ -28,18 +29,18 @@ pub struct OpenFiles {
 }
 
 impl OpenFiles {
-    /// A given limit.
+    /// Uses the given limit instead of the OS limit.
     pub const fn limited_to(limit: u64) -> OpenFiles {
         OpenFiles { limit }
     }
 
-    /// The present limit of the system. It can change while the process runs.
+    /// Reads the current OS limit, which can change while the process runs.
     #[cfg(not(madsim))]
     pub fn now() -> OpenFiles {
         OpenFiles::limited_to(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))
     }
 
-    /// Simulated machines have no such limit, or no file left.
+    /// Returns the simulated limit: zero during an injected descriptor shortage, otherwise unlimited.
     #[cfg(madsim)]
     pub fn now() -> OpenFiles {
         OpenFiles::limited_to(if shortage::is_here() { 0 } else { u64::MAX })
@@ -50,12 +51,12 @@ impl OpenFiles {
         self.limit
     }
 
-    /// The number of files that clients may not take.
+    /// Returns the number of reserved descriptors, which clients may not use.
     pub fn kept(self) -> u64 {
         (self.limit / 4).clamp(KEPT_MIN, KEPT_MAX).min(self.limit / 2)
     }
 
-    /// The lower limit that holds for clients of MQTT and AMQP.
+    /// Returns the stricter limit that applies to MQTT and AMQP clients.
     pub fn for_gateways(self) -> OpenFiles {
         OpenFiles::limited_to(self.limit - (self.limit / 4).min(LEFT_BY_GATEWAYS_MAX))
     }
@@ -109,7 +110,7 @@ mod shortage {
     use madsim::task::NodeId;
 
     thread_local! {
-        /// A simulation runs on one thread.
+        /// Thread-local because a simulation runs on a single thread.
         static SHORT: RefCell<BTreeSet<NodeId>> = const { RefCell::new(BTreeSet::new()) };
     }
 

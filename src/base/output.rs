@@ -1,32 +1,31 @@
-//! Writes to the user of a command: answers to standard output, remarks to standard error.
+//! Command output: results go to standard output, diagnostics to standard error.
 //!
-//! Invariant: the process never panics because a reader is gone. `println!` panics then, so the lints of this crate
-//! forbid it. Answers and remarks hold what clients have sent, so a terminal gets no control character of them but line
-//! ends and tabs.
+//! Invariant: the process never panics on a closed pipe. `println!` does, so this crate's lints forbid it. Output can
+//! contain client-supplied text, so all control characters except newlines and tabs are escaped.
 
 use std::cell::RefCell;
 use std::fmt::{Display, Write as _};
 use std::io::{self, ErrorKind, Write};
 
 tokio::task_local! {
-    /// Takes the place of both outputs while a command runs for the console.
+    /// Captures standard output and standard error while a command runs for the console.
     static CAPTURED: RefCell<Captured>;
 }
 
-/// What a command wrote.
+/// A command's captured output.
 #[derive(Debug, Default)]
 pub struct Captured {
     pub answer: String,
     pub remarks: Vec<String>,
 }
 
-/// Runs `work`, and returns its answers and remarks instead of writing them.
+/// Runs `work` and captures its output and diagnostics instead of printing them.
 #[cfg(not(madsim))]
 pub async fn captured<T>(work: impl Future<Output = T>) -> (T, Captured) {
     CAPTURED.scope(RefCell::default(), async { (work.await, CAPTURED.with(RefCell::take)) }).await
 }
 
-/// An answer that did not reach standard output.
+/// A failed write to standard output.
 #[derive(Debug, thiserror::Error)]
 #[error("the answer could not be written to standard output: {0}")]
 pub struct Unwritten(#[from] io::Error);
@@ -39,7 +38,7 @@ impl Unwritten {
     }
 }
 
-/// Writes an answer to standard output and flushes it.
+/// Writes `text` to standard output and flushes it.
 ///
 /// # Errors
 /// When the reader is gone, or the file or terminal accepts no output. A caller that still has changes to make must
@@ -50,23 +49,23 @@ pub fn answer(text: impl Display) -> Result<(), Unwritten> {
     kept.or_else(|_| write(&mut io::stdout().lock(), as_lines(&text)))
 }
 
-/// Writes text with commands for the terminal, such as colours. All else in it has to be [`escaped`].
+/// Writes text that contains terminal escape sequences, such as colours. The rest of the text must be [`escaped`].
 ///
 /// # Errors
-/// As [`answer`].
+/// Same as [`answer`].
 pub fn styled(text: &str) -> Result<(), Unwritten> {
     write(&mut io::stdout().lock(), text)
 }
 
-/// As [`answer`], with a line end.
+/// Like [`answer`], but appends a newline.
 ///
 /// # Errors
-/// As [`answer`].
+/// Same as [`answer`].
 pub fn line(line: impl Display) -> Result<(), Unwritten> {
     answer(format_args!("{line}\n"))
 }
 
-/// Writes a line of a server, which runs on even if nobody reads the line.
+/// Prints a line and ignores errors, because a server must keep running when standard output is closed.
 pub fn announce(text: impl Display) {
     let _ = line(text);
 }
@@ -78,7 +77,7 @@ pub fn remark(line: impl Display) {
     }
 }
 
-/// The text with `\uXXXX` for each character that a terminal would act on. JSON reads this form of them.
+/// Replaces each terminal control character with `\uXXXX`, which is also a valid JSON escape.
 pub fn escaped(text: &str) -> String {
     escaped_but(text, &[])
 }
@@ -100,7 +99,7 @@ fn escaped_but(text: &str, kept: &[char]) -> String {
     escaped
 }
 
-/// Whether a character moves the cursor, begins a terminal's command, or turns the direction of the text.
+/// Returns whether a character moves the cursor, starts an escape sequence or changes the text direction.
 fn is_active(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -1,7 +1,7 @@
 //! The identity of this process on its host.
 //!
-//! Invariant: no other code asks the system for it. All processes of a simulation are one process, so there the
-//! identity follows from the seed.
+//! Invariant: no other code reads the OS process id. Simulated processes share one real process, so their ids are
+//! derived from the seed.
 
 /// A number that differs from that of every other process on this host.
 #[cfg(not(madsim))]

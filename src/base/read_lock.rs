@@ -50,12 +50,12 @@ impl<G: Deref> Deref for ReadGuard<G> {
     }
 }
 
-/// [`parking_lot::RwLock`] with the assertion.
+/// A [`parking_lot::RwLock`] that asserts against recursive reads.
 #[derive(Debug, Default)]
 pub struct RwLock<T>(parking_lot::RwLock<T>);
 
 impl<T> RwLock<T> {
-    /// An unlocked value.
+    /// Creates an unlocked lock.
     pub const fn new(value: T) -> RwLock<T> {
         RwLock(parking_lot::RwLock::new(value))
     }
@@ -72,7 +72,7 @@ impl<T> RwLock<T> {
     }
 }
 
-/// [`watch::Receiver`] with the assertion. Each borrow of it is a read lock.
+/// A [`watch::Receiver`] that asserts against recursive borrows, because each borrow is a read lock.
 #[derive(Clone)]
 pub struct Watched<T>(watch::Receiver<T>);
 
@@ -83,7 +83,7 @@ impl<T> From<watch::Receiver<T>> for Watched<T> {
 }
 
 impl<T> Watched<T> {
-    /// A plain receiver, for a public interface.
+    /// Returns an unwrapped receiver, for use in public APIs.
     pub fn receiver(&self) -> watch::Receiver<T> {
         self.0.clone()
     }

@@ -1,8 +1,6 @@
-//! Places where a simulation has the broker choose what it could have chosen anyway: smaller, earlier,
-//! later.
+//! Buggify points: places where a simulation randomly perturbs the broker's batch sizes and timing.
 //!
-//! Invariant: whatever is chosen may happen in production too: there it comes from the load, the settings and the
-//! scheduler.
+//! Invariant: every perturbation can also occur in production, caused by load, settings or the scheduler.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -10,25 +8,25 @@ use std::collections::BTreeMap;
 use madsim::rand::{Rng as _, thread_rng};
 use tokio::time::{Duration, sleep};
 
-/// A place with a choice.
+/// A point in the code where a simulation may perturb sizes or timing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Point {
-    /// A committed batch waits before it is applied.
+    /// Applying a committed batch is delayed.
     LateApply,
     /// An entry is closed before it is full.
     SmallEntry,
-    /// An entry is proposed before enough for it has gathered.
+    /// An entry is proposed before the minimum batch size is reached.
     EarlyEntry,
-    /// Raft's clock ticks late.
+    /// The Raft tick is delayed.
     LateTick,
-    /// The state's checkpoint is saved before enough was applied.
+    /// A state checkpoint is saved before it is due.
     EarlyCheckpoint,
-    /// A member's messages to its peers are small, and few of them are on their way.
+    /// A member sends small append messages and keeps few of them in flight.
     SmallAppends,
 }
 
 impl Point {
-    /// All of them.
+    /// All buggify points.
     pub const ALL: &'static [Point] = &[
         Point::LateApply,
         Point::SmallEntry,
@@ -38,7 +36,7 @@ impl Point {
         Point::SmallAppends,
     ];
 
-    /// As a simulation prints it.
+    /// Returns the name used in simulation output.
     pub fn name(self) -> &'static str {
         match self {
             Point::LateApply => "late-apply",
@@ -50,7 +48,7 @@ impl Point {
         }
     }
 
-    /// Once in so many times it is chosen.
+    /// Returns N such that this point fires with probability 1/N.
     fn one_in(self) -> u32 {
         match self {
             Point::SmallAppends => 2,
@@ -61,25 +59,25 @@ impl Point {
 }
 
 thread_local! {
-    /// A simulation lives on one thread.
+    /// Thread-local because a simulation runs on a single thread.
     static APPLY_LAG_MS: Cell<u64> = const { Cell::new(0) };
     static CHOOSES: Cell<bool> = const { Cell::new(false) };
     static CHOSEN: RefCell<BTreeMap<Point, u64>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// How long applying a batch may wait from now on, and whether the other choices are made at all.
+/// Sets the maximum apply delay and whether the other buggify points are enabled, and resets the counters.
 pub fn begin(longest_ms: u64, chooses: bool) {
     APPLY_LAG_MS.set(longest_ms);
     CHOOSES.set(chooses);
     drop(CHOSEN.take());
 }
 
-/// How often each place was chosen since the beginning.
+/// Returns how often each point has fired in this run.
 pub fn chosen() -> BTreeMap<Point, u64> {
     CHOSEN.with_borrow(Clone::clone)
 }
 
-/// Whether it is chosen now.
+/// Randomly decides whether the point fires, and counts it if so.
 fn choose(point: Point) -> bool {
     let chosen = thread_rng().gen_ratio(1, point.one_in());
     if chosen {
@@ -88,7 +86,7 @@ fn choose(point: Point) -> bool {
     chosen
 }
 
-/// Before a batch is applied.
+/// Occasionally sleeps for a random time. Called before a batch is applied.
 pub async fn apply_lag() {
     let longest_ms = APPLY_LAG_MS.get();
     if longest_ms > 0 && choose(Point::LateApply) {
@@ -96,32 +94,33 @@ pub async fn apply_lag() {
     }
 }
 
-/// The size at which the next entry is closed.
+/// Returns the size limit of the next entry, occasionally lowered at random.
 pub fn entry_bytes(usual: usize) -> usize {
     let smaller = CHOOSES.get() && choose(Point::SmallEntry);
     if smaller { thread_rng().gen_range(1..=usual) } else { usual }
 }
 
-/// How much has to have gathered for the next entry.
+/// Returns the minimum batch size of the next entry, occasionally lowered to one byte.
 pub fn gathered_bytes(usual: usize) -> usize {
     if usual > 1 && CHOOSES.get() && choose(Point::EarlyEntry) { 1 } else { usual }
 }
 
-/// The time until the next tick.
+/// Returns the time until the next Raft tick, occasionally extended at random.
 pub fn tick_ms(usual: u64) -> u64 {
     let late = CHOOSES.get() && choose(Point::LateTick);
     if late { thread_rng().gen_range(usual..=usual * 4) } else { usual }
 }
 
-/// Whether a checkpoint is saved although not enough was applied.
+/// Randomly decides whether to save a checkpoint before it is due.
 pub fn early_checkpoint() -> bool {
     CHOOSES.get() && choose(Point::EarlyCheckpoint)
 }
 
-/// A leader commits two entries in a round trip. A member that gets no more than that never catches up under load.
+/// Lower bound on the randomized in-flight window. A leader commits two entries per round trip, so a follower that
+/// receives no more than that never catches up under load.
 const APPENDS_IN_FLIGHT_MIN: usize = 4;
 
-/// The size of a message to a peer, and how many may be on their way.
+/// Returns the limits on append message size and in-flight appends, occasionally lowered at random.
 pub fn appends((bytes, in_flight): (u64, usize)) -> (u64, usize) {
     if CHOOSES.get() && choose(Point::SmallAppends) {
         let mut random = thread_rng();

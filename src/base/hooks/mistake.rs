@@ -1,21 +1,21 @@
-//! Mistakes that a simulation has the broker make, to show that its checks would find them. The macro `mistake!` marks
-//! where each is made.
+//! Bugs that a simulation injects into the broker to show that its checks detect them. The `mistake!` macro marks each
+//! injection site.
 
 use std::cell::Cell;
 
 macro_rules! mistakes {
     ($($(#[$what:meta])* $mistake:ident = $name:literal,)*) => {
-        /// What can be done wrong.
+        /// A bug that a simulation can inject.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Mistake {
             $($(#[$what])* $mistake,)*
         }
 
         impl Mistake {
-            /// All of them.
+            /// All injectable bugs.
             pub const ALL: &'static [Mistake] = &[$(Mistake::$mistake,)*];
 
-            /// As a simulation's command line has it.
+            /// Returns the name used on the simulation's command line.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Mistake::$mistake => $name,)*
@@ -28,125 +28,125 @@ macro_rules! mistakes {
 mistakes! {
     /// A member reports entries as stored before it synced them.
     ReportsBeforeSync = "reports-before-sync",
-    /// A member's vote leaves before it is durable.
+    /// A member sends its vote before the vote is durable.
     VotesBeforeSync = "votes-before-sync",
-    /// A leader answers a send when an entry of another leader took its index.
+    /// A leader acknowledges a send although another leader's entry replaced it at that log index.
     AnswersForAnother = "answers-for-another",
-    /// A leader gives out offsets before it has applied what earlier terms left.
+    /// A leader assigns offsets before it has applied the entries of earlier terms.
     ServesTooEarly = "serves-too-early",
-    /// A leader goes on with the offsets of its earlier term.
+    /// A re-elected leader reuses the stale offset counters of its earlier term.
     KeepsOldOffsets = "keeps-old-offsets",
     /// Applying an entry reads the clock.
     AppliesWithClock = "applies-with-clock",
-    /// A checkpoint is used whatever the log holds.
+    /// A checkpoint is loaded without validating it against the log.
     TrustsCheckpoint = "trusts-checkpoint",
-    /// A checkpoint is used whatever became of its pieces.
+    /// A checkpoint is loaded without verifying its chunks.
     BelievesCheckpoint = "believes-checkpoint",
-    /// A leader serves without having its state compared.
+    /// A leader serves requests before a quorum has confirmed its state.
     ServesUnconfirmed = "serves-unconfirmed",
-    /// A member that lost its disk takes part as if nothing had happened.
+    /// A member that lost its disk votes immediately, without recovering first.
     LostDiskVotesAtOnce = "lost-disk-votes-at-once",
-    /// A member takes an older copy of its directory for the newest one.
+    /// A member does not detect that its data directory was rolled back to an older copy.
     BelievesOlderCopies = "believes-older-copies",
-    /// A member takes an end of its log that its disk cannot read for a torn one, cuts it and goes on voting.
+    /// A member treats an unreadable log tail as a torn write, truncates it and keeps voting.
     CutsUnreadableTail = "cuts-unreadable-tail",
-    /// A member ends that cannot read the snapshot at which its log begins.
+    /// A member exits if it cannot read the snapshot at the start of its log.
     EndsWithoutSnapshot = "ends-without-snapshot",
-    /// Indexes that are missing at a start are begun with nothing in them.
+    /// Indexes that are missing at startup are created empty instead of being rebuilt.
     LeavesIndexesEmpty = "leaves-indexes-empty",
-    /// What an earlier process ended by, because it could not be read, is passed over in derived files.
+    /// Read failures in derived files, recorded by the previous process when it exited, are ignored.
     PassesOverNotes = "passes-over-notes",
-    /// A checkpoint or snapshot comes back without the consumers' offsets.
+    /// A checkpoint or snapshot is restored without the consumer offsets.
     RestoresHalf = "restores-half",
-    /// Now and then a record does not get into the consume queue.
+    /// A record is occasionally omitted from the consume queue.
     LosesUnits = "loses-units",
-    /// Now and then a message does not get into a light queue that it names.
+    /// A message is occasionally omitted from one of its target light queues.
     LosesLightUnits = "loses-light-units",
-    /// The name server takes any registration, whatever its term.
+    /// The name server accepts any registration, regardless of its term.
     RegistersWithoutTerm = "registers-without-term",
-    /// A leader stamps messages by its clock even when that went back.
+    /// A leader timestamps messages with its clock even after the clock went backwards.
     TimeGoesBack = "time-goes-back",
-    /// A leader's time is what its own clock shows, whatever the others' show.
+    /// A leader uses only its own clock and ignores the other members' clocks.
     GoesByOwnClock = "goes-by-own-clock",
-    /// A consumer's progress is answered before it is in the log.
+    /// A consumer offset commit is acknowledged before it is in the log.
     AnswersCommitEarly = "answers-commit-early",
-    /// Delayed messages are delivered, and their level moves on in a later entry.
+    /// Delayed messages are delivered in one entry, but their delay level's offset only advances in a later one.
     DeliversBeforeAdvance = "delivers-before-advance",
     /// Delayed messages are due when half their delay has passed.
     DeliversEarly = "delivers-early",
-    /// A leader has producers asked about transactions when its own clock says so.
+    /// A leader schedules transaction checks by its local clock.
     ChecksByOwnClock = "checks-by-own-clock",
-    /// Timers are delivered some seconds before their time.
+    /// Timer messages are delivered a few seconds early.
     DeliversTimersEarly = "delivers-timers-early",
-    /// Popped messages are delivered again some seconds before they are visible.
+    /// Popped messages are redelivered a few seconds before their visibility timeout expires.
     RevivesEarly = "revives-early",
-    /// The acknowledgement of a popped message is answered before it is in the log.
+    /// The ack of a popped message is confirmed before it is in the log.
     AnswersAckEarly = "answers-ack-early",
-    /// A message that was sent back counts as taken although nobody knows whether it was stored.
+    /// Sending a message back for retry counts as successful although the outcome is unknown.
     TakesBackUnknown = "takes-back-unknown",
-    /// A transaction's message is committed, and the transaction ends in a later entry.
+    /// A transaction's message is committed in one entry, but the transaction is only closed in a later one.
     CommitsBeforeEnding = "commits-before-ending",
     /// A transaction that its producer rolls back is committed.
     CommitsRollbacks = "commits-rollbacks",
-    /// A topic that deduplicates stores copies.
+    /// A topic with deduplication stores duplicates.
     StoresCopies = "stores-copies",
-    /// A queue's lock goes to whoever asks.
+    /// A queue lock is granted although another client holds it.
     LocksHeldQueues = "locks-held-queues",
-    /// Leases of queues' locks are measured by wall clocks.
+    /// Queue lock leases are measured with wall clocks.
     LeasesByWallClock = "leases-by-wall-clock",
-    /// A leader takes a holder that it has not heard of for gone.
+    /// A leader treats a lock holder that it has not heard from yet as dead.
     FreesUnseenHolders = "frees-unseen-holders",
-    /// What a group commits undoes a reset that stands.
+    /// A consumer group's offset commit overwrites a pending offset reset.
     CommitsUndoResets = "commits-undo-resets",
-    /// A message wanted later is passed over where messages are consumed in order.
+    /// An ordered consumer skips a message that is waiting for a retry.
     PassesOverWaiting = "passes-over-waiting",
-    /// What was fetched counts as consumed before it is polled.
+    /// Prefetched messages count as consumed before they are polled.
     CountsUnpolled = "counts-unpolled",
-    /// The newest entries stay in memory, however many they are.
+    /// The in-memory log tail grows without bound.
     KeepsWholeTail = "keeps-whole-tail",
-    /// The voters of a group change in one step.
+    /// The voter set changes in one step, without joint consensus.
     SkipsJointConsensus = "skips-joint-consensus",
-    /// A standby becomes the group, and consumers that were ahead of it are not sent back.
+    /// A standby is promoted to replace the group, but consumers that were ahead of it are not rewound.
     RecoversStandbyUnmarked = "recovers-standby-unmarked",
-    /// A member stores the membership that it had, instead of the one that it adopts.
+    /// A member persists its old membership instead of the new one.
     ForgetsMembers = "forgets-members",
-    /// Records leave their files unchecked.
+    /// Records are served from disk without checksum verification.
     ServesUnchecked = "serves-unchecked",
-    /// The messages of a topic that was created again are not found in the extent that holds its earlier ones.
+    /// A recreated topic's messages are not found in an extent that also holds those of its earlier incarnation.
     HidesNewLife = "hides-new-life",
-    /// A message that waits for a topic that is deleted comes to the next topic of that name.
+    /// A pending message for a deleted topic is delivered to a new topic of the same name.
     DeliversToNextLife = "delivers-to-next-life",
-    /// A group that is deleted and keeps its offsets forgets the messages that it has popped.
+    /// A consumer group that is deleted but keeps its offsets loses its unacked popped messages.
     ForgetsFlights = "forgets-flights",
-    /// A leader with many topics registers only when none has changed for a whole period.
+    /// A leader with many topics registers only after a whole interval without topic changes.
     RegistersAfterPausesOnly = "registers-after-pauses-only",
     /// Only the leader of the first term raises a new group's feature level.
     RaisesInFirstTermOnly = "raises-in-first-term-only",
-    /// Members with empty directories found a group although something shows that it exists.
+    /// Members with empty directories bootstrap a new group despite evidence that the group already exists.
     FoundsDespiteSigns = "founds-despite-signs",
-    /// Members take part with each other, whatever their histories are.
+    /// Members replicate with each other although their history ids differ.
     IgnoresHistories = "ignores-histories",
-    /// Members go on in a history that a forced recovery has replaced.
+    /// Members of a history that a forced recovery has replaced are not fenced.
     FencesNobody = "fences-nobody",
     /// A member keeps its connection to a peer for as long as writes succeed.
     TrustsWrites = "trusts-writes",
     /// A block counts as archived although its upload failed, and nothing is read back.
     TrustsFailedUploads = "trusts-failed-uploads",
-    /// Segments leave the disks before the archive has them.
+    /// Segments are deleted locally before they are archived.
     OffloadsUnarchived = "offloads-unarchived",
-    /// Retention removes segments that the archive lacks, although the disks have room.
+    /// Retention deletes unarchived segments although the disks have free space.
     RetainsUnarchived = "retains-unarchived",
-    /// A leader prunes moments that are younger than `archiveReservedTime`.
+    /// A leader prunes restore points that are younger than `archiveReservedTime`.
     PrunesEarly = "prunes-early",
-    /// Queues begin where the local log does.
+    /// Queues start at the beginning of the local log, which hides archived messages.
     HidesArchived = "hides-archived",
-    /// Pruning removes segments whose messages the group keeps.
+    /// Archive pruning deletes segments whose messages are still retained.
     PrunesKeptSegments = "prunes-kept-segments",
-    /// After a restore, running consumers go on where they were.
+    /// After a restore, the offsets of running consumers are not reset.
     RestoresWithoutResets = "restores-without-resets",
-    /// A restore takes the newest run that it can read, although another one may be meant.
+    /// A restore picks the newest readable run in the archive although the choice is ambiguous.
     GuessesRun = "guesses-run",
-    /// The rehearsal of a restore writes to the real group's archive.
+    /// A restore rehearsal writes to the real group's archive.
     RehearsalWrites = "rehearsal-writes",
     /// `backup verify` reads the objects, but does not plan their restore.
     VerifiesWithoutPlan = "verifies-without-plan",
@@ -154,54 +154,54 @@ mistakes! {
     WrapsByFileOrder = "wraps-by-file-order",
     /// A second restore does not fence the first one.
     RestoresWithoutTime = "restores-without-time",
-    /// Segments leave the disks because their upload succeeded once.
+    /// Segments are deleted locally after a successful upload, without reading the archived copy back.
     RemovesUnread = "removes-unread",
-    /// An empty mount point passes for the archive.
+    /// An empty mount point is mistaken for the archive.
     TakesEmptyForArchive = "takes-empty-for-archive",
-    /// The snapshots of an encrypted log are plain.
+    /// The snapshots of an encrypted log are saved in plaintext.
     SavesPlainSnapshots = "saves-plain-snapshots",
     /// A leader encrypts with a key that other members may lack.
     EncryptsUnasked = "encrypts-unasked",
     /// A leader with an outdated key file encrypts with a key that the group has replaced.
     ReturnsToRetiredKey = "returns-to-retired-key",
-    /// An output is stored although an entry in flight holds the output of the same input.
+    /// A duplicate output is stored although an in-flight entry already holds the output for the same input.
     MissesOutputsInFlight = "misses-outputs-in-flight",
-    /// Retention forgets all inputs that are done.
+    /// Retention drops the record of which inputs have been processed.
     ForgetsInputsEarly = "forgets-inputs-early",
-    /// An application's key does not count for deduplication.
+    /// Deduplication ignores application-supplied keys.
     IgnoresDedupKeys = "ignores-dedup-keys",
     /// A message that has expired in its topic is still found by its id.
     ShowsExpired = "shows-expired",
-    /// Retention does not wait until messages that are to stay were carried.
+    /// Retention does not wait until the messages that must be kept have been rewritten.
     RetainsBeforeCarry = "retains-before-carry",
-    /// Compaction keeps the values that were replaced.
+    /// Compaction keeps superseded values.
     CarriesOldestValues = "carries-oldest-values",
-    /// A consumer of a static topic goes on in the next physical queue before it has read the former one.
+    /// A consumer of a static topic moves to the next physical queue before it has drained the previous one.
     LeavesMovedQueueEarly = "leaves-moved-queue-early",
     /// A new leader does not know the routes of MQTT and AMQP.
     ForgetsRoutes = "forgets-routes",
-    /// A gateway answers its clients before its step is committed.
+    /// A gateway replies to its clients before its state change is committed.
     AnswersBeforeStep = "answers-before-step",
     /// The packet ids of messages that arrived with QoS 2 are not stored.
     ForgetsPacketIds = "forgets-packet-ids",
-    /// A queue of AMQP does not store which of its deliveries are unacknowledged.
+    /// An AMQP queue does not persist which of its deliveries are unacked.
     ForgetsUnacknowledged = "forgets-unacknowledged",
-    /// Retention removes messages that wait in a queue of AMQP.
+    /// Retention deletes messages that are still in an AMQP queue.
     RemovesQueued = "removes-queued",
 }
 
 thread_local! {
-    /// A simulation lives on one thread.
+    /// Thread-local because a simulation runs on a single thread.
     static MADE: Cell<Option<Mistake>> = const { Cell::new(None) };
 }
 
-/// Has this mistake made from now on, or none.
+/// Selects the bug to inject. `None` disables injection.
 pub fn make(mistake: Option<Mistake>) {
     MADE.set(mistake);
     raft_log::fault::BELIEVES_FILES.set(made(Mistake::ServesUnchecked));
 }
 
-/// Whether this mistake is to be made.
+/// Returns whether this bug is being injected.
 pub fn made(mistake: Mistake) -> bool {
     MADE.get() == Some(mistake)
 }

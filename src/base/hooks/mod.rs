@@ -1,9 +1,9 @@
-//! Where a simulation reaches into the product: choices that it makes for the broker (`buggify`), mistakes that it has
-//! the product make (`mistake`), and thresholds that it lowers (`threshold`). The crates above add what it does to
-//! messages between members (`mischief`), and what it sees of the inside (`observe`).
+//! Simulation hooks: random perturbations (`buggify`), injected bugs (`mistake`) and lowered thresholds (`threshold`).
+//! Higher-level crates add fault injection for peer messages (`mischief`) and observation of internal state
+//! (`observe`).
 //!
-//! Invariant: nothing of it is in the shipped program. All of it is compiled for simulations only (`cfg(madsim)`), and
-//! changes nothing there either while nothing is set.
+//! Invariant: no hook is in the shipped binary. Hooks are compiled only for simulations (`cfg(madsim)`), and have no
+//! effect there until they are enabled.
 
 #[cfg(madsim)]
 pub mod buggify;
@@ -30,8 +30,8 @@ macro_rules! threshold {
     };
 }
 
-/// Where a mistake is made, if a simulation asks for it: `mistake!(Name => what is done then)`. With
-/// `let value = wrong` the value is wrong from there on.
+/// Marks where a simulation can inject a bug: `mistake!(Name => buggy code)`. The form `let value = wrong` shadows
+/// `value` with the wrong value.
 #[macro_export]
 macro_rules! mistake {
     ($name:ident => let $value:ident = $wrong:expr) => {

@@ -5,37 +5,37 @@
 
 use std::cell::RefCell;
 
-/// A threshold.
+/// A threshold that a simulation can lower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Threshold {
-    /// The most topics that every registration lists.
+    /// Maximum number of topics for which every registration includes the full topic list.
     ListedTopics,
-    /// The most topics whose list is not compressed.
+    /// Maximum number of topics in an uncompressed topic list.
     PlainTopics,
-    /// The changes of topics that are remembered for name servers.
+    /// Number of recent topic changes kept for name servers.
     RecentTopics,
-    /// The most clients of a group that are told of a change at once.
+    /// Maximum number of clients in a consumer group that are notified of a change at once.
     ListedClients,
-    /// The bytes of the log's tail in memory.
+    /// Size of the in-memory log tail, in bytes.
     TailBytes,
     /// The length of an hour in the settings of retention and of the archive.
     HourMs,
-    /// The feature level at which a new group begins, as if an earlier release had founded it.
+    /// Initial feature level of a new group, as if an earlier release had bootstrapped it.
     FoundingLevel,
 }
 
 thread_local! {
-    /// A simulation lives on one thread.
+    /// Thread-local because a simulation runs on a single thread.
     static LOWERED: RefCell<Vec<(Threshold, usize)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// From now on these thresholds have these values, and all others their usual ones.
+/// Overrides the given thresholds and resets all others to their defaults.
 pub fn lower(thresholds: &[(Threshold, usize)]) {
     LOWERED.set(thresholds.to_vec());
 }
 
-/// The value of a threshold.
+/// Returns the threshold's override, or `usual` if there is none.
 pub fn of(threshold: Threshold, usual: usize) -> usize {
     LOWERED.with_borrow(|lowered| {
         lowered.iter().find(|(one, _)| *one == threshold).map_or(usual, |(_, value)| *value)

@@ -25,7 +25,7 @@ pub struct Snapshot {
 }
 
 impl Histogram {
-    /// An empty histogram; `bounds` rise.
+    /// Creates an empty histogram. `bounds` must be in ascending order.
     pub fn new(bounds: &'static [u64]) -> Histogram {
         assert!(bounds.is_sorted(), "bounds rise");
         let buckets = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();

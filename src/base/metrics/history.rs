@@ -30,12 +30,12 @@ pub enum Span {
     Day,
 }
 
-/// What a flow has counted so far.
+/// Cumulative counters of a `Flow`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Totals {
     /// Messages.
     pub messages: u64,
-    /// Bytes of the messages, with everything that is stored around their bodies.
+    /// Message bytes, including storage overhead.
     pub bytes: u64,
     /// The number of calls of [`Flow::count`].
     pub times: u64,
@@ -51,7 +51,7 @@ pub struct Window {
 }
 
 impl Window {
-    /// A count of this window per second.
+    /// Converts a count within this window to a rate per second.
     pub fn per_second(&self, count: u64) -> f64 {
         #[allow(clippy::cast_precision_loss)]
         let (count, elapsed_ms) = (count as f64, self.elapsed_ms as f64);
@@ -109,7 +109,7 @@ fn push(samples: &mut VecDeque<Sample>, sample: Sample, most: usize, apart_ms: i
     samples.push_back(sample);
 }
 
-/// Counts messages, and remembers past totals.
+/// A throughput meter: counts messages and keeps samples of past totals.
 #[derive(Debug)]
 pub struct Flow {
     messages: AtomicU64,
@@ -119,7 +119,7 @@ pub struct Flow {
 }
 
 impl Flow {
-    /// A new flow. It keeps enough samples for the rates of [`Span`]s.
+    /// Creates a meter that keeps enough samples to compute rates over all [`Span`]s.
     pub fn new(now_ms: i64) -> Flow {
         Flow::remembering(now_ms, 8)
     }

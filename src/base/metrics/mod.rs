@@ -1,9 +1,9 @@
-//! Counters and histograms, and their text for monitoring systems.
+//! Counters, histograms and their text format for monitoring systems.
 //!
-//! Counting is a relaxed atomic addition to a counter that was looked up before: once for a queue's part of an
-//! entry, and once for a pull. Everything else is computed when figures are asked for.
+//! Counting is a relaxed atomic add on a counter that was looked up in advance: once per queue in an entry, and once
+//! per pull. Everything else is computed when the metrics are read.
 //!
-//! Invariant: this module does not depend on the broker. On the path of messages it neither waits nor allocates.
+//! Invariant: this module does not depend on the broker, and neither blocks nor allocates on the message path.
 
 pub mod histogram;
 pub mod history;

@@ -1,7 +1,7 @@
 //! Prometheus' text format, version 0.0.4.
 //!
-//! Invariant: the text parses whatever names topics and groups have. The samples of a family stand together below
-//! its help and type.
+//! Invariant: the output parses for any topic or group name. A family's samples directly follow its `HELP` and `TYPE`
+//! lines.
 
 use std::fmt::{Display, Write as _};
 
@@ -24,7 +24,7 @@ pub enum Kind {
     Histogram,
 }
 
-/// A page under construction.
+/// Builder for a metrics page.
 pub struct Page {
     text: String,
     /// Labels that every sample has, as text.
@@ -71,7 +71,7 @@ impl Page {
 }
 
 impl Family<'_> {
-    /// One sample.
+    /// Writes one sample.
     pub fn sample(&mut self, labels: Labels<'_>, value: impl Display) -> &mut Self {
         self.line("", labels, None, value);
         self
@@ -79,7 +79,7 @@ impl Family<'_> {
 
     /// Writes all samples of one histogram. `per_unit` units of the histogram make one unit of the family.
     pub fn histogram(&mut self, labels: Labels<'_>, held: &Snapshot, per_unit: f64) -> &mut Self {
-        // A division is exact to the last digit, so that 100 of a million are 0.0001.
+        // Division rounds correctly, so 100 / 1,000,000 prints as 0.0001.
         #[allow(clippy::cast_precision_loss)]
         let scaled = |value: u64| value as f64 / per_unit;
         for (bound, count) in &held.cumulative {
