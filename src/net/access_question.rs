@@ -1,6 +1,7 @@
-//! The question by which a server without current accounts has a broker judge a request.
+//! The `CHECK_ACCESS` request, with which a server without up-to-date accounts delegates an access check to a broker.
 //!
-//! Invariant: the requests that wait for such an answer take bounded memory, so that a crowd of strangers costs little.
+//! Invariant: requests waiting for an access check use bounded memory, so a flood of unauthenticated clients costs
+//! little.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,12 +11,12 @@ use bytes::BytesMut;
 use raftmq_protocol::code::request;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The most bytes of requests that wait. A larger request waits alone.
+/// Maximum total size of waiting requests. A larger request uses the whole budget.
 const WAITING_BYTES_MAX: u32 = 32 << 20;
-/// What a request counts for at least, so that at most 4,096 wait.
+/// Minimum size charged per request, so that at most 4,096 requests wait.
 const COUNTED_BYTES_MIN: u32 = 8 << 10;
 
-/// The room for requests that wait until a broker has judged them.
+/// Memory budget for requests that wait for a broker's access check.
 pub struct Questions(Arc<Semaphore>);
 
 impl Default for Questions {
@@ -25,7 +26,7 @@ impl Default for Questions {
 }
 
 impl Questions {
-    /// Room for a request, until the result is dropped. The error is what its client is told.
+    /// Reserves budget for a request until the permit is dropped. The error text is sent to the client.
     pub fn take(&self, command: &RemotingCommand) -> Result<OwnedSemaphorePermit, &'static str> {
         let bytes = u32::try_from(command.ext_fields.bytes() + command.body.len());
         let bytes = bytes.unwrap_or(u32::MAX).clamp(COUNTED_BYTES_MIN, WAITING_BYTES_MAX);
@@ -34,7 +35,7 @@ impl Questions {
     }
 }
 
-/// The question about a request from an address.
+/// Builds the `CHECK_ACCESS` request for a command received from the given address.
 pub fn about(command: &RemotingCommand, from: IpAddr) -> RemotingCommand {
     let mut checked = BytesMut::new();
     frame::encode(command, &mut checked);

@@ -1,4 +1,4 @@
-//! The load balancers that may name a connection's client, in a header of the PROXY protocol.
+//! The load balancers that are trusted to report a client's address in a PROXY protocol header.
 //!
 //! The header is optional, because members and tools often run on the balancers' machines.
 //!
@@ -12,26 +12,26 @@ use std::{fmt, io};
 use ipnet::IpNet;
 use tokio::net::TcpStream;
 
-/// Addresses and networks, written with semicolons between. Cheap to clone.
+/// A semicolon-separated list of trusted addresses and networks. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Balancers(Arc<[IpNet]>);
 
 impl Balancers {
-    /// Whether a connection from this address may begin with a header.
+    /// Returns whether a connection from this address may start with a PROXY header.
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.iter().any(|network| network.contains(&address.to_canonical()))
     }
 
-    /// The client of a new connection. Takes the header off the stream, and nothing else.
+    /// Returns the client address of a new connection. Consumes the PROXY header, if any, and no other bytes.
     ///
     /// # Errors
     /// When a header is malformed, or is not completed in time.
     pub async fn client_of(&self, stream: &mut TcpStream) -> io::Result<SocketAddr> {
         let peer = stream.peer_addr()?;
-        // The simulated network cannot look at bytes without taking them.
+        // The simulated network does not support peeking.
         #[cfg(not(madsim))]
         if self.contains(peer.ip()) {
-            // On the heap, because a connection should not keep room for it.
+            // Boxed to keep the per-connection future small.
             return Ok(Box::pin(crate::proxy_header::read(stream)).await?.unwrap_or(peer));
         }
         Ok(peer)
@@ -68,7 +68,7 @@ mod tests {
     const V2: &[u8] =
         b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xc0\0\x02\x07\xc0\0\x02\x01\x12\x67\x2a\x9f";
 
-    /// The client's address, and the bytes that are left for its protocol. They arrive one by one.
+    /// Sends the bytes one at a time. Returns the detected client address and the bytes left unconsumed.
     async fn seen(listed: &str, sent: &[u8]) -> io::Result<(String, Vec<u8>)> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let (mut near, sent) = (TcpStream::connect(listener.local_addr()?).await?, sent.to_vec());

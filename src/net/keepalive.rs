@@ -1,18 +1,19 @@
-//! Ends connections whose other machine has gone silent.
+//! Closes connections whose remote host is unresponsive.
 //!
-//! By default a write succeeds for a quarter of an hour after that, and TCP's back-off keeps the connection stalled for
-//! up to two minutes after the network has healed. The other machine's kernel answers the probes, so a process that is
-//! merely busy keeps its connections.
+//! By default, writes to a dead host succeed for 15 minutes, and TCP backoff stalls a connection for up to two minutes
+//! after the network has healed. The remote kernel replies to keepalive probes, so a process that is merely busy keeps
+//! its connections.
 
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-/// Keepalive probes within one limit.
+/// Number of keepalive probes sent within the timeout.
 #[cfg(not(madsim))]
 const PROBES: u32 = 3;
 
-/// Ends an idle connection after about `limit` of silence. A peer that stops reading keeps it.
+/// Enables TCP keepalive, which closes an idle connection after about `limit` without a response. A peer that only
+/// stops reading stays connected.
 #[cfg(not(madsim))]
 pub fn probe_when_idle(stream: &TcpStream, limit: Duration) {
     let period = (limit / (PROBES + 1)).max(Duration::from_secs(1));
@@ -27,7 +28,7 @@ pub fn probe_when_idle(stream: &TcpStream, limit: Duration) {
 #[cfg(madsim)]
 pub fn probe_when_idle(_stream: &TcpStream, _limit: Duration) {}
 
-/// Also ends the connection when written bytes stay unacknowledged for `limit`.
+/// Enables TCP keepalive, and also closes the connection when written bytes stay unacknowledged for `limit`.
 pub fn limit_silence(stream: &TcpStream, limit: Duration) {
     probe_when_idle(stream, limit);
     #[cfg(all(target_os = "linux", not(madsim)))]
@@ -36,8 +37,8 @@ pub fn limit_silence(stream: &TcpStream, limit: Duration) {
     }
 }
 
-/// Bounds the unsent bytes in the kernel. Otherwise a write waits until megabytes have left, and a slow peer seems
-/// silent.
+/// Limits the unsent bytes buffered in the kernel. Otherwise a write blocks until megabytes have drained, and a slow
+/// peer looks unresponsive.
 #[cfg_attr(madsim, allow(unused_variables))]
 pub fn limit_unsent(stream: &TcpStream, bytes_max: u32) {
     #[cfg(not(madsim))]

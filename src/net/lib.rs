@@ -18,7 +18,7 @@ pub mod request_limits;
 pub mod spare_port;
 #[cfg(not(madsim))]
 pub mod tls;
-// The simulated network has only plain text.
+// The simulated network does not support TLS.
 #[cfg(madsim)]
 #[path = "tls/absent.rs"]
 pub mod tls;

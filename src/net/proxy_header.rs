@@ -1,6 +1,6 @@
 //! Reads a header of the PROXY protocol, version 1 or 2, from the beginning of a connection.
 //!
-//! Invariant: no byte behind the header is read, and none of a connection without one.
+//! Invariant: no bytes after the header are consumed, and none at all if there is no header.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,15 +10,16 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::time::{Duration, sleep, timeout};
 
-/// A balancer sends its header at once.
+/// Timeout for reading the header. A load balancer sends it immediately.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const PEEK_PAUSE: Duration = Duration::from_millis(5);
-/// A dead balancer closes no connection, and its clients would stay in their groups. This is longer than a
-/// consumer relies on its queue locks, which end with its connection.
+/// Keepalive timeout for connections through a load balancer. A dead balancer closes no connections, so its clients
+/// would stay in their groups. It exceeds a consumer's client-side lease on its queue locks, which are released when
+/// the connection closes.
 const BALANCER_SILENCE_MAX: Duration = Duration::from_secs(40);
-/// By the specification.
+/// Maximum length of a version 1 header, according to the specification.
 const V1_BYTES_MAX: usize = 107;
-/// The part of a header of version 2 that ends with the length of the rest.
+/// Length of the fixed part of a version 2 header, which ends with the length of the rest.
 const V2_FIXED_BYTES: usize = 16;
 
 enum Version {
@@ -26,7 +27,7 @@ enum Version {
     Two,
 }
 
-/// The client that the header names; none without a header, or for a balancer's own connection.
+/// Returns the client address in the header. Returns `None` without a header, or for a balancer's own connection.
 pub(crate) async fn read(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     let client = match timeout(HEADER_TIMEOUT, version(stream)).await.unwrap_or(Ok(None))? {
         None => return Ok(None),
@@ -37,7 +38,7 @@ pub(crate) async fn read(stream: &mut TcpStream) -> io::Result<Option<SocketAddr
     Ok(client)
 }
 
-/// No protocol of a broker begins as a header does. HTTP/2 comes closest, with `PRI`.
+/// Detects a PROXY header by peeking. No broker protocol starts with the same bytes; HTTP/2 comes closest, with `PRI`.
 async fn version(stream: &TcpStream) -> io::Result<Option<Version>> {
     loop {
         let mut first = [0; 3];

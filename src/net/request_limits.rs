@@ -1,7 +1,7 @@
 //! The limits of a remoting request to a broker or a name server. They are checked before the request is decoded.
 //!
-//! Invariant: the check takes no memory, and time in proportion to the request's bytes. A request that passes has no
-//! name or list that would take a large multiple of its bytes when it is decoded, stored or repeated in the answer.
+//! Invariant: the check allocates nothing and runs in linear time. A request that passes has no name or list that would
+//! expand to many times its size when it is decoded, stored or echoed in the response.
 
 use crate::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
@@ -9,15 +9,15 @@ use raftmq_protocol::json_limits::{self, JsonOverLimit};
 
 /// The longest name in a field: of a topic, a group, a client, a broker, a user.
 const NAME_BYTES_MAX: usize = 1 << 10;
-/// The longest filter expression. The parser of SQL92 has a lower limit, and names it.
+/// Maximum length of a filter expression. The SQL92 parser enforces and reports its own lower limit.
 const EXPRESSION_BYTES_MAX: usize = json_limits::EXPRESSION_BYTES_MAX;
-/// The longest of the other fields.
+/// Maximum length of a field that has no specific limit.
 const FIELD_BYTES_MAX: usize = 1 << 20;
-/// The largest heartbeat. It has room for thousands of subscriptions.
+/// Maximum size of a heartbeat body, enough for thousands of subscriptions.
 const HEARTBEAT_BYTES_MAX: usize = 1 << 20;
-/// The largest list of changed settings.
+/// Maximum body size of a config update.
 const SETTINGS_BYTES_MAX: usize = 64 << 10;
-/// The largest of the other bodies: ten thousand groups with their settings.
+/// Maximum size of a body that has no specific limit, enough for ten thousand groups with their settings.
 const BODY_BYTES_MAX: usize = 12 << 20;
 
 /// The fields that hold a name.
@@ -61,14 +61,14 @@ pub enum OverLimit {
     Json(#[from] JsonOverLimit),
 }
 
-/// Checks a request.
+/// Validates a request against the size limits.
 pub fn check(command: &RemotingCommand) -> Result<(), OverLimit> {
     // Most headers are too short for any field to be too long.
     if command.ext_fields.bytes() > NAME_BYTES_MAX {
         command.ext_fields.iter().try_for_each(check_field)?;
     }
     let (bytes_max, is_json) = match command.code {
-        // Messages have limits of their own. So has the request inside a question about access.
+        // Messages have their own limits, as does the request nested in `CHECK_ACCESS`.
         request::SEND_MESSAGE
         | request::SEND_MESSAGE_V2
         | request::SEND_BATCH_MESSAGE
@@ -78,7 +78,7 @@ pub fn check(command: &RemotingCommand) -> Result<(), OverLimit> {
         | request::RELAY_CONNECTION
         | request::CHECK_TRANSACTION_STATE
         | request::CHECK_ACCESS => return Ok(()),
-        // A compressed one is decoded as it is inflated.
+        // A compressed registration is decoded incrementally while it is inflated.
         request::REGISTER_BROKER if command.ext_fields.get_bool("compressed") == Ok(Some(true)) => {
             return Ok(());
         }
@@ -103,7 +103,7 @@ pub fn check(command: &RemotingCommand) -> Result<(), OverLimit> {
 
 fn check_field((field, value): (&str, &str)) -> Result<(), OverLimit> {
     let bytes_max = match field {
-        // A send refuses long properties with the code for an illegal message, which clients do not send again.
+        // The send handler rejects long properties with the illegal-message code, which clients do not retry.
         "i" | "properties" => return Ok(()),
         "subscription" | "exp" => EXPRESSION_BYTES_MAX,
         _ if NAMES.contains(&field) => NAME_BYTES_MAX,

@@ -1,11 +1,12 @@
-//! Optional ports: a process listens on them by default, and gives them up when another process of this machine is
-//! configured to use them.
+//! Optional ports: a process listens on them by default, and releases them when another process on this host is
+//! explicitly configured to use them.
 //!
-//! A broker listens on `listenPort - 2` for clients that expect it there, but that may be another broker's own port.
-//! A process that is configured for a port and finds it taken calls for it: it connects to an abstract socket that
-//! is named after the port. The process that listens by default then gives the port up.
+//! A broker listens on `listenPort - 2` for clients that expect it there, but that may be another broker's main port. A
+//! process that finds its configured port in use requests its release, by connecting to an abstract Unix socket named
+//! after the port. The current holder then releases the port.
 //!
-//! Invariant: a port is given up only to processes of the same user or of root, and it is free before they go on.
+//! Invariant: a port is released only to processes of the same user or of root, and is free before the requester
+//! continues.
 
 use std::io;
 
@@ -17,14 +18,14 @@ use tokio::{
     time::{Duration, timeout},
 };
 
-/// The longest time for a port to become free after the call.
+/// How long to wait for a port after requesting its release.
 #[cfg(not(madsim))]
 const GIVEN_UP_WITHIN: Duration = Duration::from_secs(2);
 
-/// Listens on a port for which this process is configured, as `bind` does.
+/// Binds a configured port with `bind`. If the port is in use, requests its release and retries once.
 ///
 /// # Errors
-/// Those of `bind`.
+/// Any error from `bind`.
 #[cfg(not(madsim))]
 pub async fn listen<F>(port: u16, bind: impl Fn() -> F) -> io::Result<TcpListener>
 where
@@ -48,47 +49,47 @@ where
     bind().await
 }
 
-/// Returns when the port was given up, or when no process listens for calls.
+/// Requests the port's release and waits for it. Returns immediately if no process listens for release requests.
 #[cfg(not(madsim))]
 async fn call_for(port: u16) {
     let given_up = async {
         let mut call = UnixStream::connect(name_of(port)).await?;
-        // The other process answers by closing the connection.
+        // The holder confirms the release by closing the connection.
         call.read(&mut [0]).await
     };
     let _ = timeout(GIVEN_UP_WITHIN, given_up).await;
 }
 
-/// The name of an abstract socket. Like ports, such names belong to the machine or container and end with their
-/// process.
+/// Returns the abstract socket name for a port. Like ports, such names are scoped to the host or container and are
+/// freed when the process exits.
 #[cfg(not(madsim))]
 fn name_of(port: u16) -> String {
     format!("\0raftmq/spare-port/{port}")
 }
 
-/// Listens for calls for a port. It must exist before the port is taken.
+/// Listens for requests to release a port. Must be created before the port is bound.
 #[cfg(not(madsim))]
 pub struct Calls(UnixListener);
 
-/// A process that called for the port. It waits until this is dropped.
+/// A request to release the port. The requesting process waits until this value is dropped.
 #[cfg(not(madsim))]
 pub struct Caller(#[allow(dead_code, reason = "its end is the answer")] UnixStream);
 
 #[cfg(not(madsim))]
 impl Calls {
-    /// Listens for calls.
+    /// Starts listening for requests to release `port`.
     ///
     /// # Errors
-    /// When another process listens for these calls, because it has the port by default too.
+    /// When another process already holds this optional port and listens for its release requests.
     pub fn for_port(port: u16) -> io::Result<Calls> {
         UnixListener::bind(name_of(port)).map(Calls)
     }
 
-    /// Waits for a call that must be answered.
+    /// Waits for a release request from the same user or from root.
     pub async fn next(self) -> Caller {
         let own = rustix::process::geteuid().as_raw();
         loop {
-            // A caller that cannot be accepted now calls again or gives up.
+            // If the accept fails, the requester retries or times out.
             let Ok((call, _)) = self.0.accept().await else {
                 tokio::time::sleep(GIVEN_UP_WITHIN).await;
                 continue;

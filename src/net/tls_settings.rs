@@ -1,4 +1,4 @@
-//! The settings of TLS: where certificates and keys are, what a port takes, and how a process connects.
+//! TLS settings: certificate and key files, listener modes, and options for outgoing connections.
 //!
 //! Invariant: no log line and no error contains the key's password.
 
@@ -10,9 +10,9 @@ use raftmq_protocol::credentials::Secret;
 /// The files of a certificate, in PEM.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateFiles {
-    /// The certificate, followed by those that signed it.
+    /// The certificate chain, leaf first.
     pub certificate: PathBuf,
-    /// Its private key.
+    /// The certificate's private key.
     pub key: PathBuf,
 }
 
@@ -34,7 +34,7 @@ impl CertificateFiles {
 pub struct KeyPassword {
     /// The password.
     pub secret: Secret,
-    /// The setting that it comes from. Errors name it.
+    /// Name of the setting that supplies the password, for error messages.
     pub setting: &'static str,
 }
 
@@ -43,8 +43,8 @@ pub struct KeyPassword {
 pub struct KeyPasswords(BTreeMap<PathBuf, KeyPassword>);
 
 impl KeyPasswords {
-    /// The same, with the password of a key from this setting. If the setting is empty, a password from another setting
-    /// for the same key stays.
+    /// Adds a key's password from the given setting. An empty password does not overwrite one that another setting
+    /// supplied for the same key.
     #[must_use]
     pub fn with(mut self, key: &Path, setting: &'static str, secret: &Secret) -> KeyPasswords {
         let keeps_known = secret.expose().is_empty() && self.0.contains_key(key);
@@ -62,7 +62,7 @@ impl KeyPasswords {
     }
 }
 
-/// What a port takes.
+/// Whether a port accepts plaintext, TLS or both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsMode {
     /// Only plain text.
@@ -76,15 +76,15 @@ pub enum TlsMode {
 /// Whether clients need a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// They are not asked for one.
+    /// No client certificate is requested.
     None,
-    /// A certificate that a client has must be valid.
+    /// A client certificate is optional, but is verified if presented.
     Optional,
-    /// A client without one is refused.
+    /// Clients without a certificate are rejected.
     Require,
 }
 
-/// The versions of TLS that may be spoken.
+/// The enabled TLS versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TlsProtocols {
     /// Version 1.2.
@@ -93,12 +93,12 @@ pub struct TlsProtocols {
     pub v1_3: bool,
 }
 
-/// How a server speaks TLS, and how it connects to other servers.
+/// A server's TLS settings for incoming and outgoing connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsSettings {
-    /// What the ports for clients take.
+    /// TLS mode of the client-facing ports.
     pub mode: TlsMode,
-    /// The server's certificate; none if one is to be made.
+    /// The server's certificate, or `None` to generate a self-signed one.
     pub certificate: Option<CertificateFiles>,
     /// Whether clients need a certificate.
     pub client_auth: ClientAuth,
@@ -108,17 +108,16 @@ pub struct TlsSettings {
     pub protocols: TlsProtocols,
     /// The names of the cipher suites; empty for all.
     pub ciphers: Vec<String>,
-    /// How this process connects to others; none for plain text.
+    /// TLS settings for outgoing connections, or `None` for plaintext.
     pub dialing: Option<DialSettings>,
 }
 
-/// Settings with rules that are no part of them, because programs write all fields of those structures.
+/// TLS settings plus extra options, kept separate because new fields would break callers' struct literals.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TlsRules<Settings = TlsSettings> {
     /// The settings.
     pub settings: Settings,
-    /// Whether the certificates of others must also have the host name or address at which they are reached. Without
-    /// authorities this is not checked either.
+    /// Whether to verify that a peer's certificate matches its hostname or address. Has no effect without CAs.
     pub checks_names: bool,
     /// The passwords of the keys.
     pub key_passwords: KeyPasswords,
@@ -132,7 +131,7 @@ impl<Settings: Clone> From<&Settings> for TlsRules<Settings> {
 }
 
 impl<Settings> TlsRules<Settings> {
-    /// The same, with the password of one more key, see [`KeyPasswords::with`].
+    /// Adds the password of one more key: see [`KeyPasswords::with`].
     #[must_use]
     pub fn with_key_password(mut self, key: &Path, setting: &'static str, secret: &Secret) -> Self {
         self.key_passwords = self.key_passwords.with(key, setting, secret);
@@ -157,13 +156,13 @@ impl Default for TlsSettings {
 /// How a process connects to servers with TLS.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DialSettings {
-    /// The authorities that sign the certificates of servers. Without them every certificate is taken.
+    /// The CAs for verifying server certificates. If `None`, any certificate is accepted.
     pub authorities: Option<PathBuf>,
-    /// The certificate that servers get which ask for one.
+    /// The client certificate, presented to servers that request one.
     pub certificate: Option<CertificateFiles>,
 }
 
-/// How the members of a group connect to each other.
+/// TLS settings for connections between the members of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberTls {
     /// Whether other members may still speak plain text.

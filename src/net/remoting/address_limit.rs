@@ -1,4 +1,4 @@
-//! Limits the connections of each address, so that one client cannot take the room of all others.
+//! Limits connections per IP address, so that one client cannot use up all connection slots.
 //!
 //! Invariant: an address without connections takes no memory.
 
@@ -9,14 +9,14 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use raftmq_base::log_throttle::LogThrottle;
 
-/// The connections of each address.
+/// Connection counts per IP address.
 pub struct AddressLimit {
     max: usize,
     taken: Mutex<BTreeMap<IpAddr, usize>>,
     throttle: Mutex<LogThrottle>,
 }
 
-/// One connection of an address. It no longer counts when this is dropped.
+/// A permit for one connection from an address, released on drop.
 pub struct AddressPermit {
     limit_per_address: Arc<AddressLimit>,
     address: IpAddr,
@@ -28,7 +28,7 @@ impl AddressLimit {
         Arc::new(AddressLimit { max, taken: Mutex::default(), throttle: Mutex::default() })
     }
 
-    /// A permit for a new connection; none if its address has the most already. The log says so.
+    /// Acquires a permit for a new connection. Logs a warning and returns `None` if the address is at its limit.
     pub fn take(self: &Arc<Self>, address: IpAddr) -> Option<AddressPermit> {
         let address = address.to_canonical();
         let mut taken = self.taken.lock();

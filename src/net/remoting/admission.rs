@@ -1,7 +1,7 @@
-//! Refuses clients for which a server has no room, and tells the operator.
+//! Rejects new clients when the server is out of connection slots or file descriptors, and logs a warning.
 //!
-//! Invariant: a refused client gets a reset at once, so that it turns to another broker. The log has one line for many
-//! refused clients.
+//! Invariant: a rejected client gets a TCP reset immediately, so that it tries another broker. The warning is
+//! rate-limited.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -39,7 +39,7 @@ impl Admission {
         self.times.lock().last_refused.map(|at| at.elapsed())
     }
 
-    /// Returns the connection if there is room for one more beside `connections`.
+    /// Returns the stream if the limits allow another connection on top of `connections`. Otherwise resets it.
     pub fn admit(
         &self,
         stream: TcpStream,

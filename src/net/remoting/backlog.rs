@@ -1,36 +1,34 @@
-//! The bytes that wait to be written to all clients of a server together.
+//! Server-wide budget for bytes that are queued for sending to clients.
 //!
-//! A client that requests much and reads little leaves its answers in the server's memory. Each connection has a bound
-//! of its own; this is the bound for thousands of them together. The broker sends messages only while there is room.
-//! When half of the room is used, clients that do not read their answers are disconnected, and other clients get only a
-//! few messages at a time. The last part of the room is reserved for clients that have read their answers so far, so
-//! the slow clients do not affect them.
+//! Responses to a client that reads slowly pile up in the server's memory. Each connection has its own limit; this
+//! budget bounds the total across thousands of them. The broker sends messages only while budget remains. Once half is
+//! used, clients that do not read their responses are disconnected, and others get only a few messages at a time. The
+//! last part of the budget is reserved for clients that have kept up so far, so slow clients do not affect them.
 //!
-//! Invariant: the waiting bytes exceed the bound by at most one answer for each thread that produces answers.
+//! Invariant: queued bytes exceed the budget by at most one response per thread that produces responses.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
-/// A client that has been connected for this long, and reads its answers, is trusted.
+/// Minimum connection age before a client that keeps up with its responses is trusted.
 const TRUSTED_AFTER: Duration = Duration::from_secs(10);
-/// One part in this many of the room is reserved for trusted clients.
+/// Share of the budget (1/N) reserved for trusted clients.
 const KEPT_FOR_TRUSTED: usize = 8;
-/// Bytes of messages that other clients get at a time when half of the room is used, unless one
-/// message is larger.
+/// Maximum message bytes per response to an untrusted client once half the budget is used, unless a single message is
+/// larger.
 const LITTLE_BYTES: usize = 16 << 10;
 /// Time between two checks for slow clients.
 pub(super) const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// A client that has read nothing for this many checks is disconnected.
 const STILL_POLLS_MAX: u32 = 3;
-/// A client is also disconnected when it needs more than this many checks to read the bytes that
-/// waited at the first one.
+/// Maximum number of checks within which a client must read the bytes queued at the first check, or be disconnected.
 const LATE_POLLS_MAX: u32 = 10;
 /// Shortest time between two log lines about disconnected clients.
 const REPEAT_LOG: Duration = Duration::from_secs(60);
 
-/// The bytes that wait for all clients, and their bound.
+/// Total bytes queued for all clients, and the limit on that total.
 #[derive(Debug)]
 pub(super) struct Backlog {
     unsent: AtomicUsize,
@@ -45,12 +43,12 @@ impl Backlog {
         Backlog { unsent, bytes_max, disconnected, last_logged: Mutex::default() }
     }
 
-    /// The number of waiting bytes.
+    /// Returns the number of queued bytes.
     pub(super) fn unsent(&self) -> usize {
         self.unsent.load(Ordering::Relaxed)
     }
 
-    /// Clients disconnected since the start because they did not take their answers.
+    /// Returns the number of clients disconnected since startup for not reading their responses.
     #[cfg(test)]
     pub(super) fn disconnected(&self) -> u64 {
         self.disconnected.load(Ordering::Relaxed)
@@ -64,12 +62,12 @@ impl Backlog {
         self.unsent.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Whether so many bytes wait that slow clients are looked for.
+    /// Returns whether more than half the budget is used, which enables the checks for slow clients.
     pub(super) fn is_crowded(&self) -> bool {
         self.unsent() > self.bytes_max / 2
     }
 
-    /// The bytes of messages that a client may get now, if `own` bytes already wait for it; `None` if it has to wait.
+    /// Returns how many message bytes may be sent to a client that has `own` bytes queued, or `None` if it must wait.
     fn room(&self, own: usize, is_trusted: impl FnOnce() -> bool) -> Option<usize> {
         if !self.is_crowded() {
             return Some(usize::MAX);
@@ -81,7 +79,7 @@ impl Backlog {
         (own < LITTLE_BYTES && free > self.bytes_max / KEPT_FOR_TRUSTED).then_some(LITTLE_BYTES)
     }
 
-    /// Counts clients that were disconnected, and tells the operator.
+    /// Counts disconnected clients and logs a rate-limited warning.
     pub(super) fn note_disconnected(&self, clients: usize) {
         let before = self.disconnected.fetch_add(clients as u64, Ordering::Relaxed);
         let mut last_logged = self.last_logged.lock();
@@ -98,7 +96,7 @@ impl Backlog {
     }
 }
 
-/// How fast a client reads its answers.
+/// Tracks how fast a client reads its responses.
 #[derive(Debug)]
 pub(super) struct Pace {
     since: Instant,
@@ -122,14 +120,14 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// The bytes of messages that this client may get now; `None` if it has to wait.
+    /// Returns how many message bytes may be sent to this client now, or `None` if it must wait.
     pub(super) fn room(&self, backlog: &Backlog, own: usize) -> Option<usize> {
         backlog
             .room(own, || self.since.elapsed() >= TRUSTED_AFTER && self.progress.lock().late == 0)
     }
 
-    /// Checks whether the client is too slow, called at intervals while many bytes wait. The client has read `taken`
-    /// bytes since it connected, and `unsent` bytes wait for it.
+    /// Returns whether the client reads too slowly. Called periodically while the backlog is large. The client has read
+    /// `taken` bytes since it connected, and `unsent` bytes are queued for it.
     pub(super) fn is_too_slow(&self, taken: u64, unsent: usize) -> bool {
         let mut progress = self.progress.lock();
         progress.still = if unsent > 0 && taken == progress.taken { progress.still + 1 } else { 0 };

@@ -1,4 +1,4 @@
-//! Reads the ROCKETMQ form of a header.
+//! Decodes headers in the binary ROCKETMQ format.
 //!
 //! Invariant: every length is checked against the remaining bytes before it is used. A header whose
 //! names and values are not valid UTF-8 is refused.

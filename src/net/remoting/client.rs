@@ -28,7 +28,7 @@ use super::signature;
 use super::socket;
 use crate::tls::{self, Dialer};
 
-/// Addresses of closed connections that are kept for a slow subscriber.
+/// Number of connection-closed notifications buffered for a slow subscriber.
 const CLOSED_HINTS_KEPT: usize = 64;
 
 /// The limits of a client.
@@ -46,9 +46,9 @@ impl Default for ClientOptions {
     }
 }
 
-/// How a client proves who it is, and whether others can read what it sends. By default it does neither.
+/// A client's authentication and TLS settings. Both are off by default.
 ///
-/// These settings are not part of [`ClientOptions`], because programs write all fields of that structure.
+/// These settings are not part of [`ClientOptions`], because new fields would break callers' struct literals.
 #[derive(Debug, Clone, Default)]
 pub struct Security {
     /// The user whose secret signs every request.
@@ -70,11 +70,11 @@ struct Shared {
     shortcut: OnceLock<Shortcut>,
     slots: Mutex<BTreeMap<String, Arc<Slot>>>,
     next_id: AtomicU64,
-    /// No bound: a caller knows how much it has requested.
+    /// Unbounded, because callers control how much they request.
     backlog: Arc<Backlog>,
     closed: broadcast::Sender<String>,
     is_shut_down: AtomicBool,
-    /// The sweeping task waits for `work`. Only that task changes this flag.
+    /// Set while the timeout sweeper waits on `work`. Only the sweeper changes this flag.
     is_sweeper_asleep: AtomicBool,
     has_sweeper: AtomicBool,
     work: Arc<Notify>,
@@ -122,7 +122,7 @@ pub struct RequestTemplate {
     /// Everything between the header word and the body.
     header: Bytes,
     opaque_at: usize,
-    /// The request, for clients that have to sign each one.
+    /// The unencoded request, for clients that must sign every request.
     command: RemotingCommand,
 }
 
@@ -154,8 +154,8 @@ impl RequestTemplate {
 }
 
 impl RemotingClient {
-    /// A client without connections. `handler` receives the requests of servers. Without a handler,
-    /// servers are told that no request is supported.
+    /// Creates a client with no connections yet. `handler` receives server-initiated requests. Without a handler, they
+    /// are rejected as unsupported.
     pub fn new(options: ClientOptions, handler: Option<Arc<dyn RequestHandler>>) -> Self {
         Self::secured(options, Security::default(), handler)
     }
@@ -184,16 +184,16 @@ impl RemotingClient {
         }
     }
 
-    /// From now on takes the shortcut to a server of this process. Only the first one counts.
+    /// Enables direct calls to a server in this process, bypassing the socket. Only the first call has an effect.
     pub fn take_shortcut(&self, shortcut: Shortcut) {
-        // The result says whether there was one already.
+        // Fails only if a shortcut is already set.
         let _ = self.shared.shortcut.set(shortcut);
     }
 
     /// Sends a request to `host:port` and waits for its answer.
     ///
     /// # Errors
-    /// When no answer comes.
+    /// When no response arrives.
     pub async fn invoke(
         &self,
         addr: &str,
@@ -231,14 +231,14 @@ impl RemotingClient {
         self.submit(addr, outgoing, timeout, Some(Box::new(callback)));
     }
 
-    /// Sends a request without an answer. Its outcome stays unknown.
+    /// Sends a one-way request. Its outcome is never known.
     pub fn invoke_oneway(&self, addr: &str, command: RemotingCommand) {
         let timeout = self.shared.options.connect_timeout;
         self.submit(addr, Outgoing::Command(command), timeout, None);
     }
 
-    /// The address of every connection that ends, at once: a hint to try another server. A slow
-    /// subscriber misses some.
+    /// Subscribes to the addresses of connections as they close, as a hint to try another server. A lagging subscriber
+    /// misses some.
     pub fn subscribe_closed(&self) -> broadcast::Receiver<String> {
         self.shared.closed.subscribe()
     }
@@ -253,8 +253,8 @@ impl RemotingClient {
         }
     }
 
-    /// Frees the requests that wait for a server which may be gone. Those that wait for a connection fail unsent. An
-    /// open connection gets `ping`, and is reset if nothing arrives on it within `timeout`.
+    /// Unblocks requests to a server that may be down. Requests still waiting to connect fail without being sent. An
+    /// open connection is sent `ping`, and is reset if nothing arrives on it within `timeout`.
     #[doc(hidden)]
     pub fn probe(&self, addr: &str, ping: RemotingCommand, timeout: Duration) {
         let Some(slot) = self.shared.slots.lock().get(addr).cloned() else { return };
@@ -305,7 +305,8 @@ impl Waiting {
         }
     }
 
-    /// Sends the request on a connection. A server of this process gets it directly if it has to be answered.
+    /// Sends the request on a connection. If it expects a response and the server is in this process, calls the server
+    /// directly.
     fn send(self, connection: &Arc<Connection>, server: Option<ServerSide>) {
         match (self.outgoing, self.callback, server) {
             (Outgoing::Command(command), Some(callback), Some(server)) => {
@@ -448,7 +449,7 @@ async fn sweep(shared: Weak<Shared>) {
             continue;
         }
         strong.is_sweeper_asleep.store(true, Ordering::SeqCst);
-        // A request may have been sent before its caller could see that no sweep runs.
+        // Check again: a request may have been submitted before its caller could see that the sweeper is asleep.
         if !strong.expire(Instant::now()) {
             let work = Arc::clone(&strong.work);
             drop(strong);

@@ -12,7 +12,7 @@ use super::ext_fields::ExtFields;
 pub const VERSION: i32 = 479;
 /// Flag bit of a response.
 pub const FLAG_RESPONSE: i32 = 1;
-/// Flag bit of a request that gets no answer.
+/// Flag bit of a one-way request.
 pub const FLAG_ONEWAY: i32 = 2;
 
 /// The language a peer is written in, by its code.
@@ -88,7 +88,7 @@ pub struct RemotingCommand {
     pub opaque: i32,
     /// [`FLAG_RESPONSE`] and [`FLAG_ONEWAY`].
     pub flag: i32,
-    /// Text for humans.
+    /// Human-readable message.
     pub remark: Option<String>,
     /// Named fields.
     pub ext_fields: ExtFields,
@@ -146,25 +146,25 @@ impl RemotingCommand {
         self
     }
 
-    /// Whether it answers a request.
+    /// Returns whether this is a response.
     pub fn is_response(&self) -> bool {
         self.flag & FLAG_RESPONSE != 0
     }
 
-    /// Whether it must not be answered.
+    /// Returns whether this is a one-way request, which gets no response.
     pub fn is_oneway(&self) -> bool {
         self.flag & FLAG_ONEWAY != 0
     }
 
-    /// The same request, to be answered.
+    /// Clears the one-way flag, so that the request gets a response.
     #[must_use]
     pub fn with_answer(mut self) -> Self {
         self.flag &= !FLAG_ONEWAY;
         self
     }
 
-    /// The same command with memory of its own: for one that outlives the handling of its
-    /// neighbours, since a decoded command keeps the whole read buffer alive.
+    /// Returns a deep copy. Use it for long-lived commands, because a decoded command keeps the whole read buffer
+    /// alive.
     #[must_use]
     pub fn detached(&self) -> Self {
         Self {

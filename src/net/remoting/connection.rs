@@ -29,8 +29,7 @@ use super::shortcut::ServerSide;
 use super::socket;
 use crate::tls::Stream;
 
-/// The opaques of this program's requests have ten digits, so that one can be replaced in an
-/// encoded request.
+/// Lowest opaque (request id). All have ten digits, so that one can be patched into an encoded request.
 pub(super) const OPAQUE_BASE: u32 = 1_000_000_000;
 const OPAQUE_SPAN: u32 = i32::MAX as u32 - OPAQUE_BASE;
 
@@ -49,11 +48,11 @@ pub struct Request {
     pub command: RemotingCommand,
     /// The connection on which it arrived.
     pub connection: Arc<Connection>,
-    /// Sends the answer.
+    /// Sends the response.
     pub responder: Responder,
 }
 
-/// Why a request to the peer has no answer.
+/// Why a request to the peer got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvokeError {
     /// There is no connection. The request was not sent.
@@ -70,12 +69,12 @@ pub enum InvokeError {
     /// The connection ended before the answer came. The request may have taken effect.
     #[error("the connection was closed before the answer came")]
     Closed,
-    /// Too many requests already wait. This one was not sent.
+    /// Too many requests are pending. The request was not sent.
     #[error("too many requests wait for an answer")]
     Overloaded,
 }
 
-/// How a connection is to end.
+/// How a connection is being closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 enum Ending {
@@ -167,7 +166,7 @@ impl Connection {
         self.id
     }
 
-    /// The peer's address, or the client's that a balancer has named. An IPv4-mapped address is given as IPv4.
+    /// Returns the peer's address, or the client address from a PROXY header. IPv4-mapped addresses become IPv4.
     pub fn peer_addr(&self) -> SocketAddr {
         self.peer_addr
     }
@@ -196,7 +195,7 @@ impl Connection {
         self.outbound.room()
     }
 
-    /// Disconnects the peer if it reads too slowly. Called at intervals while many bytes wait for all peers.
+    /// Disconnects the peer if it reads too slowly. Called periodically while the server's send backlog is large.
     pub(super) fn end_if_too_slow(&self) -> bool {
         let ends = !self.is_ending(Ending::Reset) && self.outbound.is_too_slow();
         if ends {
@@ -227,12 +226,12 @@ impl Connection {
         self.took_leave.store(true, Ordering::SeqCst);
     }
 
-    /// Whether the connection ends, or has ended, without an announcement by the peer.
+    /// Returns whether the connection is closing or closed although the peer announced no disconnect.
     pub fn is_abandoned(&self) -> bool {
         self.is_closing() && !self.took_leave.load(Ordering::SeqCst)
     }
 
-    /// Sends a request without an answer. Returns `false` when the connection takes no more frames.
+    /// Sends a one-way request. Returns `false` if the connection accepts no more frames.
     pub fn send_oneway(&self, mut command: RemotingCommand) -> bool {
         command.flag |= FLAG_ONEWAY;
         command.opaque = self.take_opaque();
@@ -242,7 +241,7 @@ impl Connection {
     /// Sends a request and waits for its answer.
     ///
     /// # Errors
-    /// When no answer comes.
+    /// When no response arrives.
     pub async fn invoke(
         &self,
         mut command: RemotingCommand,
@@ -298,9 +297,9 @@ impl Connection {
         handler.handle(Request { command, connection, responder });
     }
 
-    /// Takes an answer that did not come through the socket.
+    /// Accepts a response from an in-process server, which bypassed the socket.
     pub(super) fn take_answer(&self, answer: RemotingCommand) {
-        // It is a sign of life.
+        // Counts as a read, so that the peer is considered alive.
         self.reads.fetch_add(1, Ordering::Relaxed);
         self.moved();
         self.complete(answer);
@@ -322,7 +321,7 @@ impl Connection {
             return known.upgrade();
         }
         let found = find()?;
-        // Another request may have found it too.
+        // A concurrent request may have cached the connection already.
         let _ = self.other_side.set(Arc::downgrade(&found));
         Some(found)
     }
@@ -364,7 +363,7 @@ impl Connection {
         self.reads.load(Ordering::Relaxed)
     }
 
-    /// Writes the queued frames, then closes in order. Requests in flight get no answer.
+    /// Flushes the queued frames, then closes gracefully. In-flight requests get no response.
     pub fn close(&self) {
         self.end(Ending::Flush);
     }
@@ -421,8 +420,7 @@ impl Connection {
         !self.pending.is_empty()
     }
 
-    /// Called at equal intervals. Closes the connection when no bytes have moved for `sweeps_max`
-    /// of them.
+    /// Closes the connection after `sweeps_max` consecutive calls without traffic. Called at a fixed interval.
     pub(super) fn sweep_idle(&self, sweeps_max: u32) {
         if self.has_moved.swap(false, Ordering::Relaxed) {
             self.idle_sweeps.store(0, Ordering::Relaxed);
@@ -678,6 +676,6 @@ impl Drop for Forget<'_> {
 enum Dispatched {
     /// Every complete frame was dispatched.
     All,
-    /// Dispatching stopped, because too many bytes wait for the peer.
+    /// Dispatching stopped because the outbound queue is full.
     UntilFull,
 }

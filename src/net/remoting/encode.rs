@@ -1,6 +1,6 @@
 //! Writes headers directly into the buffer that goes to the socket.
 //!
-//! It appends with `extend_from_slice`, which is inlined. `put_slice` is a call for each of the many short pieces.
+//! Uses `extend_from_slice`, which is inlined. `put_slice` would cost a call for each of the many short fragments.
 //!
 //! Invariant: the values of ext fields are always JSON strings, and `extFields` is always present. Go rejects anything
 //! else, C++ ignores it, and Java reads the map without a check.
@@ -105,12 +105,12 @@ pub struct HeaderParts<'a> {
     pub opaque: i32,
     /// Flag bits.
     pub flag: i32,
-    /// Text for humans.
+    /// Human-readable message.
     pub remark: Option<&'a str>,
 }
 
 impl<'a> HeaderParts<'a> {
-    /// A response of this program.
+    /// Creates a response header with this program's language and version.
     pub fn response(code: i32, opaque: i32, remark: Option<&'a str>) -> Self {
         Self {
             code,

@@ -15,29 +15,29 @@ pub enum FieldError {
     /// A required field is missing.
     #[error("the request lacks the required field `{field}`")]
     Missing {
-        /// Its name.
+        /// Field name.
         field: &'static str,
     },
     /// The field's value cannot be read.
     #[error("the field `{field}` is `{value}`, which is not {expected}")]
     Invalid {
-        /// Its name.
+        /// Field name.
         field: &'static str,
-        /// Its value, shortened if it is long.
+        /// Field value, truncated if long.
         value: String,
         /// The expected kind of value.
         expected: &'static str,
     },
 }
 
-/// The places of a field's name and value.
+/// Byte ranges of a field's name and value.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Field {
     pub(super) key_begin: u32,
     pub(super) key_end: u32,
     pub(super) value_begin: u32,
     pub(super) value_end: u32,
-    /// The places are in `added` instead of `header`.
+    /// Whether the ranges refer to `added` instead of `header`.
     pub(super) is_added: bool,
 }
 
@@ -65,7 +65,7 @@ impl ExtFields {
     fn key_is(&self, field: &Field, key: &[u8]) -> bool {
         let source: &[u8] = if field.is_added { &self.added } else { &self.header };
         let name = &source[field.key_begin as usize..field.key_end as usize];
-        // The names of a send are single letters. Comparing the first one spares a call for each field.
+        // Field names in a send request are single letters. Comparing the first byte avoids a call per field.
         name.len() == key.len() && name.first() == key.first() && name == key
     }
 
@@ -82,7 +82,7 @@ impl ExtFields {
     /// Value of a required field.
     ///
     /// # Errors
-    /// When it is missing.
+    /// When the field is missing.
     pub fn require(&self, key: &'static str) -> Result<&str, FieldError> {
         self.get(key).ok_or(FieldError::Missing { field: key })
     }
@@ -174,7 +174,7 @@ impl ExtFields {
         self.fields.len()
     }
 
-    /// No fewer bytes than the names and values have together.
+    /// Returns an upper bound on the total size of all names and values.
     pub fn bytes(&self) -> usize {
         self.header.len() + self.added.len()
     }

@@ -33,7 +33,7 @@ impl Default for FrameLimits {
 /// Why a frame cannot be read. The connection cannot continue after it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The peer speaks TLS, which is not supported.
+    /// The peer started a TLS handshake on a port without TLS.
     #[error(
         "the peer begins a TLS handshake, but this port has no TLS: set tls.server.mode=permissive, or turn TLS off in \
          the client"

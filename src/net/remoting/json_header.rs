@@ -1,7 +1,6 @@
 //! Reads the JSON format of a header, in one pass and in place.
 //!
-//! Strings are unescaped in place, which works because an escaped text is never shorter than its meaning. So a header
-//! is read without a copy of any value.
+//! Strings are unescaped in place, which works because unescaping never makes a string longer. No value is copied.
 //!
 //! Invariant: the depth and the number of fields are bounded, and every index is checked. The header stays valid UTF-8:
 //! half of a surrogate pair without its partner becomes the replacement character.
@@ -34,8 +33,7 @@ pub enum HeaderError {
 /// When the header is malformed. The error says what is wrong, and where.
 pub fn decode(mut header: BytesMut) -> Result<RemotingCommand, HeaderError> {
     if std::str::from_utf8(&header).is_err() {
-        // A producer has put text in another encoding into its properties. Java reads it in the
-        // same way.
+        // A producer put non-UTF-8 text into its properties. Decode it lossily, as Java does.
         let lossy = String::from_utf8_lossy(&header).into_owned();
         header = BytesMut::from(lossy.as_bytes());
     }
@@ -67,7 +65,7 @@ impl Parser<'_> {
         Err(HeaderError::Malformed { what, at: self.at })
     }
 
-    /// The next byte that is not a blank.
+    /// Skips whitespace and peeks at the next byte.
     fn token(&mut self) -> Result<u8, HeaderError> {
         loop {
             match self.text.get(self.at) {
@@ -295,8 +293,8 @@ impl Parser<'_> {
             write += stop - read;
             read = stop;
             if self.text[stop] == b'"' {
-                // Blanks replace the bytes behind a shortened string, which may be parts of
-                // characters. So the header stays valid UTF-8.
+                // Overwrite the leftover bytes after the unescaped string with spaces. They may be partial characters,
+                // and the header must stay valid UTF-8.
                 self.text[write..stop].fill(b' ');
                 self.at = stop + 1;
                 return Ok(Span { begin, end: write });

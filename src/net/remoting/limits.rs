@@ -4,56 +4,57 @@
 
 use std::time::Duration;
 
-/// Largest frame, including its length field, unless messages may be larger. Java's decoder has the same limit.
+/// Maximum frame size including the length field, unless larger messages are configured. Java's decoder has the same
+/// limit.
 pub const FRAME_BYTES_MAX: usize = 16 << 20;
-/// Room in a frame for what surrounds a message: the header of a request, and the properties in either.
+/// Allowance in a frame for overhead besides the message body: the request header and the message properties.
 pub const HEADER_ROOM_BYTES: usize = 1 << 20;
-/// Largest frame that our own clients read: an answer with a message of the largest `maxMessageSize`.
+/// Maximum frame size that our own clients read: a response with a message of the largest possible `maxMessageSize`.
 pub const ANSWER_BYTES_MAX: usize = (128 << 20) + HEADER_ROOM_BYTES;
 /// Deepest nesting of values in a JSON header, under known and unknown keys.
 pub const HEADER_DEPTH_MAX: usize = 16;
 /// Maximal number of ext fields in a header. Official clients send fewer than thirty.
 pub const EXT_FIELDS_MAX: usize = 256;
-/// The longest remark of an answer. Remarks repeat parts of requests.
+/// Maximum length of a response's remark, because remarks echo parts of requests.
 pub const REMARK_BYTES_MAX: usize = 4 << 10;
 /// Initial size of a connection's read buffer. It is small because there may be thousands of quiet
 /// connections.
 pub const READ_BUFFER_BYTES_MIN: usize = 8 << 10;
 /// The read buffer grows to this size while reads fill it, so that one read brings many frames.
 pub const READ_BUFFER_BYTES_MAX: usize = 256 << 10;
-/// Bodies of at least this size are queued without a copy. Smaller ones are copied behind their header.
+/// Bodies of at least this size are queued without copying. Smaller ones are copied into the buffer after their header.
 pub const BODY_BYTES_QUEUED: usize = 32 << 10;
 /// Above this number of unsent bytes, no more requests are read from the connection.
 pub const OUTBOUND_BYTES_MAX: usize = 16 << 20;
 /// Like [`OUTBOUND_BYTES_MAX`], for a server's connections, because there may be thousands of them.
 pub const CLIENT_OUTBOUND_BYTES_MAX: usize = 2 << 20;
-/// Unsent bytes that the system buffers for a connection. The others wait in this process.
+/// Maximum unsent bytes in the kernel's socket buffer. The rest is queued in this process.
 pub const KERNEL_UNSENT_BYTES_MAX: u32 = 128 << 10;
-/// Bytes that may wait for all connections of a server before it makes no more large answers.
+/// Server-wide budget for unsent bytes. When it is used up, the server produces no more large responses.
 pub const BACKLOG_BYTES_MAX: usize = 64 << 20;
-/// How long a large answer waits for room.
+/// How long a large response waits for send budget.
 pub const ROOM_WAIT_MAX: Duration = Duration::from_secs(2);
-/// How often a large answer that waits checks for room.
+/// How often a waiting large response polls for send budget.
 pub const ROOM_LOOK: Duration = Duration::from_millis(20);
 /// After this time, bytes that the peer has not read are copied out of the log's memory.
 pub const DETACHED_AFTER: Duration = Duration::from_secs(1);
 /// An outbound buffer larger than this is freed once it is empty.
 pub const OUTBOUND_BUFFER_BYTES_KEPT: usize = 256 << 10;
-/// A connection on which no bytes move for this long is closed.
+/// Idle timeout: a connection without traffic for this long is closed.
 pub const IDLE_CLOSE: Duration = Duration::from_secs(120);
-/// Checks in one idle period. An idle connection is closed at most one check too late.
+/// Number of idle checks per idle timeout. An idle connection is closed at most one check late.
 pub const IDLE_SWEEPS: u32 = 8;
 /// Maximal number of connections of one server.
 pub const CONNECTIONS_MAX: usize = 65_536;
 /// Pending connections of a listening socket.
 pub const LISTEN_BACKLOG: u32 = 1024;
-/// How long a stopping server waits for answers, and for peers to read them.
+/// How long a server waits at shutdown for pending responses, and for peers to read them.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long accepting pauses when the process has no free file descriptor.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long connecting may take.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// A client ends a connection when the server's machine is silent for this long, also during a long poll.
+/// A client closes a connection when the server's host is unresponsive for this long, even during a long poll.
 pub const SERVER_SILENCE_MAX: Duration = Duration::from_secs(8);
 /// How often a client checks for requests that have waited too long.
 pub const TIMEOUT_SWEEP: Duration = Duration::from_millis(20);

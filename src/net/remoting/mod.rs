@@ -1,7 +1,7 @@
 //! RocketMQ's remoting protocol over TCP: frames, headers, the server and the client.
 //!
-//! Invariant: no bytes from a peer cause a panic, or an allocation larger than the bytes received. Answers that peers
-//! do not read stay within a bound for each connection, and within one for all connections of a server.
+//! Invariant: no bytes from a peer cause a panic, or an allocation larger than the bytes received. Unread responses are
+//! bounded both per connection and per server.
 
 mod address_limit;
 mod admission;
@@ -37,7 +37,7 @@ pub use frame::{FrameError, FrameLimits};
 pub use responder::Responder;
 pub use server::{RemotingServer, ServerOptions, ServerSecurity};
 pub use shortcut::Shortcut;
-// The load generator uses it, which a simulation does not have.
+// Exported for the load generator, which is not part of simulation builds.
 #[cfg(not(madsim))]
 pub use socket::connect;
 pub use socket::listen_if_free;

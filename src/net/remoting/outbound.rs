@@ -1,11 +1,11 @@
-//! The bytes that wait to be written to one connection.
+//! The outbound queue of one connection.
 //!
-//! Any thread encodes its frame directly into the buffer, and the writer takes everything that has gathered at once.
-//! Large bodies are queued beside the buffer without a copy.
+//! Any thread encodes its frame directly into the buffer, and the writer task takes all buffered data at once. Large
+//! bodies are queued separately, without copying.
 //!
-//! Invariant: frames leave whole, and in the order in which they were pushed. `unsent` counts every byte that was
-//! pushed and not yet given to the kernel. The server's backlog counts the same bytes until the connection has ended.
-//! Nothing is pushed after the end was declared.
+//! Invariant: frames are written whole and in push order. `unsent` counts every byte that was pushed but not yet passed
+//! to the kernel. The server's backlog counts the same bytes until the connection has closed. Nothing is pushed after
+//! the queue is closed.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -25,12 +25,12 @@ pub(super) struct Outbound {
     /// Bytes given to the kernel since the connection was opened.
     taken: AtomicU64,
     bytes_max: usize,
-    /// The bytes that wait for all connections of the server.
+    /// Server-wide count of unsent bytes.
     backlog: Arc<Backlog>,
     pace: Pace,
-    /// An answer waits for room. Meanwhile nothing is read from the client.
+    /// Set while a response waits for send budget. No requests are read from the client meanwhile.
     awaits_room: AtomicBool,
-    /// Signals that frames wait for the writer, or that the end was declared.
+    /// Wakes the writer when frames are queued or the queue is closed.
     ready: Notify,
     /// Signals that enough was written for the reader to continue.
     drained: Notify,
@@ -56,9 +56,9 @@ impl State {
 pub(super) enum Batch {
     /// One buffer, to be returned for reuse.
     Buffer(BytesMut),
-    /// Several pieces.
+    /// Several chunks for a vectored write.
     Pieces(Pieces),
-    /// Nothing is left, and nothing will follow.
+    /// The queue is empty and closed.
     Over,
 }
 
@@ -125,7 +125,7 @@ impl Outbound {
         }
     }
 
-    /// Takes no more frames. The queued ones are still written.
+    /// Closes the queue to new frames. Queued frames are still written.
     pub(super) fn finish(&self) {
         self.state.lock().is_over = true;
         self.ready.notify_one();
@@ -135,18 +135,18 @@ impl Outbound {
         self.unsent.load(Ordering::Relaxed) > self.bytes_max
     }
 
-    /// Whether the client's next request has to wait.
+    /// Returns whether backpressure should pause reading the client's requests.
     pub(super) fn holds_back(&self) -> bool {
         self.is_full() || self.awaits_room.load(Ordering::Relaxed)
     }
 
-    /// The bytes of messages that the client may get now; `None` if it has to wait.
+    /// Returns how many message bytes may be sent to the client now, or `None` if it must wait.
     pub(super) fn room(&self) -> Option<usize> {
         self.pace.room(&self.backlog, self.unsent.load(Ordering::Relaxed))
     }
 
-    /// Waits a short time for [`Outbound::room`]. Returns `None` at once when another answer to the
-    /// client already waits.
+    /// Waits briefly for send budget ([`Outbound::room`]). Returns `None` immediately if another response to the client
+    /// is already waiting.
     pub(super) async fn until_room(&self) -> Option<usize> {
         if self.awaits_room.swap(true, Ordering::Relaxed) {
             return None;
@@ -163,14 +163,13 @@ impl Outbound {
         tokio::time::timeout(ROOM_WAIT_MAX, room).await.ok()
     }
 
-    /// Checks whether the client reads too slowly, called at intervals while many bytes wait for
-    /// all clients.
+    /// Returns whether the client reads too slowly. Called periodically while the server's send backlog is large.
     pub(super) fn is_too_slow(&self) -> bool {
         let unsent = self.unsent.load(Ordering::Relaxed);
         self.pace.is_too_slow(self.taken.load(Ordering::Relaxed), unsent)
     }
 
-    /// Waits until at most half of the bound is used, and no answer waits for room.
+    /// Waits until the queue is at most half full and no response is waiting for send budget.
     pub(super) async fn until_drained(&self) {
         while self.unsent.load(Ordering::Relaxed) > self.bytes_max / 2
             || self.awaits_room.load(Ordering::Relaxed)
@@ -179,8 +178,7 @@ impl Outbound {
         }
     }
 
-    /// Takes everything that has gathered, and waits if there is nothing. `spare` becomes the next
-    /// buffer.
+    /// Takes all queued data, waiting if there is none. `spare` becomes the next buffer.
     pub(super) async fn take(&self, mut spare: BytesMut) -> Batch {
         spare.clear();
         if spare.capacity() > OUTBOUND_BUFFER_BYTES_KEPT {
@@ -208,7 +206,7 @@ impl Outbound {
         }
     }
 
-    /// Counts `bytes` that the kernel took.
+    /// Records that `bytes` were written to the socket.
     pub(super) fn written(&self, bytes: usize) {
         let before = self.unsent.fetch_sub(bytes, Ordering::Relaxed);
         self.backlog.remove(bytes);
@@ -226,7 +224,7 @@ impl Outbound {
     }
 }
 
-/// An answer that waits for room.
+/// Guard held while a response waits for send budget. Dropping it wakes the reader.
 struct Waits<'a>(&'a Outbound);
 
 impl Drop for Waits<'_> {
@@ -236,13 +234,13 @@ impl Drop for Waits<'_> {
     }
 }
 
-/// Pieces that are written one after another.
+/// A sequence of chunks to write in order.
 pub(super) struct Pieces {
     pieces: VecDeque<Bytes>,
 }
 
 impl Pieces {
-    /// Copies the pieces out of the log's memory: a small piece may keep a large part of the log in memory.
+    /// Copies the chunks out of the log's buffers, because a small chunk can pin a large part of the log in memory.
     pub(super) fn detach(&mut self) {
         for piece in &mut self.pieces {
             *piece = Bytes::copy_from_slice(piece);

@@ -1,4 +1,4 @@
-//! Requests to the peer that wait for their answer on one connection.
+//! The in-flight requests of one connection, waiting for the peer's responses.
 //!
 //! Invariant: each callback is called exactly once: with the answer, at its deadline, or when the connection ends.
 //! Callbacks run without the lock.
@@ -45,7 +45,7 @@ pub(super) struct PendingTable {
 
 #[derive(Default)]
 struct Inner {
-    // Looked up by key. Iterated only to expire or fail entries, and then sorted by their numbers.
+    // Looked up by opaque. Iterated only to expire or fail requests, which are then sorted by opaque.
     waiting: HashMap<i32, Waiting, BuildHasherDefault<OpaqueHasher>>,
     earliest: Option<Instant>,
     is_over: bool,
@@ -58,17 +58,17 @@ struct Waiting {
     callback: Callback,
 }
 
-/// Whether the peer still lives, judged by requests whose deadline has passed.
+/// The peer's liveness, as inferred from timed-out requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Expiry {
-    /// No request is late, or the peer has sent something meanwhile.
+    /// No request timed out, or the peer has sent data in the meantime.
     PeerAlive,
-    /// The peer has sent nothing since one of the late requests was sent.
+    /// The peer has sent nothing since one of the timed-out requests was sent.
     PeerSilent,
 }
 
 impl PendingTable {
-    /// Adds a request. Returns the callback when there is no room, or the connection has ended.
+    /// Adds a request. Hands the callback back if the table is full or the connection is closed.
     pub(super) fn insert(
         &self,
         opaque: i32,
@@ -90,7 +90,7 @@ impl PendingTable {
         let replaced = inner.waiting.insert(opaque, entry);
         drop(inner);
         if let Some(replaced) = replaced {
-            // The numbers have started again while this request was still waiting.
+            // The opaque counter wrapped around while the replaced request was still pending.
             (replaced.callback)(Err(InvokeError::Timeout));
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! Answers one request.
+//! Sends the response to one request.
 //!
 //! Invariant: a request is answered exactly once, a one-way request never. When a responder is
 //! dropped without an answer, the peer gets an error.
@@ -14,7 +14,7 @@ use super::encode::{ExtWriter, HeaderParts};
 use super::frame::{self, FrameLimits};
 use super::limits::REMARK_BYTES_MAX;
 
-/// Answers one request. Can be used on any thread.
+/// Sends the response to one request. Can be used on any thread.
 pub struct Responder {
     /// `None` once the request is answered, and for one-way requests.
     connection: Option<Arc<Connection>>,
@@ -38,7 +38,7 @@ impl Responder {
         }
     }
 
-    /// Answers a client of this process: see [`Shortcut`](super::Shortcut).
+    /// Creates a responder for an in-process client: see [`Shortcut`](super::Shortcut).
     pub(super) fn direct(
         connection: &Arc<Connection>,
         request: &RemotingCommand,
@@ -49,28 +49,28 @@ impl Responder {
         responder
     }
 
-    /// Whether the request must not be answered. Its answers are dropped.
+    /// Returns whether the request is one-way, in which case any response is dropped.
     pub fn is_oneway(&self) -> bool {
         self.connection.is_none()
     }
 
-    /// Whether more bytes wait for the client than the bound of its connection.
+    /// Returns whether the connection's outbound queue is over its limit.
     pub fn is_congested(&self) -> bool {
         self.connection.as_ref().is_some_and(|connection| connection.is_congested())
     }
 
-    /// The bytes of messages that the client may get now, given the bytes that wait for all clients; `None` if it has
-    /// to wait.
+    /// Returns how many message bytes the server-wide send budget allows for this client now, or `None` if it must
+    /// wait.
     pub fn room(&self) -> Option<usize> {
         self.connection.as_ref().map_or(Some(usize::MAX), |connection| connection.room())
     }
 
-    /// Waits a short time for [`Responder::room`]. Returns `None` when there was no room.
+    /// Waits briefly for send budget ([`Responder::room`]). Returns `None` if none became available.
     pub async fn until_room(&self) -> Option<usize> {
         self.connection.as_ref()?.until_room().await
     }
 
-    /// Answers with a command built by the caller.
+    /// Responds with a command built by the caller.
     pub fn respond(mut self, mut command: RemotingCommand) {
         let Some(connection) = self.connection.take() else { return };
         command.opaque = self.opaque;
@@ -90,12 +90,12 @@ impl Responder {
         connection.request_ends();
     }
 
-    /// Answers with fields only, written directly into the outbound buffer.
+    /// Responds with header fields only, written directly into the outbound buffer.
     pub fn respond_with(self, code: i32, fill: impl FnOnce(&mut ExtWriter<'_>)) {
         self.respond_parts(code, None, &[], fill);
     }
 
-    /// Answers with fields and a body in several pieces. Large pieces are not copied.
+    /// Responds with header fields and a body made of several chunks. Large chunks are not copied.
     pub fn respond_parts(
         mut self,
         code: i32,
@@ -108,12 +108,12 @@ impl Responder {
         connection.request_ends();
     }
 
-    /// Answers with a body only.
+    /// Responds with a body only.
     pub fn respond_body(self, code: i32, body: Bytes) {
         self.respond_parts(code, None, &[body], |_| {});
     }
 
-    /// Answers with an error.
+    /// Responds with an error.
     pub fn respond_error(self, code: i32, remark: impl AsRef<str>) {
         self.respond_parts(code, Some(remark.as_ref()), &[], |_| {});
     }
@@ -141,7 +141,8 @@ fn shortened(remark: &str) -> &str {
     &remark[..remark.floor_char_boundary(REMARK_BYTES_MAX)]
 }
 
-/// An answer as a command. Its body is a copy, because a piece of it may keep a large part of the log in memory.
+/// Builds the response for an in-process client. The body is copied, because a chunk of it can pin a large part of the
+/// log in memory.
 fn read_back(
     parts: &HeaderParts<'_>,
     bodies: &[Bytes],

@@ -1,4 +1,4 @@
-//! The server: accepts connections, keeps a list of them, closes idle ones, and stops in order.
+//! The server: accepts and tracks connections, closes idle ones, and shuts down gracefully.
 //!
 //! Invariant: a stopping server reads no more requests. It answers those that it has read, if its handler answers
 //! within the time limit. Connections with unanswered requests are reset, not closed, because after an orderly close
@@ -33,7 +33,7 @@ use crate::tls::{Port, Stream};
 pub struct ServerOptions {
     /// Largest frame that the server reads.
     pub frame_bytes_max: usize,
-    /// A connection on which no bytes move for this long is closed.
+    /// Idle timeout: a connection without traffic for this long is closed.
     pub idle_close: Duration,
     /// Maximal number of connections.
     pub connections_max: usize,
@@ -52,14 +52,14 @@ impl Default for ServerOptions {
     }
 }
 
-/// How clients may connect to a server. By default in plain text, and as often as they like.
+/// A server's TLS and per-address connection limit. The default is plaintext with no limit.
 ///
-/// These settings are not part of [`ServerOptions`], because programs write all fields of that structure.
+/// These settings are not part of [`ServerOptions`], because new fields would break callers' struct literals.
 #[derive(Debug, Clone, Default)]
 pub struct ServerSecurity {
-    /// With it the port takes connections with TLS too, or only those.
+    /// If set, the port accepts TLS, either alongside plaintext or exclusively.
     pub tls: Option<Port>,
-    /// The most connections of one address; zero stands for no limit.
+    /// Maximum number of connections per IP address; zero means unlimited.
     pub connections_per_address_max: usize,
 }
 
@@ -75,7 +75,7 @@ pub(super) struct Shared {
     handler: Arc<dyn RequestHandler>,
     connections: Mutex<BTreeMap<u64, Arc<Connection>>>,
     balancers: Mutex<Balancers>,
-    /// Connections of balancers whose header is being read.
+    /// Number of load balancer connections whose PROXY header is still being read.
     opening: AtomicUsize,
     admission: Arc<Admission>,
     limit_per_address: Arc<AddressLimit>,
@@ -103,8 +103,8 @@ impl RemotingServer {
         Self::bind_within(addr, handler, options, BACKLOG_BYTES_MAX).await
     }
 
-    /// Like [`RemotingServer::bind`], with a bound on the bytes that wait for all clients together. Above the bound the
-    /// server makes no more large answers.
+    /// Like [`RemotingServer::bind`], with a server-wide limit on unsent bytes. Above the limit the server produces no
+    /// more large responses.
     ///
     /// # Errors
     /// When the address cannot be used.
@@ -118,7 +118,7 @@ impl RemotingServer {
         Self::bind_secured(addr, handler, options, backlog_bytes_max, security).await
     }
 
-    /// Like [`RemotingServer::bind_within`], for clients that connect as `security` says.
+    /// Like [`RemotingServer::bind_within`], with the TLS settings and connection limit in `security`.
     ///
     /// # Errors
     /// When the address cannot be used.
@@ -161,7 +161,7 @@ impl RemotingServer {
         self.shared.spawn_accepting(listener, wanted);
     }
 
-    /// From now on these balancers may name the clients of their connections.
+    /// Sets the load balancers whose PROXY headers are trusted.
     #[doc(hidden)]
     pub fn trust(&self, balancers: Balancers) {
         *self.shared.balancers.lock() = balancers;
@@ -172,17 +172,17 @@ impl RemotingServer {
         self.local_addr
     }
 
-    /// The way to this server for clients of this process that know it as `addr`.
+    /// Returns a handle with which in-process clients bypass the socket when they call this server at `addr`.
     pub fn shortcut(&self, addr: &str) -> Shortcut {
         Shortcut::new(addr, &self.shared)
     }
 
-    /// Counts of the clients that were refused for want of room.
+    /// Returns the counters of clients rejected for lack of connection slots or file descriptors.
     pub fn admission(&self) -> Arc<Admission> {
         Arc::clone(&self.shared.admission)
     }
 
-    /// The bytes that wait for all clients.
+    /// Returns the server-wide count of unsent bytes.
     #[cfg(test)]
     pub(super) fn backlog(&self) -> Arc<Backlog> {
         Arc::clone(&self.shared.backlog)
@@ -210,7 +210,7 @@ impl RemotingServer {
             if self.shared.accepting.load(Ordering::SeqCst) == 0
                 && self.shared.connections.lock().is_empty()
             {
-                // Another caller may wait for the same end.
+                // Pass the wakeup on, because another caller may be waiting for shutdown too.
                 self.shared.ended.notify_one();
                 return;
             }
@@ -315,7 +315,7 @@ async fn accept<T>(listener: TcpListener, wanted: impl Future<Output = T>, share
     shared.ended.notify_one();
 }
 
-/// Serves a connection as soon as its client is known.
+/// Reads the PROXY header if the peer is a trusted load balancer, then serves the connection.
 fn identify(stream: TcpStream, peer: SocketAddr, shared: &Arc<Shared>) {
     let balancers = shared.balancers.lock().clone();
     if !balancers.contains(peer.ip()) {
@@ -372,7 +372,7 @@ fn serve(stream: TcpStream, client: SocketAddr, shared: &Arc<Shared>) {
     });
 }
 
-/// Completes the TLS handshake of a client that wants one; none if the connection has to end.
+/// Completes the TLS handshake if the client starts one. Returns `None` if the connection must be closed.
 async fn open(stream: TcpStream, connection: &Connection, tls: Option<&Port>) -> Option<Stream> {
     let Some(tls) = tls else { return Some(stream.into()) };
     tokio::select! {

@@ -1,16 +1,16 @@
-//! The way from a client to a server of the same process: requests and answers do not pass through the socket.
+//! In-process transport between a client and a server: requests and responses bypass the socket.
 //!
-//! A front end for another protocol asks the broker beside it for nearly everything. The connection stays open
-//! nevertheless. The server knows the client by it, and sends its own requests through it.
+//! A front end for another protocol forwards nearly everything to the co-located broker. The TCP connection still stays
+//! open: the server uses it to identify the client and to send its own requests.
 //!
-//! Invariant: such a request has the same effect, and gets the same answer, as one that came through the connection.
+//! Invariant: an in-process request has the same effect and the same response as one sent over the connection.
 
 use std::sync::{Arc, Weak};
 
 use super::connection::{Connection, RequestHandler};
 use super::server::Shared;
 
-/// The way to a server of this process. It ends with the server.
+/// A weak handle for calling a server in this process directly.
 #[derive(Clone)]
 pub struct Shortcut {
     /// The address by which clients know the server.
@@ -29,8 +29,8 @@ impl Shortcut {
         Shortcut { addr: addr.to_owned(), server: Arc::downgrade(server) }
     }
 
-    /// The server's side of a client's connection to `addr`. None if another server has this address, or if the
-    /// connection is only beginning or ending.
+    /// Returns the server's side of a client's connection to `addr`. Returns `None` if the address belongs to another
+    /// server, or if the connection is still opening or already closing.
     pub(super) fn server_side(&self, addr: &str, connection: &Connection) -> Option<ServerSide> {
         if addr != self.addr {
             return None;

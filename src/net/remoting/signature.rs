@@ -35,21 +35,21 @@ pub fn sign(command: &mut RemotingCommand, credentials: &Credentials) {
     command.ext_fields.insert(SIGNATURE, BASE64_STANDARD.encode(signature).as_str());
 }
 
-/// Removes a request's signature, with the fields that say whose it is.
+/// Removes a request's signature, access key and security token.
 pub fn remove(command: &mut RemotingCommand) {
     for field in [ACCESS_KEY, SECURITY_TOKEN, SIGNATURE] {
         command.ext_fields.remove(field);
     }
 }
 
-/// Whether a request has a signature, right or wrong.
+/// Returns whether a request carries a signature, without verifying it.
 pub fn is_signed(command: &RemotingCommand) -> bool {
     [ACCESS_KEY, SIGNATURE]
         .iter()
         .all(|name| command.ext_fields.get(name).is_some_and(|value| !value.is_empty()))
 }
 
-/// Whether a request was signed with a secret.
+/// Verifies a request's signature against `secret`.
 pub fn is_signed_with(command: &RemotingCommand, secret: &Secret) -> bool {
     let signature = command.ext_fields.get(SIGNATURE).unwrap_or_default();
     let Ok(signature) = BASE64_STANDARD.decode(signature) else { return false };
@@ -71,7 +71,7 @@ pub fn is_text_signed_with(text: &[u8], signature: &str, secret: &Secret) -> boo
     rest.is_empty() && signature.is_some_and(|signature| digest.verify_slice(&signature).is_ok())
 }
 
-/// A digest that has begun with a secret.
+/// Creates an HMAC-SHA1 keyed with `secret`.
 pub fn keyed(secret: &Secret) -> Hmac<Sha1> {
     let key = secret.expose().as_bytes();
     Hmac::new_from_slice(key).expect("a key of HMAC may have any length")

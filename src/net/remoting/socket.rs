@@ -51,9 +51,9 @@ pub async fn connect(addr: &str, tls: Option<&Dialer>) -> io::Result<Stream> {
     }
 }
 
-/// Prepares a connection that a client has opened. Bytes that the client does not read stay in this process, where one
-/// bound covers all clients. Otherwise the system would buffer megabytes for each client. When it runs short of memory
-/// for connections, all connections of the machine stall, including those between members.
+/// Sets the options of an accepted socket. Unsent bytes stay in this process, under the server-wide limit. Otherwise
+/// the kernel would buffer megabytes per client, and when it runs short of socket memory, all of the host's connections
+/// stall, including those between members.
 #[cfg(not(madsim))]
 pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
@@ -66,8 +66,8 @@ pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)
 }
 
-/// Says whether the connection ends with a reset, also if this process is killed. After an orderly end, clients that
-/// wait for answers do not fail at once: Java's up to 4.9 wait their whole time for a send, and do not try again.
+/// Sets whether closing the socket sends a TCP reset, even if this process is killed. After a graceful close, clients
+/// do not fail pending requests promptly: Java clients up to 4.9 wait out the whole send timeout and do not retry.
 #[cfg(not(madsim))]
 pub(super) fn set_ends_with_reset(stream: &Stream, is_reset: bool) {
     let linger = is_reset.then_some(std::time::Duration::ZERO);
@@ -76,7 +76,7 @@ pub(super) fn set_ends_with_reset(stream: &Stream, is_reset: bool) {
     }
 }
 
-/// The simulated network decides that.
+/// Does nothing: the simulated network decides how connections close.
 #[cfg(madsim)]
 pub(super) fn set_ends_with_reset(_stream: &Stream, _is_reset: bool) {}
 

@@ -13,13 +13,13 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::*;
 
-/// Answers with the request's body and its field `k`.
+/// Request code: the handler echoes the body and the field `k`.
 const ECHO: i32 = 1;
-/// Drops its responder.
+/// Request code: the handler drops the responder without responding.
 const FORGET: i32 = 2;
-/// Answers with a large body.
+/// Request code: the handler responds with a large body.
 const LARGE: i32 = 3;
-/// Is held until the test answers it.
+/// Request code: the handler holds the request until the test responds to it.
 const HOLD: i32 = 4;
 /// Makes the handler reset the connection.
 const RESET: i32 = 5;
@@ -177,7 +177,7 @@ async fn the_answer_has_the_form_of_the_request() {
     raw.send_command(&command).await;
     let answer = raw.receive().await.unwrap().unwrap();
     assert_eq!(answer.serialize_type, SerializeType::RocketMq);
-    // Requests to such a peer have its format too.
+    // Server-initiated requests also use the peer's header format.
     let connection = bench.server.connections().remove(0);
     assert!(connection.send_oneway(RemotingCommand::request(40)));
     let notice = raw.receive().await.unwrap().unwrap();
@@ -195,7 +195,7 @@ async fn a_peer_that_does_not_read_is_not_read_from() {
     for opaque in 0..REQUESTS {
         raw.send(LARGE, i32::try_from(opaque).unwrap(), 0).await;
     }
-    // The bound, one more answer, and the kernel's buffers.
+    // Allow for the outbound limit, one more response, and the kernel's buffers.
     let answers_max = (BOUND + LARGE_BYTES + (16 << 20)) / LARGE_BYTES;
     while let Ok(Some(event)) =
         tokio::time::timeout(Duration::from_millis(300), bench.events.recv()).await
@@ -250,7 +250,7 @@ async fn an_idle_connection_is_closed() {
     let mut raw = bench.raw().await;
     raw.send(ECHO, 1, 0).await;
     raw.receive().await.unwrap().unwrap();
-    // Paused only now: bytes on their way through the system would look like an idle test.
+    // Pause the clock only now: with bytes still in the kernel, the runtime would look idle and auto-advance.
     tokio::time::pause();
     let begin = tokio::time::Instant::now();
     let mut byte = [0];
@@ -471,7 +471,7 @@ async fn a_request_nobody_answers_times_out_and_others_go_on() {
         for _ in 0..20 {
             answered.push(client.invoke(&addr, RemotingCommand::request(ECHO), WAIT).await);
         }
-        // Only time has to pass from here on.
+        // No more I/O is needed, so let the paused clock auto-advance.
         tokio::time::pause();
         answered
     });
@@ -490,7 +490,7 @@ async fn a_silent_peer_is_given_up() {
         tokio::join!(client.invoke(&addr, RemotingCommand::request(1), WAIT), async {
             let (stream, _) = listener.accept().await.unwrap();
             stream.readable().await.unwrap();
-            // The request has arrived. Only time has to pass from here on.
+            // The request has arrived, so let the paused clock auto-advance.
             tokio::time::pause();
             stream
         });
@@ -507,7 +507,7 @@ async fn what_waits_for_a_connection_in_vain_was_not_sent() {
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let listener = socket.listen(0).unwrap();
     let addr = listener.local_addr().unwrap().to_string();
-    // No task accepts, so there is room for this connection only.
+    // Nothing accepts connections, so this one fills the listen backlog.
     let _first = TcpStream::connect(&addr).await.unwrap();
     let outcome = client().invoke(&addr, RemotingCommand::request(1), WAIT / 100).await;
     let reason = "no connection in time".to_owned();

@@ -1,4 +1,4 @@
-//! What stands in for TLS in a simulation, whose network has only plain text.
+//! TLS stubs for simulations, whose network is plaintext only.
 
 use std::io;
 use std::path::PathBuf;
@@ -15,29 +15,29 @@ pub fn socket(stream: &Stream) -> &TcpStream {
     stream
 }
 
-/// No client has a certificate.
+/// Returns `None`: simulated clients have no certificates.
 pub fn common_name(_: &Stream) -> Option<String> {
     None
 }
 
-/// There are no certificates.
+/// Returns no expiry times: simulations have no certificates.
 #[allow(clippy::unused_async, reason = "the function is that of the product")]
 pub async fn ends_at_ms(_: Vec<PathBuf>) -> Vec<Option<i64>> {
     Vec::new()
 }
 
-/// There is no such error.
+/// Stub: TLS errors cannot occur in a simulation.
 pub type TlsError = std::convert::Infallible;
 
-/// There is no such port.
+/// Uninhabited stub for a port's TLS acceptor.
 #[derive(Debug, Clone)]
 pub enum Port {}
 
-/// There is no such connection.
+/// Uninhabited stub for the TLS dialer.
 #[derive(Debug, Clone)]
 pub enum Dialer {}
 
-/// There are no such members.
+/// Uninhabited stub for TLS between members.
 #[derive(Debug, Clone)]
 pub enum Members {}
 

@@ -1,9 +1,10 @@
 //! Checks the certificates of servers.
 //!
-//! Clients reach brokers at the addresses in routes, which certificates seldom name. So, like RocketMQ, a client looks
-//! for the authority that signed a certificate, and for the server's name in it only if it is told to.
+//! Clients reach brokers at the addresses in routes, which certificates rarely list. So, like RocketMQ, a client
+//! verifies the signing CA, and verifies the hostname only if configured to.
 //!
-//! Invariant: whatever is not checked, the server always proves that it has the key of the certificate that it shows.
+//! Invariant: even with verification disabled, the server must prove that it holds the key of the certificate it
+//! presents.
 
 use std::sync::Arc;
 
@@ -18,11 +19,11 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Accepts servers whose certificate one of these authorities signed; without authorities, all servers.
+/// Accepts server certificates signed by one of the given CAs, or any certificate if there are no CAs.
 #[derive(Debug)]
 pub(super) struct SignedBy {
     pub authorities: Option<Arc<RootCertStore>>,
-    /// Whether such a certificate must also have the name or address at which the server is reached.
+    /// Whether to also verify that the certificate matches the server's hostname or address.
     pub checks_name: bool,
     pub algorithms: WebPkiSupportedAlgorithms,
 }

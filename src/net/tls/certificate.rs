@@ -1,4 +1,4 @@
-//! Certificates and keys, from files in PEM or made here.
+//! Loads certificates and keys from PEM files, or generates self-signed ones.
 //!
 //! Invariant: an error names the file.
 
@@ -14,19 +14,19 @@ use tokio_rustls::rustls::{self, RootCertStore};
 use super::private_key;
 use crate::tls_settings::{CertificateFiles, KeyPasswords};
 
-/// The name in a certificate that was made here.
+/// The name in a generated self-signed certificate.
 const OWN_NAME: &str = "raftmq";
 
-/// Why there is no certificate to use.
+/// Failure to load or generate a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     /// A file cannot be read or has no valid PEM.
     #[error("{file}: {reason}")]
     File { file: String, reason: String },
-    /// The key does not fit the certificate.
+    /// The key does not match the certificate.
     #[error("the certificate cannot be used: {0}")]
     Unusable(#[from] rustls::Error),
-    /// No certificate could be made.
+    /// Generating a self-signed certificate failed.
     #[error("no certificate could be made: {0}")]
     Own(#[from] rcgen::Error),
 }
@@ -37,7 +37,7 @@ impl From<CertificateError> for io::Error {
     }
 }
 
-/// Why TLS cannot be spoken as configured.
+/// An unusable TLS configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A certificate, a key or an authority is missing.
@@ -46,9 +46,9 @@ pub enum TlsError {
     /// No configured cipher suite is known.
     #[error("tls.ciphers={given} has no suite that this program knows; it knows {known}")]
     Ciphers {
-        /// The configured names.
+        /// The configured cipher suites.
         given: String,
-        /// The names that could be configured.
+        /// The supported cipher suites.
         known: String,
     },
 }
@@ -71,10 +71,10 @@ pub(super) fn read(
     Ok((chain, key))
 }
 
-/// When the first certificate of each file ends, in milliseconds since 1970; none if that cannot be read.
+/// Returns the earliest certificate expiry in each file, in Unix milliseconds, or `None` for an unreadable file.
 pub async fn ends_at_ms(files: Vec<PathBuf>) -> Vec<Option<i64>> {
     let ends = move || files.iter().map(|file| end_of(file)).collect();
-    // The only errors are a panic, which ends the process, and the end of the runtime.
+    // Fails only on a panic, which aborts the process, or on runtime shutdown.
     tokio::task::spawn_blocking(ends).await.unwrap_or_default()
 }
 
@@ -93,14 +93,14 @@ pub(super) fn unusable(files: Option<&CertificateFiles>, error: rustls::Error) -
     unreadable(&files.certificate, reason)
 }
 
-/// Makes a certificate that nobody has signed.
+/// Generates a self-signed certificate.
 pub(super) fn make() -> Result<Pair, CertificateError> {
     let made = rcgen::generate_simple_self_signed([OWN_NAME.to_owned()])?;
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
     Ok((vec![made.cert.der().clone()], key.into()))
 }
 
-/// Reads the certificates of authorities.
+/// Reads CA certificates.
 pub(super) fn authorities(file: &Path) -> Result<Arc<RootCertStore>, CertificateError> {
     let mut roots = RootCertStore::empty();
     for certificate in chain(file)? {
@@ -127,7 +127,7 @@ pub(super) fn unreadable(file: &Path, reason: String) -> CertificateError {
     CertificateError::File { file: file.display().to_string(), reason }
 }
 
-/// The cryptography, with all cipher suites or with these.
+/// Returns a crypto provider restricted to `ciphers`, or with all cipher suites if the list is empty.
 pub(super) fn provider(ciphers: &[String]) -> Result<Arc<CryptoProvider>, TlsError> {
     #[allow(
         deprecated,
@@ -137,7 +137,7 @@ pub(super) fn provider(ciphers: &[String]) -> Result<Arc<CryptoProvider>, TlsErr
     if ciphers.is_empty() {
         return Ok(Arc::new(provider));
     }
-    // rustls shows those of version 1.3 with the version in their name.
+    // rustls prefixes TLS 1.3 suites with `TLS13_`, unlike their standard names.
     let name = |suite: &rustls::SupportedCipherSuite| {
         format!("{:?}", suite.suite()).replace("TLS13_", "TLS_")
     };

@@ -1,6 +1,6 @@
 //! Opens connections with TLS.
 //!
-//! Invariant: a connection that was to have TLS has it, or there is no connection.
+//! Invariant: a dialer never falls back to plaintext.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -16,10 +16,10 @@ use super::renewed::Renewed;
 use super::stream::{Stream, buffered};
 use crate::tls_settings::{CertificateFiles, DialSettings, KeyPasswords, TlsRules};
 
-/// What the clients of this process use that were not told anything else.
+/// Process-wide default dialer, for clients without their own TLS settings.
 static OF_PROCESS: OnceLock<Dialer> = OnceLock::new();
 
-/// How connections with TLS are opened. Clones share their certificate.
+/// Opens TLS connections. Clones share their certificate.
 #[derive(Clone)]
 pub struct Dialer {
     config: Arc<Renewed<ClientConfig>>,
@@ -33,16 +33,15 @@ impl std::fmt::Debug for Dialer {
 }
 
 impl Dialer {
-    /// Reads the files of the settings.
+    /// Creates a dialer from the configured certificate files.
     ///
     /// # Errors
-    /// When they cannot be used.
+    /// When the files cannot be used.
     pub fn new(settings: &DialSettings) -> Result<Dialer, TlsError> {
         Dialer::with(settings, &KeyPasswords::default(), false)
     }
 
-    /// The same, with the password of the key, and for servers whose certificate has the host name or address at which
-    /// they are reached, if that is to be checked.
+    /// Like `new`, with private key passwords and optional hostname verification.
     ///
     /// # Errors
     /// When the files cannot be used.
@@ -58,7 +57,7 @@ impl Dialer {
         Ok(Dialer { config, checks_name })
     }
 
-    /// How a server connects to others; none if it uses plain text.
+    /// Creates the dialer for a server's outgoing connections, or returns `None` if they are plaintext.
     ///
     /// # Errors
     /// When the configured files cannot be used.
@@ -68,7 +67,7 @@ impl Dialer {
         settings.dialing.as_ref().map(dialer).transpose()
     }
 
-    /// What the command line of this process says; none if its clients use plain text.
+    /// Returns the process-wide dialer set on the command line, or `None` if clients use plaintext.
     pub fn of_process() -> Option<Dialer> {
         OF_PROCESS.get().cloned()
     }
@@ -79,7 +78,7 @@ impl Dialer {
         let _ = OF_PROCESS.set(self);
     }
 
-    /// Completes a handshake with the server at `address`, `host:port`. The caller limits the time.
+    /// Completes a handshake with the server at `address` (`host:port`). The caller must apply a timeout.
     ///
     /// # Errors
     /// When the server has no TLS, or when one side refuses the other's certificate.
@@ -95,7 +94,8 @@ impl Dialer {
             Err(_) => stream.peer_addr()?.ip().into(),
         };
         let connector = TlsConnector::from(self.config.current().await);
-        // On the heap, because most connections are in plain text and should not keep room for it.
+        // Boxed, so that the handshake state does not enlarge the futures of plaintext connections, which are the
+        // majority.
         let connecting = Box::pin(connector.connect(name, buffered(stream)));
         let connected = connecting.await.map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {

@@ -1,6 +1,7 @@
-//! Connections between the members of a group.
+//! Mutual TLS between the members of a group.
 //!
-//! Invariant: under `enforcing`, both sides of every connection have shown a certificate of the group's authority.
+//! Invariant: in `enforcing` mode, both sides of every connection have presented a certificate signed by the group's
+//! CA.
 
 use std::io;
 
@@ -12,7 +13,7 @@ use super::port::{Port, Terms};
 use super::stream::Stream;
 use crate::tls_settings::{ClientAuth, DialSettings, MemberTls, TlsMode, TlsProtocols, TlsRules};
 
-/// How a member connects to the others.
+/// TLS acceptor and dialer for connections between members.
 #[derive(Debug, Clone)]
 pub struct Members {
     port: Port,
@@ -21,15 +22,15 @@ pub struct Members {
 }
 
 impl Members {
-    /// Reads the files of the settings, if there are any.
+    /// Loads the configured certificate files. Returns `None` without settings.
     ///
     /// # Errors
-    /// When they cannot be used.
+    /// When the files cannot be used.
     pub fn of_settings(settings: Option<&MemberTls>) -> Result<Option<Members>, TlsError> {
         Members::of_rules(settings.map(TlsRules::from))
     }
 
-    /// As [`Members::of_settings`], with all rules.
+    /// Like [`Members::of_settings`], with key passwords and optional hostname verification.
     ///
     /// # Errors
     /// When the files cannot be used.
@@ -55,7 +56,8 @@ impl Members {
         Ok(Some(Members { port, dialer, mode: settings.mode }))
     }
 
-    /// Opens a connection to the member at `address`. Under `permissive` the member may have no TLS yet.
+    /// Connects to the member at `address`. In `permissive` mode, falls back to plaintext, because the peer may not
+    /// have TLS yet.
     ///
     /// # Errors
     /// When there is no connection, or when one side refuses the other's certificate.
@@ -70,7 +72,7 @@ impl Members {
     /// Completes the handshake of a connection that another member has opened.
     ///
     /// # Errors
-    /// When it is not to be used.
+    /// When the connection is rejected or the handshake fails.
     pub async fn open(&self, stream: TcpStream) -> io::Result<Stream> {
         self.port.open(stream).await
     }
@@ -97,10 +99,10 @@ mod tests {
     use crate::tls::sample_keys::{BY_DEFAULT, PASSWORD, SCRYPT};
     use crate::tls_settings::CertificateFiles;
 
-    /// New connections look for changed files once a second.
+    /// Time until changed certificate files are reloaded: new connections check them once a second.
     const NOTICED_AFTER: Duration = Duration::from_millis(1_100);
 
-    /// Writes a key with a password, and a certificate for it that is its own authority.
+    /// Writes a password-protected key and a self-signed certificate that also serves as the CA.
     fn write(rules: &TlsRules<MemberTls>, key: &str) -> CertificateDer<'static> {
         let files = &rules.settings.certificate;
         std::fs::write(&files.key, key).unwrap();
@@ -124,7 +126,7 @@ mod tests {
         TlsRules::from(&settings).with_key_password(&key, "tls.peer.keyPassword", &password)
     }
 
-    /// The certificate that a member shows to another one.
+    /// Returns the certificate that a member presents to a peer.
     async fn shown(members: &Members) -> CertificateDer<'static> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -12,8 +12,8 @@
 //!
 //! A simulation has no TLS: there, `absent.rs` stands in for this file.
 //!
-//! Invariant: a configured certificate is used or refused, but never replaced by one that was made here. A connection
-//! is not ended because a certificate changes.
+//! Invariant: a configured certificate is used or rejected, but never replaced by a generated one. Certificate rotation
+//! does not close existing connections.
 
 mod authority;
 mod certificate;

@@ -24,24 +24,24 @@ use crate::tls_settings::{
     CertificateFiles, ClientAuth, KeyPasswords, TlsMode, TlsProtocols, TlsRules,
 };
 
-/// The first byte of a connection with TLS. No frame of RocketMQ, of HTTP/2 or of the members begins with it.
+/// First byte of a TLS handshake. No RocketMQ, HTTP/2 or peer protocol frame starts with it.
 const HANDSHAKE: u8 = 0x16;
-/// The protocol that gRPC clients ask for during the handshake.
+/// The ALPN protocol that gRPC clients request.
 const HTTP2: &[u8] = b"h2";
 /// The longest time for a handshake once it has begun.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// Handshakes of one port at a time; the others wait. Each may take 64 KiB.
+/// Maximum concurrent handshakes per port; further ones wait. Each may use 64 KiB.
 const HANDSHAKES_MAX: usize = 256;
 
-/// What a port takes. Clones share their certificate.
+/// A port's acceptor for TLS, plaintext or both. Clones share their certificate.
 #[derive(Clone)]
 pub struct Port(Arc<Inner>);
 
 struct Inner {
-    /// None if the port takes only plain text.
+    /// `None` if the port accepts only plaintext.
     config: Option<Arc<Renewed<ServerConfig>>>,
     takes_plain: bool,
-    /// The key that decides this, for the log.
+    /// Name of the setting that selects the TLS mode, for log messages.
     mode_key: &'static str,
     handshakes: Semaphore,
     refused_plain: Mutex<LogThrottle>,
@@ -54,7 +54,7 @@ impl std::fmt::Debug for Port {
     }
 }
 
-/// What clients have to know, and what they have to show.
+/// Server-side TLS parameters: certificate, client authentication, protocol versions and ciphers.
 pub(super) struct Terms {
     pub certificate: Option<CertificateFiles>,
     pub key_passwords: KeyPasswords,
@@ -62,12 +62,12 @@ pub(super) struct Terms {
     pub client_authorities: PathBuf,
     pub protocols: TlsProtocols,
     pub ciphers: Vec<String>,
-    /// The protocol above TLS, if clients ask for one.
+    /// The ALPN protocol to offer, if any.
     pub application: Option<&'static [u8]>,
 }
 
 impl Port {
-    /// A port for remoting clients; none if it takes only plain text.
+    /// Creates the acceptor for remoting clients, or returns `None` if TLS is disabled.
     ///
     /// # Errors
     /// When the configured files cannot be used.
@@ -125,13 +125,13 @@ impl Port {
     /// with it.
     ///
     /// # Errors
-    /// When the connection has to be closed. The log then says why.
+    /// When the connection must be closed. The reason is logged.
     pub async fn open(&self, stream: TcpStream) -> io::Result<Stream> {
         let Some(config) = &self.0.config else { return Ok(stream.into()) };
         let mut first = [0];
         let is_silent = stream.peek(&mut first).await? == 0;
         if !is_silent && first[0] == HANDSHAKE {
-            // On the heap, because a connection in plain text should not keep room for it.
+            // Boxed, so that the handshake state does not enlarge the futures of plaintext connections.
             return Box::pin(self.shake_hands(config, stream)).await;
         }
         if is_silent || self.0.takes_plain {
@@ -171,12 +171,12 @@ impl Port {
     }
 }
 
-/// The other end of a connection, for the log.
+/// Formats the peer's address for log messages.
 fn peer_of(stream: &TcpStream) -> String {
     stream.peer_addr().map_or_else(|error| error.to_string(), |address| address.to_string())
 }
 
-/// A port that takes plain text and TLS, as an embedding program has configured it.
+/// Accepts both plaintext and TLS, using an embedding application's TLS configuration.
 impl From<TlsAcceptor> for Port {
     fn from(acceptor: TlsAcceptor) -> Port {
         let config = ServerConfig::clone(acceptor.config());
@@ -269,7 +269,7 @@ mod tests {
                 };
                 near.write_all(&vec![7; BYTES]).await.unwrap();
                 near.flush().await.unwrap();
-                // As if the process were killed: the socket ends, and TLS does not.
+                // Simulate a killed process: shut the socket down without a TLS `close_notify`.
                 let socket = socket2::SockRef::from(socket(&near));
                 socket.shutdown(std::net::Shutdown::Write).unwrap();
                 near

@@ -16,7 +16,7 @@ use crate::tls_settings::KeyPassword;
 
 const BEGIN: &[u8] = b"-----BEGIN ENCRYPTED PRIVATE KEY-----";
 const END: &[u8] = b"-----END ENCRYPTED PRIVATE KEY-----";
-/// What a key with a password contains in OpenSSL's traditional format.
+/// Marker of an encrypted key in OpenSSL's traditional format.
 const TRADITIONAL: &[u8] = b"Proc-Type: 4,ENCRYPTED";
 
 /// Reads the key of a certificate.
@@ -53,7 +53,7 @@ pub(super) fn read(
 enum Refused {
     /// The password is missing or wrong.
     Password(String),
-    /// The key is damaged, or encrypted in a way of long ago.
+    /// The key is corrupt, or uses an unsupported legacy encryption scheme.
     Format,
 }
 
@@ -62,7 +62,7 @@ fn encrypted(pem: &[u8]) -> Option<Vec<u8>> {
     let text = &pem[find(pem, BEGIN)? + BEGIN.len()..];
     let text = &text[..find(text, END)?];
     let text: Vec<u8> = text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
-    // Base64 that cannot be read is no key, and is refused as such.
+    // Invalid Base64 yields an empty key, which is rejected later.
     Some(STANDARD.decode(text).unwrap_or_default())
 }
 
@@ -73,7 +73,7 @@ fn decrypt(encrypted: &[u8], password: &KeyPassword) -> Result<SecretDocument, R
         return Err(Refused::Password(format!("the key has a password: set {setting}")));
     }
     key.decrypt(secret).map_err(|error| match error {
-        // A wrong password seldom ends in a valid padding. What it then decrypts is no key.
+        // A wrong password occasionally yields valid padding, and then fails as an ASN.1 error instead.
         pkcs8::Error::EncryptedPrivateKey(pkcs8::pkcs5::Error::DecryptFailed)
         | pkcs8::Error::Asn1(_) => {
             Refused::Password(format!("the password in {setting} is not that of the key"))

@@ -1,7 +1,7 @@
-//! A configuration that is made from files, and made again when they change.
+//! A TLS configuration that is reloaded when its files change.
 //!
-//! Invariant: if the changed files cannot be used, the last configuration stays, and the log says why. New handshakes
-//! use what is current, and existing connections go on.
+//! Invariant: if the changed files are unusable, the previous configuration stays active and the reason is logged. New
+//! handshakes use the current configuration; existing connections are unaffected.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -31,22 +31,22 @@ struct State<T> {
     looked: Instant,
 }
 
-/// What tells one version of a file from the next.
+/// File metadata used to detect changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Seen {
     modified: Option<SystemTime>,
     bytes: u64,
-    /// Orchestrators replace a link, and the new file may be as old as the last one.
+    /// Needed because orchestrators swap a symlink, and the new file may have the same modification time.
     inode: u64,
 }
 
 impl<T: Send + Sync + 'static> Renewed<T> {
-    /// Makes the first configuration. Only its errors reach the caller.
+    /// Loads the initial configuration. Only errors of this first load are returned; reload errors are logged.
     pub fn new(
         files: Vec<PathBuf>,
         make: impl Fn() -> Result<T, TlsError> + Send + Sync + 'static,
     ) -> Result<Arc<Self>, TlsError> {
-        // Taken first: a file that changes while it is read differs from this at the next look.
+        // Read the metadata first, so that the next poll detects a file that changes during loading.
         let seen = seen(&files);
         let current = Arc::new(make()?);
         let state = Mutex::new(State { current, seen, looked: Instant::now() });
@@ -63,7 +63,7 @@ impl<T: Send + Sync + 'static> Renewed<T> {
             state.looked = Instant::now();
         }
         let renewed = Arc::clone(self);
-        // The only errors are a panic, which ends the process, and the end of the runtime.
+        // Fails only on a panic, which aborts the process, or on runtime shutdown.
         let _ = tokio::task::spawn_blocking(move || renewed.poll()).await;
         Arc::clone(&self.state.lock().current)
     }

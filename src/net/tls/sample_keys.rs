@@ -1,8 +1,8 @@
-//! A key that protects nothing, in the formats in which OpenSSL 3.0 encrypts keys. Only tests use it.
+//! A throwaway test key, in the encrypted formats that OpenSSL 3.0 writes.
 
-/// The password of all of them.
+/// The password of all sample keys.
 pub const PASSWORD: &str = "secret-word";
-/// As `openssl pkcs8 -topk8` writes it.
+/// The key in the default format of `openssl pkcs8 -topk8`.
 pub const BY_DEFAULT: &str = "\
 -----BEGIN ENCRYPTED PRIVATE KEY-----
 MIHsMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAhrl2g5dU/59wICCAAw
@@ -12,7 +12,7 @@ SEVovavhuY2UDZfvvyn9PU1i9r+jne8icqd0A1xcRCgF5fsM502FEDtj9QCPyq9b
 Fcx4DAQfqmlYhLhYEL5j5wpVwAPbsxyjquLskoggi0WXssgEn2xeC4S+bY2xQzw=
 -----END ENCRYPTED PRIVATE KEY-----
 ";
-/// With `-scrypt`.
+/// The key encrypted with OpenSSL's `-scrypt`.
 pub const SCRYPT: &str = "\
 -----BEGIN ENCRYPTED PRIVATE KEY-----
 MIHkME8GCSqGSIb3DQEFDTBCMCEGCSsGAQQB2kcECzAUBAgCKtM3CBRebgICQAAC
@@ -22,7 +22,7 @@ BLXYzZLG6X/yGrDzVlWZ/o166zwPvW0cPJsnz/j9nwaGo6UL8+0R0x7/9YshFa+z
 fqxNZfh+QqAE45tZJqqGuzTdF2y7uMV4Y+PSSXd2fjDNi0oybPD6
 -----END ENCRYPTED PRIVATE KEY-----
 ";
-/// With `-v2 aes-128-cbc -v2prf hmacWithSHA512`.
+/// The key encrypted with OpenSSL's `-v2 aes-128-cbc -v2prf hmacWithSHA512`.
 pub const OTHER_SIZES: &str = "\
 -----BEGIN ENCRYPTED PRIVATE KEY-----
 MIHsMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAieB96gMKRfBwICCAAw
@@ -32,7 +32,7 @@ Am8cmIvOFkT9nwxUDD+b/EBrs0vUoFXano9rhxZi2Wx1MonrFFGuVZlHcKBHp16w
 atVEHV+bv2lmzN/ZQiryL0iKhUXVSvu6LR2KFScDHyPBAbbJSevtN6Jtnp7Nv+I=
 -----END ENCRYPTED PRIVATE KEY-----
 ";
-/// With `-v2 des3 -v2prf hmacWithSHA1`. `openssl req` uses this cipher, too.
+/// The key encrypted with `-v2 des3 -v2prf hmacWithSHA1`. `openssl req` uses this cipher too.
 pub const TRIPLE_DES: &str = "\
 -----BEGIN ENCRYPTED PRIVATE KEY-----
 MIHVMEAGCSqGSIb3DQEFDTAzMBsGCSqGSIb3DQEFDDAOBAgn18+TEAx5JQICCAAw
@@ -42,7 +42,7 @@ wro8oQykjvFm2GSB9OjkJ+D5ZSZKM5J1T/PGmaMD/OZqgX+uBQFiSHkZQvruLIYP
 ZQllGYTbHnbAr47ujU1DbUhrDyPhoHkn
 -----END ENCRYPTED PRIVATE KEY-----
 ";
-/// With `-v1 PBE-SHA1-3DES`, as Java 8 needs it.
+/// The key encrypted with `-v1 PBE-SHA1-3DES`, which Java 8 requires.
 pub const PBES1: &str = "\
 -----BEGIN ENCRYPTED PRIVATE KEY-----
 MIGxMBwGCiqGSIb3DQEMAQMwDgQI/VHTFmzseMMCAggABIGQeQvVnPUVwRYOvTq8
@@ -51,7 +51,7 @@ MIGxMBwGCiqGSIb3DQEMAQMwDgQI/VHTFmzseMMCAggABIGQeQvVnPUVwRYOvTq8
 gf6nenptRV4ZW+mAwnt92xGb/vw8/cyDGuveV03LYGJb0Qru
 -----END ENCRYPTED PRIVATE KEY-----
 ";
-/// As `openssl ec -aes256` writes it.
+/// The key as written by `openssl ec -aes256`.
 pub const TRADITIONAL: &str = "\
 -----BEGIN EC PRIVATE KEY-----
 Proc-Type: 4,ENCRYPTED

@@ -63,8 +63,8 @@ impl AsyncRead for Stream {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
             Stream::Tls(stream) => match ready!(read_records(stream, context, buffer)) {
-                // A process that is killed cannot say goodbye. All frames have a length, so an early end is noticed
-                // without it.
+                // A killed process sends no TLS `close_notify`. All frames are length-prefixed, so truncation is
+                // detected anyway.
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
                 read => Poll::Ready(read),
             },
@@ -72,8 +72,8 @@ impl AsyncRead for Stream {
     }
 }
 
-/// Reads the records that have arrived. rustls returns one at a time, but the more requests are read at once, the fewer
-/// writes answer them.
+/// Reads all TLS records that have arrived. rustls returns one at a time, but reading more requests at once lets their
+/// responses be batched into fewer writes.
 fn read_records(
     stream: &mut TlsStream<Buffered>,
     context: &mut Context<'_>,
@@ -84,7 +84,7 @@ fn read_records(
         let before = buffer.filled().len();
         let read = Pin::new(&mut *stream).poll_read(context, buffer);
         if before > begin && !matches!(read, Poll::Ready(Ok(()))) {
-            // An error comes again with the next read.
+            // Return the data read so far. Any error recurs on the next read.
             return Poll::Ready(Ok(()));
         }
         let has_more = buffer.remaining() > 0 && !stream.get_ref().0.buffer().is_empty();
@@ -132,7 +132,7 @@ impl AsyncWrite for Stream {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
             Stream::Tls(stream) => match Pin::new(&mut *stream).poll_shutdown(context) {
-                // A peer that does not read gets no goodbye.
+                // Skip the TLS `close_notify` if the peer is not reading.
                 Poll::Pending => Pin::new(stream.get_mut().0).poll_shutdown(context),
                 ended @ Poll::Ready(_) => ended,
             },

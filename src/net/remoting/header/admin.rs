@@ -5,7 +5,7 @@
 use super::request_header;
 
 request_header! {
-    /// 17: creates or changes a topic.
+    /// Request 17: creates or updates a topic.
     pub struct CreateTopicHeader {
         /// Name.
         topic: String = "topic" required,
@@ -31,7 +31,7 @@ request_header! {
 }
 
 request_header! {
-    /// 202, 215, 300 and 351: about one topic.
+    /// Requests 202, 215, 300 and 351, which take a topic name.
     pub struct TopicHeader {
         /// Name.
         topic: String = "topic" required,
@@ -39,7 +39,7 @@ request_header! {
 }
 
 request_header! {
-    /// 207: deletes a group.
+    /// Request 207: deletes a consumer group.
     pub struct DeleteGroupHeader {
         /// Name.
         group_name: String = "groupName" required,
@@ -49,7 +49,7 @@ request_header! {
 }
 
 request_header! {
-    /// 352: about one group.
+    /// Request 352, which takes a group name.
     pub struct GroupHeader {
         /// Name.
         group: String = "group" required,
@@ -57,7 +57,7 @@ request_header! {
 }
 
 request_header! {
-    /// 204: about one group of producers.
+    /// Request 204, which takes a producer group name.
     pub struct ProducerGroupHeader {
         /// Name.
         producer_group: String = "producerGroup" required,
@@ -65,7 +65,7 @@ request_header! {
 }
 
 request_header! {
-    /// 208: the progress of a group.
+    /// Request 208: queries a consumer group's progress.
     pub struct ConsumeStatsHeader {
         /// Group.
         consumer_group: String = "consumerGroup" required,
@@ -77,7 +77,7 @@ request_header! {
 }
 
 request_header! {
-    /// 303 and 345: about a group in a topic.
+    /// Requests 303 and 345, which take a topic and a consumer group.
     pub struct GroupInTopicHeader {
         /// Topic.
         topic: String = "topic" required,
@@ -87,7 +87,7 @@ request_header! {
 }
 
 request_header! {
-    /// 221 and 223: the offsets that consumers have reached in a topic.
+    /// Requests 221 and 223: query the offsets that consumers have reached in a topic.
     pub struct ConsumerStatusHeader {
         /// Topic.
         topic: String = "topic" required,
@@ -99,25 +99,25 @@ request_header! {
 }
 
 request_header! {
-    /// 222: resets a group's offsets.
+    /// Request 222: resets a consumer group's offsets.
     pub struct ResetOffsetHeader {
         /// Topic.
         topic: String = "topic" required,
         /// Group.
         group: String = "group" required,
-        /// Milliseconds, -1 for the end.
+        /// Target timestamp in milliseconds, or -1 for the end of the queue.
         timestamp: i64 = "timestamp" required,
         /// Whether offsets may also move forwards.
         is_force: bool = "isForce" (false),
         /// Only this queue, -1 for all.
         queue_id: i32 = "queueId" (-1),
-        /// This offset, instead of the one for `timestamp`.
+        /// Explicit target offset. Overrides `timestamp`.
         offset: i64 = "offset" optional,
     }
 }
 
 request_header! {
-    /// 9002: hands leadership over.
+    /// Request 9002: transfers leadership.
     pub struct TransferLeaderHeader {
         /// Raft id of the new leader. When absent, the leader chooses.
         target: i64 = "target" optional,
@@ -125,11 +125,11 @@ request_header! {
 }
 
 request_header! {
-    /// 314: copies a group's offsets to another group.
+    /// Request 314: copies a consumer group's offsets to another group.
     pub struct CloneOffsetsHeader {
         /// The group whose offsets are copied.
         src_group: String = "srcGroup" required,
-        /// The group that gets them.
+        /// The group to which the offsets are copied.
         dest_group: String = "destGroup" required,
         /// Only this topic.
         topic: String = "topic" optional,
@@ -137,7 +137,7 @@ request_header! {
 }
 
 request_header! {
-    /// 315: the value of a named counter.
+    /// Request 315: queries a named counter.
     pub struct StatsHeader {
         /// Name of the counter.
         stats_name: String = "statsName" required,
@@ -147,7 +147,7 @@ request_header! {
 }
 
 request_header! {
-    /// 317: the progress of every group.
+    /// Request 317: queries the progress of all consumer groups.
     pub struct AllConsumeStatsHeader {
         /// Only topics that are consumed in order.
         is_order: bool = "isOrder" (false),
@@ -155,17 +155,17 @@ request_header! {
 }
 
 request_header! {
-    /// 321: units of a queue.
+    /// Request 321: reads index entries (units) of a consume queue.
     pub struct QueryConsumeQueueHeader {
         /// Topic.
         topic: String = "topic" required,
         /// Queue.
         queue_id: i32 = "queueId" required,
-        /// Offset of the first unit.
+        /// Queue offset of the first index entry.
         index: i64 = "index" required,
-        /// Number of units.
+        /// Number of index entries.
         count: i64 = "count" optional,
-        /// The group whose subscription the units are compared with.
+        /// The consumer group whose subscription filter is evaluated against the index entries.
         consumer_group: String = "consumerGroup" optional,
     }
 }

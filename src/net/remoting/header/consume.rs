@@ -1,7 +1,7 @@
-//! Pulling, offsets, membership.
+//! Request headers for pulls, consumer offsets and consumer group membership.
 //!
-//! Invariant: the answer to a pull always has all four offsets, because clients commit the offsets
-//! that they read.
+//! Invariant: a pull response always has all four header fields, because clients commit the offsets that they read from
+//! it.
 
 use super::{EncodeHeader, FieldSink, request_header};
 use crate::remoting::encode::{ExtValue, ExtWriter};
@@ -22,13 +22,13 @@ pub struct PullHeader<'a> {
     pub max_msg_nums: i32,
     /// Bits of [`raftmq_protocol::sysflag::pull`].
     pub sys_flag: i32,
-    /// Offset to commit, if the flags say so.
+    /// Offset to commit, if the commit flag is set.
     pub commit_offset: i64,
     /// How long the broker may wait for messages.
     pub suspend_timeout_ms: i64,
     /// Version of the subscription.
     pub sub_version: i64,
-    /// Expression, if the flags say so.
+    /// Filter expression, if the subscription flag is set.
     pub subscription: Option<&'a str>,
     /// `TAG` or `SQL92`.
     pub expression_type: &'a str,
@@ -86,7 +86,7 @@ impl<'a> PullHeader<'a> {
     /// Reads the fields of a pull in one pass.
     ///
     /// # Errors
-    /// The field that is missing or wrong.
+    /// When a field is missing or invalid.
     pub fn decode(fields: &'a ExtFields) -> Result<Self, FieldError> {
         let found = FoundPull::of(fields)?;
         let missing = |field| FieldError::Missing { field };
@@ -133,7 +133,7 @@ impl EncodeHeader for PullHeader<'_> {
     }
 }
 
-/// The fields of the answer to a pull, in every answer that concerns an existing queue.
+/// Header of a pull response. Present whenever the queue exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PullResponseHeader {
     /// Broker id to pull from next.
@@ -158,7 +158,7 @@ impl PullResponseHeader {
     /// Reads the fields.
     ///
     /// # Errors
-    /// The field that is missing or wrong.
+    /// When a field is missing or invalid.
     pub fn decode(fields: &ExtFields) -> Result<Self, FieldError> {
         let required = |field| Ok(fields.get_i64(field)?.ok_or(FieldError::Missing { field }));
         Ok(Self {
@@ -171,7 +171,7 @@ impl PullResponseHeader {
 }
 
 request_header! {
-    /// 14: the committed offset of a group.
+    /// Request 14: queries a consumer group's committed offset.
     pub struct QueryConsumerOffsetHeader {
         /// Group.
         consumer_group: String = "consumerGroup" required,
@@ -185,7 +185,7 @@ request_header! {
 }
 
 request_header! {
-    /// 15: commits an offset.
+    /// Request 15: commits a consumer offset.
     pub struct UpdateConsumerOffsetHeader {
         /// Group.
         consumer_group: String = "consumerGroup" required,
@@ -198,26 +198,26 @@ request_header! {
     }
 }
 
-/// Which of the messages around a time is wanted.
+/// Whether a search by timestamp returns the lower or the upper bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Boundary {
-    /// The first one stored at the time or later.
+    /// The first message stored at or after the timestamp.
     #[default]
     Lower,
-    /// The last one stored at the time or earlier.
+    /// The last message stored at or before the timestamp.
     Upper,
 }
 
 request_header! {
-    /// 29: the offset at a time.
+    /// Request 29: looks up a queue offset by timestamp.
     pub struct SearchOffsetHeader {
         /// Topic.
         topic: String = "topic" required,
         /// Queue.
         queue_id: i32 = "queueId" required,
-        /// Milliseconds.
+        /// Timestamp in milliseconds.
         timestamp: i64 = "timestamp" required,
-        /// `LOWER` or `UPPER`, in any case.
+        /// `LOWER` or `UPPER`, case-insensitive.
         boundary_type: String = "boundaryType" optional,
     }
 }
@@ -232,7 +232,7 @@ impl SearchOffsetHeader {
 }
 
 request_header! {
-    /// 30: the offset of the next message.
+    /// Request 30: queries a queue's end offset, which the next message will get.
     pub struct GetMaxOffsetHeader {
         /// Topic.
         topic: String = "topic" required,
@@ -244,7 +244,7 @@ request_header! {
 }
 
 request_header! {
-    /// 31 and 32: the first message of a queue.
+    /// Requests 31 and 32: query the offset or store time of a queue's first message.
     pub struct QueueHeader {
         /// Topic.
         topic: String = "topic" required,
@@ -254,7 +254,7 @@ request_header! {
 }
 
 request_header! {
-    /// 12: messages by key.
+    /// Request 12: queries messages by key.
     pub struct QueryMessageHeader {
         /// Topic.
         topic: String = "topic" required,
@@ -272,9 +272,9 @@ request_header! {
 }
 
 request_header! {
-    /// 33: one message by its position.
+    /// Request 33: reads one message by its log position.
     pub struct ViewMessageHeader {
-        /// Position.
+        /// Log position of the message.
         offset: i64 = "offset" required,
         /// Topic.
         topic: String = "topic" optional,
@@ -282,7 +282,7 @@ request_header! {
 }
 
 request_header! {
-    /// 35: a client leaves its groups.
+    /// Request 35: unregisters a client from its groups.
     pub struct UnregisterClientHeader {
         /// Client.
         client_id: String = "clientID" required,
@@ -294,7 +294,7 @@ request_header! {
 }
 
 request_header! {
-    /// 38, 40 and 203: about one consumer group.
+    /// Requests 38, 40 and 203, which take a consumer group name.
     pub struct ConsumerGroupHeader {
         /// Group.
         consumer_group: String = "consumerGroup" required,

@@ -1,4 +1,4 @@
-//! The fields of each request, typed.
+//! Typed request headers.
 //!
 //! Invariant: a required field that is missing, and a field that does not parse, give an error that
 //! names the field. An optional field has RocketMQ's default. Unknown fields are ignored.
@@ -30,7 +30,7 @@ pub trait EncodeHeader {
         self.encode(fields);
     }
 
-    /// A request of this code with these fields.
+    /// Builds a request with the given code and this header.
     fn request(&self, code: i32) -> super::RemotingCommand {
         let mut command = super::RemotingCommand::request(code);
         self.encode(&mut Fresh(&mut command.ext_fields));
@@ -43,7 +43,7 @@ pub trait DecodeHeader: Sized {
     /// Reads the fields of a request.
     ///
     /// # Errors
-    /// The field that is missing or wrong.
+    /// When a field is missing or invalid.
     fn read(fields: &ExtFields) -> Result<Self, FieldError>;
 }
 
@@ -119,7 +119,7 @@ macro_rules! request_header {
             /// Reads the fields of a request.
             ///
             /// # Errors
-            /// The field that is missing or wrong.
+            /// When a field is missing or invalid.
             pub fn decode(
                 fields: &crate::remoting::ExtFields,
             ) -> Result<Self, crate::remoting::FieldError> {

@@ -5,9 +5,9 @@
 use super::request_header;
 
 request_header! {
-    /// 103: a broker registers its topics.
+    /// Request 103: registers a broker and its topics.
     pub struct RegisterBrokerHeader {
-        /// Name of its group.
+        /// Name of the broker group.
         broker_name: String = "brokerName" required,
         /// `ip:port`.
         broker_addr: String = "brokerAddr" required,
@@ -33,9 +33,9 @@ request_header! {
 }
 
 request_header! {
-    /// 104 and 322: identifies a broker.
+    /// Requests 104 and 322, which identify a broker.
     pub struct BrokerHeader {
-        /// Name of its group.
+        /// Name of the broker group.
         broker_name: String = "brokerName" required,
         /// `ip:port`.
         broker_addr: String = "brokerAddr" required,
@@ -49,7 +49,7 @@ request_header! {
 }
 
 request_header! {
-    /// 105: the route of a topic.
+    /// Request 105: queries a topic's route.
     pub struct GetRouteInfoHeader {
         /// Topic.
         topic: String = "topic" required,
@@ -59,7 +59,7 @@ request_header! {
 }
 
 request_header! {
-    /// 100: sets an entry.
+    /// Request 100: sets a key-value config entry.
     pub struct PutKvConfigHeader {
         /// Namespace.
         namespace: String = "namespace" required,
@@ -71,7 +71,7 @@ request_header! {
 }
 
 request_header! {
-    /// 101 and 102: about one entry.
+    /// Requests 101 and 102: get or delete a key-value config entry.
     pub struct KvConfigHeader {
         /// Namespace.
         namespace: String = "namespace" required,
@@ -81,7 +81,7 @@ request_header! {
 }
 
 request_header! {
-    /// 219: all entries of a namespace.
+    /// Request 219: lists the key-value config entries of a namespace.
     pub struct KvNamespaceHeader {
         /// Namespace.
         namespace: String = "namespace" required,
@@ -89,15 +89,15 @@ request_header! {
 }
 
 request_header! {
-    /// 205 and 327: about one broker name.
+    /// Requests 205 and 327, which take a broker name.
     pub struct BrokerNameHeader {
-        /// Name of the group.
+        /// Name of the broker group.
         broker_name: String = "brokerName" required,
     }
 }
 
 request_header! {
-    /// 216: removes a topic's route.
+    /// Request 216: deletes a topic's route.
     pub struct DeleteTopicFromNamesrvHeader {
         /// Topic.
         topic: String = "topic" required,
@@ -107,7 +107,7 @@ request_header! {
 }
 
 request_header! {
-    /// 224: the topics of a cluster.
+    /// Request 224: lists the topics of a cluster.
     pub struct ClusterHeader {
         /// Name.
         cluster: String = "cluster" required,

@@ -1,19 +1,19 @@
-//! Consumption by POP.
+//! Request headers for POP consumption.
 
 use super::request_header;
 
 request_header! {
-    /// A pop (200050).
+    /// Pops messages (200050).
     pub struct PopHeader {
         /// Consumer group.
         consumer_group: String = "consumerGroup" required,
         /// Topic.
         topic: String = "topic" required,
-        /// Queue; all if it is negative.
+        /// Queue id; negative for all queues.
         queue_id: i32 = "queueId" required,
         /// Maximal number of messages.
         max_msg_nums: i32 = "maxMsgNums" required,
-        /// How long the messages are invisible, in milliseconds.
+        /// Visibility timeout in milliseconds.
         invisible_ms: i64 = "invisibleTime" required,
         /// How long the broker may wait for messages, in milliseconds.
         poll_ms: i64 = "pollTime" required,
@@ -21,11 +21,11 @@ request_header! {
         init_mode: i32 = "initMode" (0),
         /// `TAG` or `SQL92`.
         expression_type: String = "expType" optional,
-        /// Expression.
+        /// Filter expression.
         expression: String = "exp" optional,
         /// Whether the queue's messages are consumed in order.
         order: bool = "order" (false),
-        /// The same for each repetition of one pop in order.
+        /// Idempotency key, shared by all retries of one ordered pop.
         attempt_id: String = "attemptId" optional,
     }
 }
@@ -41,41 +41,41 @@ request_header! {
         topic: String = "topic" required,
         /// Maximal number of messages.
         max_msg_num: i32 = "maxMsgNum" required,
-        /// How long the messages are invisible, in milliseconds.
+        /// Visibility timeout in milliseconds.
         invisible_ms: i64 = "invisibleTime" required,
         /// How long the broker may wait for messages, in milliseconds.
         poll_ms: i64 = "pollTime" required,
-        /// The same for each repetition of one pop.
+        /// Idempotency key, shared by all retries of one pop.
         attempt_id: String = "attemptId" optional,
     }
 }
 
 request_header! {
-    /// Waits for messages without taking them (200054).
+    /// Long-polls for new messages without popping them (200054).
     pub struct NotificationHeader {
         /// Consumer group.
         consumer_group: String = "consumerGroup" required,
         /// Topic.
         topic: String = "topic" required,
-        /// Queue; all if it is negative.
+        /// Queue id; negative for all queues.
         queue_id: i32 = "queueId" required,
         /// How long the broker may wait for messages, in milliseconds.
         poll_ms: i64 = "pollTime" required,
         /// Whether the queue's messages are consumed in order.
         order: bool = "order" (false),
-        /// The same for each repetition of one pop in order.
+        /// Idempotency key, shared by all retries of one ordered pop.
         attempt_id: String = "attemptId" optional,
     }
 }
 
 request_header! {
-    /// A look at the next messages (200052).
+    /// Peeks at the next messages without popping them (200052).
     pub struct PeekHeader {
         /// Consumer group.
         consumer_group: String = "consumerGroup" required,
         /// Topic.
         topic: String = "topic" required,
-        /// Queue; all if it is negative.
+        /// Queue id; negative for all queues.
         queue_id: i32 = "queueId" required,
         /// Maximal number of messages.
         max_msg_nums: i32 = "maxMsgNums" required,
@@ -83,13 +83,13 @@ request_header! {
 }
 
 request_header! {
-    /// A question for the number of waiting pops (200055).
+    /// Queries the number of pop requests that are long-polling (200055).
     pub struct PollingInfoHeader {
         /// Consumer group.
         consumer_group: String = "consumerGroup" required,
         /// Topic.
         topic: String = "topic" required,
-        /// Queue; negative for the pops that want any.
+        /// Queue id; negative for pop requests that target all queues.
         queue_id: i32 = "queueId" required,
     }
 }
@@ -99,31 +99,31 @@ request_header! {
     pub struct AckHeader {
         /// Consumer group.
         consumer_group: String = "consumerGroup" required,
-        /// Topic in which the message lies.
+        /// The message's topic.
         topic: String = "topic" required,
-        /// Its queue.
+        /// The message's queue id.
         queue_id: i32 = "queueId" required,
-        /// Its receipt handle.
+        /// The message's receipt handle.
         extra_info: String = "extraInfo" required,
-        /// Its offset.
+        /// The message's queue offset.
         offset: i64 = "offset" required,
     }
 }
 
 request_header! {
-    /// Another invisible time for a popped message (200053).
+    /// Changes the visibility timeout of a popped message (200053).
     pub struct ChangeInvisibleTimeHeader {
         /// Consumer group.
         consumer_group: String = "consumerGroup" required,
-        /// Topic in which the message lies.
+        /// The message's topic.
         topic: String = "topic" required,
-        /// Its queue.
+        /// The message's queue id.
         queue_id: i32 = "queueId" required,
-        /// Its receipt handle.
+        /// The message's receipt handle.
         extra_info: String = "extraInfo" required,
-        /// Its offset.
+        /// The message's queue offset.
         offset: i64 = "offset" required,
-        /// How long the message is invisible from now on, in milliseconds.
+        /// New visibility timeout, in milliseconds from now.
         invisible_ms: i64 = "invisibleTime" required,
     }
 }

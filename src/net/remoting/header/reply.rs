@@ -6,15 +6,15 @@ use super::{EncodeHeader as _, request_header};
 use crate::remoting::RemotingCommand;
 
 request_header! {
-    /// 326: a reply to a message of this client. The body is the reply's.
+    /// Request 326: pushes a reply message to the requesting client. The body is the reply's body.
     pub struct PushReplyHeader {
         /// Producer group of the client that replies.
         producer_group: String = "producerGroup" required,
         /// The cluster's reply topic.
         topic: String = "topic" required,
-        /// Topic whose settings an unknown topic copies.
+        /// Template topic for auto-created topics.
         default_topic: String = "defaultTopic" required,
-        /// Maximal number of queues of an unknown topic.
+        /// Maximum number of queues of an auto-created topic.
         default_topic_queue_nums: i32 = "defaultTopicQueueNums" required,
         /// Queue.
         queue_id: i32 = "queueId" required,
@@ -32,15 +32,15 @@ request_header! {
         unit_mode: bool = "unitMode" (false),
         /// Address of the client that replies, `ip:port`.
         born_host: String = "bornHost" required,
-        /// Address of the broker that took the reply, `ip:port`.
+        /// Address of the broker that received the reply, `ip:port`.
         store_host: String = "storeHost" required,
-        /// When it took it.
+        /// When the broker received the reply.
         store_timestamp_ms: i64 = "storeTimestamp" required,
     }
 }
 
 impl PushReplyHeader {
-    /// A request with these fields.
+    /// Builds a request with this header.
     pub fn to_request(&self) -> RemotingCommand {
         self.request(request::PUSH_REPLY_MESSAGE_TO_CLIENT)
     }

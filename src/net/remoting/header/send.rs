@@ -1,7 +1,9 @@
-//! The headers for sending a message and for sending one back. The send header has two spellings.
+//! Headers for sending a message and for sending one back for retry. The send header has full or one-letter field
+//! names.
 //!
-//! Invariant: the request code determines the spelling: 10 and 324 have whole names, all others one letter. The field
-//! `batch` determines whether the body is a batch, never the code: the C++ client sends batches under 310.
+//! Invariant: the request code determines the field names: full names for 10 and 324, single letters for all others.
+//! Only the `batch` field, never the code, determines whether the body is a batch: the C++ client sends batches with
+//! code 310.
 
 use raftmq_protocol::code::request;
 
@@ -16,9 +18,9 @@ pub struct SendHeader<'a> {
     pub producer_group: &'a str,
     /// Topic.
     pub topic: &'a str,
-    /// Topic whose settings an unknown topic copies.
+    /// Template topic for auto-created topics.
     pub default_topic: &'a str,
-    /// Maximal number of queues of an unknown topic.
+    /// Maximum number of queues of an auto-created topic.
     pub default_topic_queue_nums: i32,
     /// Queue. A negative number lets the broker choose.
     pub queue_id: i32,
@@ -42,7 +44,7 @@ pub struct SendHeader<'a> {
     pub broker_name: Option<&'a str>,
 }
 
-/// The field names of one spelling.
+/// The send header's field names, in either the full or the one-letter form.
 struct Names {
     producer_group: &'static str,
     topic: &'static str,
@@ -172,7 +174,7 @@ impl<'a> SendHeader<'a> {
     /// Reads the fields of a send with this code in one pass.
     ///
     /// # Errors
-    /// The field that is missing or wrong.
+    /// When a field is missing or invalid.
     pub fn decode(code: i32, fields: &'a ExtFields) -> Result<Self, FieldError> {
         let names = names_of(code);
         let is_whole = std::ptr::eq(names, &WHOLE);
@@ -207,7 +209,7 @@ impl<'a> SendHeader<'a> {
         })
     }
 
-    /// Writes the fields in the spelling of this code.
+    /// Writes the fields, with full or one-letter names depending on the request code.
     pub fn encode(&self, code: i32, sink: &mut dyn FieldSink) {
         let names = names_of(code);
         sink.text(names.producer_group, self.producer_group);
@@ -231,7 +233,7 @@ impl<'a> SendHeader<'a> {
         }
     }
 
-    /// A request of this code with these fields and no body yet.
+    /// Builds a request with the given code, this header and no body.
     pub fn request(&self, code: i32) -> crate::remoting::RemotingCommand {
         let mut command = crate::remoting::RemotingCommand::request(code);
         self.encode(code, &mut Fresh(&mut command.ext_fields));
@@ -240,11 +242,11 @@ impl<'a> SendHeader<'a> {
 }
 
 request_header! {
-    /// 36: a consumer could not process a message and sends it back.
+    /// Request 36: a consumer sends back a message that it could not process.
     pub struct SendBackHeader {
         /// Position of the message.
         offset: i64 = "offset" required,
-        /// Group that could not process it.
+        /// The consumer group that failed to process the message.
         group: String = "group" required,
         /// Zero lets the broker choose. A negative level moves the message to the dead letter
         /// topic.
@@ -255,23 +257,23 @@ request_header! {
         origin_topic: String = "originTopic" optional,
         /// Obsolete.
         unit_mode: bool = "unitMode" (false),
-        /// Maximal number of attempts, instead of the group's.
+        /// Maximum number of attempts. Overrides the group's setting.
         max_reconsume_times: i32 = "maxReconsumeTimes" optional,
     }
 }
 
 request_header! {
-    /// 37: a producer says what becomes of its half message.
+    /// Request 37: a producer commits or rolls back its half message.
     pub struct EndTransactionHeader {
-        /// Its group.
+        /// Producer group.
         producer_group: String = "producerGroup" required,
-        /// Offset of the half message, which names the transaction.
+        /// Queue offset of the half message, which identifies the transaction.
         transaction: i64 = "tranStateTableOffset" required,
         /// Position of the half message.
         commit_log_offset: i64 = "commitLogOffset" required,
         /// Zero or one of the transaction bits of [`raftmq_protocol::sysflag`].
         commit_or_rollback: i32 = "commitOrRollback" required,
-        /// It was asked.
+        /// Whether this request responds to a transaction check by the broker.
         from_transaction_check: bool = "fromTransactionCheck" (false),
         /// Id of the half message.
         msg_id: String = "msgId" optional,
@@ -281,51 +283,51 @@ request_header! {
 }
 
 request_header! {
-    /// 39: a producer is asked what became of a half message, which is the body.
+    /// Request 39: asks a producer for a transaction's outcome. The body is the half message.
     pub struct CheckTransactionHeader {
-        /// Offset of the half message, which names the transaction.
+        /// Queue offset of the half message, which identifies the transaction.
         transaction: i64 = "tranStateTableOffset" required,
         /// Position of the half message.
         commit_log_offset: i64 = "commitLogOffset" required,
         /// Unique id of the message.
         msg_id: String = "msgId" optional,
-        /// The same.
+        /// Unique id of the message, same as `msg_id`.
         transaction_id: String = "transactionId" optional,
         /// Id of the half message.
         offset_msg_id: String = "offsetMsgId" optional,
         /// The broker's name.
         broker_name: String = "bname" optional,
-        /// Between members: whose producers are to be asked.
+        /// The producer group to send the check to. Only used between members.
         producer_group: String = "producerGroup" optional,
     }
 }
 
 request_header! {
-    /// 323: producers are to be asked again about a transaction that was given up.
+    /// Request 323: resumes the checks of an abandoned transaction.
     pub struct ResumeTransactionHeader {
-        /// Id of its message in the topic of those given up.
+        /// Id of the message in the topic of abandoned transactions.
         msg_id: String = "msgId" required,
-        /// That topic.
+        /// The topic of abandoned transactions.
         topic: String = "topic" optional,
     }
 }
 
 request_header! {
-    /// 370: a timed message is not to be delivered.
+    /// Request 370: recalls a timer message, cancelling its delivery.
     pub struct RecallHeader {
-        /// The topic to which it was sent.
+        /// The topic to which the message was sent.
         topic: String = "topic" required,
-        /// What its producer was told when it was stored.
+        /// The recall handle that the producer received in the send response.
         recall_handle: String = "recallHandle" required,
     }
 }
 
 request_header! {
-    /// The fields of a send's answer.
+    /// Header of a send response.
     pub struct SendResponseHeader {
         /// Offset message id. For a batch, the ids of all messages, separated by commas.
         msg_id: String = "msgId" required,
-        /// Queue it was stored in.
+        /// The queue in which the message was stored.
         queue_id: i32 = "queueId" required,
         /// Offset of the first message in the queue.
         queue_offset: i64 = "queueOffset" required,
@@ -335,21 +337,21 @@ request_header! {
 }
 
 impl EndTransactionHeader {
-    /// A request with these fields.
+    /// Builds a request with this header.
     pub fn to_request(&self) -> crate::remoting::RemotingCommand {
         self.request(request::END_TRANSACTION)
     }
 }
 
 impl CheckTransactionHeader {
-    /// A request with these fields.
+    /// Builds a request with this header.
     pub fn to_request(&self) -> crate::remoting::RemotingCommand {
         self.request(request::CHECK_TRANSACTION_STATE)
     }
 }
 
 impl SendBackHeader {
-    /// A request with these fields.
+    /// Builds a request with this header.
     pub fn to_request(&self) -> crate::remoting::RemotingCommand {
         self.request(request::CONSUMER_SEND_MSG_BACK)
     }
