@@ -1,7 +1,7 @@
-//! A timer for a deadline that keeps moving, such as the end of a silence, which every message postpones.
+//! A timer for a deadline that keeps moving, such as an idle timeout that every message extends.
 //!
-//! A new sleep for each deadline would enter the runtime's timers each time. This timer stays armed for an earlier
-//! deadline, and checks the present one when that has passed.
+//! Creating a new sleep for each deadline would register a runtime timer each time. This timer instead stays armed for
+//! an earlier deadline, and checks the current deadline when it fires.
 //!
 //! Invariant: a wait never ends before its deadline, and the timer is never armed for a later time than that.
 

@@ -1,11 +1,11 @@
-//! The task that applies committed entries, beside the one that replicates them.
+//! The applier task, which applies committed entries concurrently with replication.
 //!
-//! The owner hands over entries with their payloads, or only a range of indexes. For a range, the applier reads the
-//! entries from the log, and reads the next ones while it applies those before.
+//! The Raft task (`Owner`) passes either entries with their payloads, or just an index range. For a range, the applier
+//! reads the entries from the log, prefetching the next batch while it applies the current one.
 //!
-//! Invariant: the machine sees every committed entry once, in order. Before the first entry of a segment is applied,
-//! the state at the segment's start is on disk as a snapshot: only then may the segments below it ever be deleted. On a
-//! full disk a snapshot may be left out.
+//! Invariant: the state machine sees every committed entry once, in order. Before the first entry of a segment is
+//! applied, the state at the segment's start is saved as a snapshot; only then may earlier segments be deleted. On a
+//! full disk a snapshot may be skipped.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,16 +25,17 @@ use super::conf_change;
 use super::machine::{ApplyOutcome, Committed, Machine};
 use super::peers::Roster;
 
-/// Batches that may wait in the channel. The owner keeps further batches and sends them as room appears.
+/// Capacity of the applier's channel, in batches. The Raft task buffers further batches until there is capacity.
 const BATCHES_MAX: usize = 16;
-/// How often an applier that waits for the owner checks that the owner still runs.
+/// How often a waiting applier checks that the Raft task is still running.
 const OWNER_POLL: Duration = Duration::from_millis(100);
-/// How often an applier looks whether a damaged entry is repaired.
+/// How often the applier checks whether a corrupt entry has been repaired.
 const REPAIR_POLL: Duration = Duration::from_millis(10);
-/// If no peer has given a damaged entry by then, the member ends. Its next start has more ways to repair its log.
+/// How long to wait for a corrupt entry to be repaired from a peer before the member exits. Startup has more ways to
+/// repair the log.
 const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Work that the owner hands to the applier.
+/// Work that the Raft task sends to the applier.
 pub(super) enum Work<P> {
     /// Committed entries, each with the callers that wait for it.
     Entries(Vec<(StoredEntry, Option<P>)>),
@@ -44,7 +45,7 @@ pub(super) enum Work<P> {
     Restore { index: LogIndex, term: Term, log_start: Position, snapshot: Bytes },
 }
 
-/// Why applying cannot go on.
+/// A fatal error of the applier.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ApplyError {
     #[error("the snapshot at the segment's start cannot be stored: {0}")]
@@ -57,14 +58,14 @@ pub(super) enum ApplyError {
     Key { index: LogIndex, reason: String },
 }
 
-/// State that the applier shares with the owner, instead of a message for each batch.
+/// Progress that the applier shares with the Raft task, which avoids a message per batch.
 pub(super) struct Progress {
     applied: AtomicU64,
-    /// Memory of the entries that were handed over and are not applied yet.
+    /// Memory used by entries that are queued but not yet applied.
     backlog_bytes: AtomicUsize,
-    /// Where the log may begin, once the machine has allowed compaction.
+    /// The new log start, set when the state machine has allowed compaction.
     compact_to: Mutex<Option<Boundary>>,
-    /// The owner is woken once this index is applied.
+    /// The Raft task is woken once this index is applied.
     wake_at: AtomicU64,
     wake: Arc<Notify>,
 }
@@ -80,7 +81,7 @@ impl Progress {
         }
     }
 
-    /// Counts the memory of entries that wait.
+    /// Adds the entries' memory to the apply backlog.
     fn hold<P>(&self, entries: &[(StoredEntry, Option<P>)]) {
         self.backlog_bytes.fetch_add(weight(entries), Ordering::SeqCst);
     }
@@ -96,7 +97,7 @@ impl Progress {
     fn ask_compaction(&self, boundary: Boundary) {
         {
             let mut asked = self.compact_to.lock();
-            // An earlier search for a boundary may end after a later one.
+            // Boundary lookups run concurrently and may finish out of order.
             if asked.is_none_or(|asked| asked.position < boundary.position) {
                 *asked = Some(boundary);
             }
@@ -105,18 +106,18 @@ impl Progress {
     }
 }
 
-/// The owner's side of the applier.
+/// The Raft task's handle to the applier.
 pub(super) struct Applier<P> {
     work: mpsc::Sender<Work<P>>,
     /// Work that did not fit into the channel.
     overflow: VecDeque<Work<P>>,
-    /// The last entry that was handed over by its index alone.
+    /// The last entry that was queued by index only, without its payload.
     stored_to: LogIndex,
     progress: Arc<Progress>,
 }
 
 impl<P: Send + 'static> Applier<P> {
-    /// Returns the owner's side, and the receiver for the applier's task.
+    /// Returns the handle for the Raft task and the receiver for the applier task.
     pub fn new(applied: LogIndex, wake: Arc<Notify>) -> (Self, mpsc::Receiver<Work<P>>) {
         let (work, received) = mpsc::channel(BATCHES_MAX);
         let progress = Arc::new(Progress::new(applied, wake));
@@ -128,7 +129,7 @@ impl<P: Send + 'static> Applier<P> {
         Arc::clone(&self.progress)
     }
 
-    /// Queues work behind everything queued before.
+    /// Appends work to the applier's queue.
     pub fn hand(&mut self, work: Work<P>) {
         match &work {
             Work::Entries(entries) => self.progress.hold(entries),
@@ -147,7 +148,7 @@ impl<P: Send + 'static> Applier<P> {
         self.push();
     }
 
-    /// Whether entries that were handed over by their indexes are still to be applied.
+    /// Returns whether entries that the applier must read from the log are still unapplied.
     pub fn is_reading(&self) -> bool {
         self.applied() < self.stored_to
     }
@@ -164,7 +165,7 @@ impl<P: Send + 'static> Applier<P> {
         }
     }
 
-    /// Index up to which the machine has applied entries.
+    /// Returns the state machine's applied index.
     pub fn applied(&self) -> LogIndex {
         LogIndex(self.progress.applied.load(Ordering::SeqCst))
     }
@@ -174,8 +175,8 @@ impl<P: Send + 'static> Applier<P> {
         self.progress.backlog_bytes.load(Ordering::SeqCst)
     }
 
-    /// Wakes the owner once `index` is applied, or at once if it is applied already. While work
-    /// does not fit into the channel, the owner is woken after every batch.
+    /// Wakes the Raft task once `index` is applied, or immediately if it already is. While work overflows the channel,
+    /// wakes the task after every batch.
     pub fn wake_at(&self, index: Option<LogIndex>) {
         let index = if self.overflow.is_empty() { index.map_or(u64::MAX, |at| at.0) } else { 0 };
         self.progress.wake_at.store(index, Ordering::SeqCst);
@@ -184,7 +185,7 @@ impl<P: Send + 'static> Applier<P> {
         }
     }
 
-    /// Where the log may begin, if the machine has allowed compaction since the last call.
+    /// Returns the new log start if the state machine has allowed compaction since the last call.
     pub fn take_compaction(&self) -> Option<Boundary> {
         self.progress.compact_to.lock().take()
     }
@@ -203,12 +204,12 @@ impl From<StoredEntry> for Committed {
     }
 }
 
-/// Memory that entries occupy while they wait.
+/// Returns the memory used by queued entries.
 fn weight<P>(entries: &[(StoredEntry, Option<P>)]) -> usize {
     entries.iter().map(|(entry, _)| ENTRY_MEMORY_BYTES + entry.payload.len()).sum()
 }
 
-/// The task's side of the applier.
+/// State of the applier task.
 pub(super) struct ApplierTask<D: Disk, M: Machine> {
     pub machine: M,
     pub work: mpsc::Receiver<Work<M::Pending>>,
@@ -226,7 +227,7 @@ pub(super) struct ApplierTask<D: Disk, M: Machine> {
 }
 
 impl<D: Disk, M: Machine> ApplierTask<D, M> {
-    /// Applies entries until the owner is gone. The machine is dropped with the task.
+    /// Applies entries until the Raft task exits. The state machine is dropped with this task.
     pub async fn run(mut self) -> Result<(), ApplyError> {
         while let Some(work) = self.work.recv().await {
             #[cfg(madsim)]
@@ -246,22 +247,21 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         Ok(())
     }
 
-    /// Reads entries from the log and applies them. It waits for the repair of a damaged entry. When the owner is gone,
-    /// the rest is left for the next start.
+    /// Reads entries from the log and applies them, waiting for the repair of any corrupt entry. If the Raft task
+    /// exits, the rest is replayed at the next startup.
     async fn apply_stored(&mut self, first: LogIndex, last: LogIndex) -> Result<(), ApplyError> {
         let mut reading = self.read(first, last);
         let (mut next, mut damaged_since) = (first, None);
         while !self.work.is_closed() {
             let entries = match reading.await.unwrap_or(Err(LogError::Closed)) {
-                // A snapshot from beyond these entries replaced the log. Its `Restore` is the next
-                // work.
+                // A newer snapshot has replaced the log. Its `Restore` is the next work item.
                 Err(LogError::Compacted { .. }) => return Ok(()),
                 Err(error @ LogError::Corrupt { .. }) => {
                     if damaged_since.get_or_insert_with(Instant::now).elapsed() > REPAIR_PATIENCE {
                         return Err(ApplyError::Read(error));
                     }
                     sleep(REPAIR_POLL).await;
-                    // One entry, because the damage may lie behind it.
+                    // Retry with a single entry, because the corruption may be in a later one.
                     reading = self.read(next, next);
                     continue;
                 }
@@ -303,14 +303,14 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         for (entry, pending) in entries {
             assert_eq!(entry.index.0, self.last.0.0 + 1, "entries are applied in order");
             if entry.position == self.reader.segment_start(entry.position) {
-                // Effects of the entries so far become visible while the disk works.
+                // Publish the effects of the entries applied so far before blocking on disk I/O.
                 self.machine.batch_applied();
                 self.save_boundary(entry.position).await?;
             }
             if let Some(membership) = conf_change::membership_in(&entry)
                 && !self.await_adoption(membership).await
             {
-                // The next start applies the rest.
+                // The remaining entries are replayed at the next startup.
                 while self.work.try_recv().is_ok() {}
                 break;
             }
@@ -332,8 +332,8 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         Ok(())
     }
 
-    /// Waits until the owner has stored a membership: a start does not read applied entries again. False if the owner
-    /// is gone.
+    /// Waits until the Raft task has persisted a membership, because applied entries are not replayed at startup.
+    /// Returns `false` if that task has exited.
     async fn await_adoption(&mut self, membership: GroupMembers) -> bool {
         self.machine.batch_applied();
         let (version, mut adopted) = (membership.version, self.roster.watch());
@@ -346,7 +346,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         true
     }
 
-    /// Looks for the snapshot at which the log may begin when nothing before `position` is needed. Runs in the
+    /// Finds the latest boundary snapshot at or below `position`, up to which the log can be compacted. Runs in the
     /// background, because nothing waits for the result.
     // In a simulation `spawn_blocking` runs in place and is marked as deprecated.
     #[cfg_attr(madsim, allow(deprecated))]
@@ -355,7 +355,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
         tokio::task::spawn_blocking(move || match snapshots.boundary_at_or_below(position) {
             Ok(Some(boundary)) => progress.ask_compaction(boundary),
             Ok(None) => {}
-            // The machine allows compaction again with the next segment.
+            // The state machine requests compaction again with the next segment.
             Err(error) => tracing::warn!(%error, "the log is not compacted"),
         });
     }
@@ -373,7 +373,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
                     let saved =
                         tokio::task::spawn_blocking(move || snapshots.save(boundary, &state));
                     match saved.await.unwrap_or(Err(LogError::Closed)) {
-                        // The log can still begin at the snapshot before or after this one.
+                        // Not fatal: compaction can still use an earlier or later snapshot.
                         Err(error @ LogError::NoSpace { .. }) => {
                             tracing::warn!(%error, "a segment is left without its snapshot");
                         }
@@ -383,7 +383,7 @@ impl<D: Disk, M: Machine> ApplierTask<D, M> {
                 Ok(())
             }
             Ok(None) => Ok(()),
-            // A snapshot from beyond this entry replaced the log, so this boundary is never needed.
+            // A newer snapshot has replaced the log, so this boundary snapshot will never be needed.
             Err(LogError::Compacted { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }

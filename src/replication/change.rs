@@ -1,8 +1,9 @@
-//! The steps by which the members of a group change.
+//! The steps of a membership change.
 //!
-//! A request sets a goal, and new members become learners. When they have caught up, the group enters joint consensus,
-//! and then leaves it with the voters of the goal. Each membership says which step is next, so any leader goes on.
-//! A standby is a learner that is in no goal. A switch makes standbys the goal, and the voters standbys.
+//! A request sets the target voter set (the goal), and new members join as learners. Once they have caught up, the
+//! group enters joint consensus, then leaves it with the target voters. Each membership determines the next step, so
+//! any leader can resume a change. A standby is a permanent learner. A site switch promotes standbys to voters and
+//! demotes the voters to standbys.
 //!
 //! Invariant: every quorum of a membership shares a member with every quorum of the next one.
 
@@ -13,45 +14,45 @@ use raft_log::GroupMembers;
 use super::MemberName;
 use super::machine::Refusal;
 
-/// More voters make every commit slower, and a group no safer in practice.
+/// Maximum number of voters. More would slow every commit without making a group safer in practice.
 const VOTERS_MAX: usize = 9;
-/// The leader sends each entry to every standby.
+/// Maximum number of standbys, because the leader sends every entry to each of them.
 const STANDBYS_MAX: usize = 9;
-/// Addresses of members and former members. All of them have to fit a handshake.
+/// Maximum number of addresses of current and former members, because all must fit in a handshake.
 const ADDRESSES_MAX: usize = 48;
 /// The longest host name, with a port.
 const ADDRESS_BYTES_MAX: usize = 260;
 
-/// What an operator asks for. Asking again changes nothing.
+/// A membership change requested by an operator. Requests are idempotent.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Reconfiguration {
-    /// Voters are added, and members of any kind leave.
+    /// Adds voters and removes members of any kind.
     Members {
-        /// The Raft ids and Raft addresses of new voters. They may be standbys so far.
+        /// The Raft ids and addresses of the new voters, which may currently be standbys.
         add: BTreeMap<u64, String>,
         /// The Raft ids of the members that leave.
         remove: BTreeSet<u64>,
     },
-    /// Members with these Raft ids and addresses follow without a vote.
+    /// Adds non-voting standbys with these Raft ids and addresses.
     AddStandbys(BTreeMap<u64, String>),
     /// These members become the voters, and all others standbys.
     Switch(BTreeSet<u64>),
 }
 
-/// Why a change of members did not begin.
+/// Why a membership change was not started.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// The same request may succeed later, or at the leader.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The request does not fit the group. The text says what to do.
+    /// The request is invalid for the current membership. The text tells the operator what to do.
     #[error("{0}")]
     Unfit(String),
 }
 
 impl Reconfiguration {
-    /// The membership with which this change begins; `None` if the group has that goal already.
+    /// Returns the first membership of this change, or `None` if the group already has the requested target.
     pub(super) fn begin(
         &self,
         current: &GroupMembers,
@@ -64,7 +65,8 @@ impl Reconfiguration {
         }
         let changes_goal = goal != current.goal;
         let (goal, standbys) = self.applied_to(&current.voters, &standbys_before(current));
-        // A request that the present voters fulfil takes the change back, unless it concerns only standbys.
+        // A request that results in the current voter set cancels the change in progress, unless it only affects
+        // standbys.
         let takes_back = changes_goal && goal == current.voters;
         if current.is_changing() && (current.is_joint() || !takes_back) {
             return Err(format!(
@@ -94,7 +96,8 @@ impl Reconfiguration {
             ));
         }
         let stays = |id: &u64| goal.contains(id) || standbys.contains(id) || current.votes(*id);
-        // A learner that never voted may come again with another address. A standby may have been a voter.
+        // Forget the address of a learner that never voted, so it can rejoin at another one. Keep a standby's, because
+        // it may have been a voter.
         let had_standbys = !current.standbys.is_empty();
         addresses.retain(|id, _| stays(id) || current.has_removed(*id) || had_standbys);
         let excess = addresses.len().saturating_sub(ADDRESSES_MAX);
@@ -106,7 +109,7 @@ impl Reconfiguration {
         Ok(Some(next))
     }
 
-    /// The voters and the standbys that this request makes of others.
+    /// Returns the voters and standbys that result from applying this request to the given sets.
     fn applied_to(
         &self,
         voters: &BTreeSet<u64>,
@@ -140,7 +143,7 @@ impl Reconfiguration {
     }
 }
 
-/// The standbys without the change that is under way. If that is a switch, its learners were standbys.
+/// Returns the standbys from before the change in progress. In a site switch, those are the current learners.
 fn standbys_before(current: &GroupMembers) -> BTreeSet<u64> {
     match current.standbys.is_disjoint(&current.voters) {
         true => current.standbys.clone(),
@@ -169,7 +172,7 @@ fn addresses_with(
     addresses.retain(|id, _| is_known(*id));
     for (&id, address) in add {
         let name = MemberName(id);
-        // Two processes under one name could both vote. At one address there is only one.
+        // A member id stays bound to its address. Otherwise two processes could vote under the same id.
         let earlier = addresses.insert(id, address.clone());
         if remove.contains(&id) || earlier.is_some_and(|earlier| earlier != *address) {
             return Err(format!("the name {name} is taken: give the new member another one"));

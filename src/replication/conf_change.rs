@@ -1,7 +1,7 @@
-//! A [`GroupMembers`] in raft's terms: its configuration, and the entry that changes it.
+//! Converts [`GroupMembers`] to raft's configuration and to conf change entries.
 //!
-//! The entry has the whole membership in its context. A member may skip memberships, so it never applies the list of
-//! single changes. That list is for raft, which checks it when the entry is proposed.
+//! A conf change entry carries the full membership in its context. A member may skip memberships, so it never applies
+//! the list of individual changes. That list exists only because raft validates it when the entry is proposed.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, E
 use raft::{Changer, Raft, Storage};
 use raft_log::{EntryKind, GroupMembers, StoredEntry};
 
-/// The entry that leads from one membership to the next.
+/// Builds the conf change entry from `current` to `next`.
 pub(super) fn entry(current: &GroupMembers, next: &GroupMembers) -> Entry {
     let mut change = ConfChangeV2 { context: next.encode().into(), ..ConfChangeV2::default() };
     // An empty list leaves joint consensus.
@@ -21,7 +21,7 @@ pub(super) fn entry(current: &GroupMembers, next: &GroupMembers) -> Entry {
     Entry { entry_type: EntryType::EntryConfChangeV2, data, ..Entry::default() }
 }
 
-/// The membership to which an entry leads, if it is such an entry.
+/// Returns the new membership if the entry is a conf change.
 pub(super) fn membership_in(entry: &StoredEntry) -> Option<GroupMembers> {
     if entry.kind != EntryKind::ConfChangeV2 {
         return None;
@@ -29,14 +29,15 @@ pub(super) fn membership_in(entry: &StoredEntry) -> Option<GroupMembers> {
     GroupMembers::decode(&ConfChangeV2::parse_from_bytes(&entry.payload).ok()?.context)
 }
 
-/// Gives raft a membership, whichever it had. A leader keeps the progress of the members that stay.
+/// Sets raft's configuration to `membership`, regardless of the current one. A leader keeps the replication progress of
+/// the remaining members.
 pub(super) fn configure<S: Storage>(
     raft: &mut Raft<S>,
     membership: &GroupMembers,
 ) -> raft::Result<()> {
     let members = membership.members();
     let settled = if membership.is_joint() { &membership.outgoing } else { &membership.voters };
-    // Raft has no call that sets a configuration, so this goes through joint ones. Raft acts only on the last.
+    // Raft has no setter for the configuration, so step through joint configurations. Raft acts only on the final one.
     leave_joint(raft)?;
     enter_joint(raft, settled, &members)?;
     leave_joint(raft)?;

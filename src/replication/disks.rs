@@ -1,33 +1,35 @@
-//! How full the disks are that a leader needs for its next entry.
+//! Disk usage across the quorum that a leader needs in order to commit.
 //!
-//! Members tell each other how full their disks are. The leader's broker refuses sends and removes old messages by it.
+//! Members report their disk usage to each other. The leader's broker uses it to reject sends and to delete old
+//! messages.
 //!
-//! Invariant: only the owner of the `RawNode` publishes the group's use, and only while its member leads.
+//! Invariant: only the task that owns the `RawNode` publishes the group's disk usage, and only while this member is
+//! leader.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use tokio::sync::watch;
 
-/// The disks of a group, as its leader knows them. On other members all of them seem empty.
+/// The group's disk usage as seen by the leader. On other members all disks are reported as empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GroupDisks {
     /// This member's disk has no room for messages.
     pub lacks_own_room: bool,
-    /// So many other members have no room for messages that a majority cannot store any.
+    /// Too many other members have full disks for a quorum to store messages.
     pub lacks_majority: bool,
-    /// Used space in percent on the fullest disk among the other members that a majority needs. The fuller disks of
-    /// members that it can do without do not count. 100 while a majority lacks room.
+    /// Usage in percent of the fullest peer disk that is needed for a quorum. Fuller disks that a quorum can do without
+    /// are ignored. 100 while no quorum has free space.
     pub needed_used_percent: u8,
 }
 
-/// The use of the disks, shared by the owner and the handles.
+/// Disk usage, shared between the Raft task and the handles.
 pub(super) struct Disks {
     own_used_percent: AtomicU8,
     group: watch::Sender<GroupDisks>,
 }
 
 impl Disks {
-    /// Disks of which nothing is known yet.
+    /// Creates the initial state, with no usage reported yet.
     pub fn new() -> Disks {
         let group = watch::Sender::new(GroupDisks::default());
         Disks { own_used_percent: AtomicU8::new(0), group }

@@ -1,10 +1,10 @@
-//! What happens to the process when its member must end.
+//! Process exit on a fatal error.
 
 use std::sync::Arc;
 
 use raft_log::Fatal;
 
-/// Called once when the member must end at once. The default exits the process.
+/// Called once on a fatal error. The default handler exits the process.
 pub type FatalHandler = Arc<dyn Fn(Fatal) + Send + Sync>;
 
 /// Exits the process with the fatal condition's own code.

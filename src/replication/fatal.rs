@@ -1,4 +1,4 @@
-//! The one way to end a member that must not go on.
+//! The single path for terminating a member after a fatal error.
 //!
 //! After a failed sync the kernel may mark pages as clean that never reached the disk. The only safe reaction is to
 //! stop at once, without another write, and to log the reason.
@@ -9,7 +9,7 @@ use super::applier::ApplyError;
 use super::exit::FatalHandler;
 use crate::MemberName;
 
-/// Why a member ends.
+/// A fatal error that terminates the member.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum MemberError {
     #[error(transparent)]
@@ -28,12 +28,11 @@ pub(super) enum MemberError {
 impl MemberError {
     fn fatal(&self) -> Fatal {
         let log_error = match self {
-            // The next start reads unapplied entries before it serves, and has damaged ones
-            // repaired.
+            // The next startup reads all unapplied entries before serving, and repairs the corrupt ones.
             MemberError::Apply(ApplyError::Read(LogError::Corrupt { .. })) => {
                 return Fatal::PageUnreadable;
             }
-            // Nothing is damaged. As with a wrong name, the configuration does not fit the directory.
+            // Not corruption: as with a wrong member name, the configuration does not match the data directory.
             MemberError::Apply(ApplyError::Key { .. }) => return Fatal::WrongIdentity,
             MemberError::Log(error)
             | MemberError::Apply(ApplyError::Save(error) | ApplyError::Read(error)) => error,
@@ -46,7 +45,7 @@ impl MemberError {
     }
 }
 
-/// Logs why the member ends, and ends it. Returns only when a test replaced the handler.
+/// Logs the fatal error and terminates the member. Returns only if a test has replaced the handler.
 pub(super) fn end_member(group: &str, member: u64, error: &MemberError, handler: &FatalHandler) {
     let fatal = error.fatal();
     tracing::error!(group, member = %MemberName(member), reason = %error, %fatal, "the member cannot go on");

@@ -1,4 +1,4 @@
-//! Forced recovery: the log of one stopped member becomes the group, with that member as the only voter.
+//! Forced recovery: rebuilds the group from the log of one stopped member, which becomes the only voter.
 //!
 //! Invariant: the successor history is durable before the member can lead alone. After a crash in between, the member
 //! refuses its old peers and waits, and the recovery can be run again.
@@ -15,8 +15,8 @@ use super::options::{ReplicaOptions, StartError};
 use super::peers::{Roster, dial};
 use super::{has_entries, identity_of, membership_of};
 
-/// The successor's term and membership version are this much higher than the survivor's. The lost members may have gone
-/// on without the survivor, and a name server that knows no histories gives id 0 to the highest term.
+/// How far a forced recovery raises the term and the membership version. The lost members may have advanced without the
+/// survivor, and a name server without history support gives broker id 0 to the highest term.
 const LEAP: u64 = 1_000;
 
 /// Makes the log the beginning of a new history. `address` is where the member's peers will reach it.
@@ -37,7 +37,7 @@ pub async fn begin_successor<D: Disk>(
     .await
 }
 
-/// As [`begin_successor`], with the history that `named` makes of a random id.
+/// Like [`begin_successor`], but `named` builds the new history from a random id.
 pub async fn begin<D: Disk>(
     log: &mut Log<D>,
     options: &ReplicaOptions,
@@ -66,7 +66,7 @@ pub async fn begin<D: Disk>(
     Ok(history)
 }
 
-/// The other members of a stopped member's group that run with entries of its history, with their addresses.
+/// Returns the ids and addresses of a stopped member's peers that are running and hold entries of the same history.
 pub async fn running_peers<D: Disk>(
     log: &Log<D>,
     options: &ReplicaOptions,

@@ -1,12 +1,11 @@
-//! The time of the group: what most of its members' clocks show.
+//! The group clock: the median of the members' wall clocks.
 //!
-//! The wall clock of a machine may jump, or be set wrong. Entries and everything that is due after a while go by the
-//! leader's time, so one wrong clock would be everybody's. Therefore each member keeps what the clocks of its peers
-//! showed, and goes by the median of all clocks that it knows. It takes them further by its own monotonic clock, so the
-//! clock of a peer that is gone still counts.
+//! A host's wall clock may jump or be wrong. Entry timestamps and all delays use the leader's time, so one wrong clock
+//! would affect the whole group. Each member therefore samples its peers' clocks and uses the median of all known
+//! clocks. Samples are extrapolated with the local monotonic clock, so a peer that is down still counts.
 //!
-//! Invariant: while most of the known clocks are right, no other clock moves the group's time. The time of a leader
-//! begins where the log stands. It never goes back and never stands still.
+//! Invariant: while a majority of the known clocks is correct, the others cannot shift the group's time. A leader's
+//! time starts at the last entry's timestamp, and never goes backwards or stops.
 
 use std::sync::Arc;
 
@@ -17,23 +16,23 @@ use tokio::time::{Duration, Instant};
 use super::clock_reading::SLOWER;
 use super::peers::Roster;
 
-/// The median of what the clocks show. With an even number of clocks it is anything between two values.
+/// Returns the median as an interval, whose bounds can differ if the number of clocks is even.
 fn median(mut clocks: Vec<Duration>) -> (Duration, Duration) {
     clocks.sort_unstable();
     (clocks[(clocks.len() - 1) / 2], clocks[clocks.len() / 2])
 }
 
-/// The time of a leader.
+/// The monotonic group time that a leader maintains.
 #[derive(Debug, Clone, Copy)]
 struct LeaderTime {
     time: Duration,
-    /// When it was that time.
+    /// The instant at which `time` was last updated.
     at: Instant,
 }
 
 impl LeaderTime {
-    /// The time now, given the [`median`] of the clocks. Where the median leaves a choice, the time goes on as it went,
-    /// so two clocks that differ cannot move it.
+    /// Advances the time and clamps it to the [`median`] interval. Within that interval the time runs at its normal
+    /// rate, so two clocks that disagree cannot shift it.
     fn go_on(&mut self, now: Instant, (least, most): (Duration, Duration)) -> Duration {
         let passed = now.saturating_duration_since(self.at);
         let slowest = self.time + passed / SLOWER;
@@ -55,13 +54,14 @@ impl GroupClock {
         GroupClock { roster, leader_time: Mutex::new(None) }
     }
 
-    /// This member begins to serve as leader. The last entry of the log has this time.
+    /// Starts the leader's time at `log_ms`, the last entry's timestamp. Called when this member starts serving as
+    /// leader.
     pub fn begin_term(&self, log_ms: i64) {
         let time = Duration::from_millis(u64::try_from(log_ms).unwrap_or(0));
         *self.leader_time.lock() = Some(LeaderTime { time, at: Instant::now() });
     }
 
-    /// This member stops serving as leader.
+    /// Clears the leader's time when this member stops serving as leader.
     pub fn end_term(&self) {
         *self.leader_time.lock() = None;
     }
@@ -72,8 +72,8 @@ impl GroupClock {
         milliseconds(self.read().0)
     }
 
-    /// What most clocks show, in milliseconds since the Unix epoch. If they were set back, the time of a leader is
-    /// ahead of this for a while.
+    /// Returns the median wall clock time in Unix milliseconds. After the clocks were set back, a leader's time stays
+    /// ahead of this value for a while.
     pub fn shown_ms(&self) -> i64 {
         mistake!(GoesByOwnClock => return clock::now_ms());
         let (time, (least, most)) = self.read();
@@ -85,7 +85,8 @@ impl GroupClock {
         let mut leader_time = self.leader_time.lock();
         let now = Instant::now();
         let own = Duration::from_millis(u64::try_from(clock::now_ms()).unwrap_or(0));
-        // The clocks of a site are often wrong together, and a standby site must not move the time of the other.
+        // Ignore standbys: a site's clocks are often wrong together, and the standby site must not shift the primary
+        // site's time.
         let (peers, members) = (self.roster.table(), self.roster.membership());
         let readings = peers
             .values()
@@ -116,15 +117,15 @@ mod tests {
     use crate::{Listen, ReplicaOptions};
 
     const HOUR_S: i64 = 3_600;
-    /// The right time when a test begins.
+    /// The true time at the start of a test.
     const BEGIN_S: i64 = 1_000_000;
 
     fn seconds(seconds: i64) -> Duration {
         Duration::from_secs(seconds.unsigned_abs())
     }
 
-    /// The time of a leader at each second, less the right time. `log_s` is the time of the last entry, and each step
-    /// says how far each clock is off. Both are in seconds.
+    /// Returns the leader's offset from true time after each second. `log_s` is the offset of the last entry's
+    /// timestamp, and each step lists every clock's offset. All values are in seconds.
     fn led(log_s: i64, steps: &[&[i64]]) -> Vec<i64> {
         let began = Instant::now();
         let mut time = LeaderTime { time: seconds(BEGIN_S + log_s), at: began };
@@ -156,7 +157,7 @@ mod tests {
     #[test]
     fn a_majority_is_followed_and_time_never_goes_back() {
         assert_eq!(led(0, &[&[0, 0, 0], &[9, 9, 0], &[9, 9, 9]]), [0, 9, 9]);
-        // Half as fast, until the clocks are there.
+        // The leader's time runs at half speed until the clocks catch up.
         let back = &[-2, -2, 0][..];
         assert_eq!(led(0, &[&[0, 0, 0], back, back, back, back, back]), [0, -1, -1, -2, -2, -2]);
         assert_eq!(led(0, &[&[0], &[-HOUR_S], &[-HOUR_S]]), [0, -1, -1], "a member alone");
@@ -215,14 +216,14 @@ mod tests {
         let ms = |ms| begin + Duration::from_millis(ms);
         let fast = Reading::new(5_000, ms(0), ms(2));
         assert_eq!(fast.shows(ms(1_001)), Duration::from_secs(6));
-        // An answer after 200 ms, most of which passed on the way back.
+        // A 200 ms round trip, most of it spent on the response.
         let slow = Reading::new(6_000, ms(1_000), ms(1_200));
         assert_eq!(fast.or_newer(slow), fast);
         let set = Reading::new(9_000, ms(1_000), ms(1_200));
         assert_eq!(fast.or_newer(set), set);
         let as_fast = Reading::new(6_001, ms(1_001), ms(1_003));
         assert_eq!(fast.or_newer(as_fast), as_fast);
-        // The earlier reading has become less exact than that.
+        // Through possible drift, the old sample has become less accurate than a new slow one.
         let later = Reading::new(605_000, ms(600_000), ms(600_200));
         assert_eq!(fast.or_newer(later), later);
     }

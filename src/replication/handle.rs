@@ -1,7 +1,7 @@
-//! The handle by which the broker uses its member of the group.
+//! The broker's handle to its local Raft member.
 //!
-//! Invariant: no call blocks or touches raft. Each call sends a message to the owner, or reads what the owner published
-//! last.
+//! Invariant: no call blocks or touches raft. Each call sends a message to the Raft task (`Owner`), or reads the state
+//! that this task last published.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,10 +28,9 @@ pub enum Role {
     Follower,
     /// The member stands for election, or holds a pre-vote.
     Candidate,
-    /// The member leads.
+    /// The member is the leader.
     Leader,
-    /// The member lost its votes or log entries. It stands for election once its log is complete
-    /// again.
+    /// The member lost its votes or log entries. It does not campaign until its log is complete again.
     Recovering,
 }
 
@@ -60,17 +59,17 @@ pub struct PeerStatus {
     pub state: PeerState,
     /// Whether this member's connection to the peer is open.
     pub connected: bool,
-    /// Whether the peer may lead, by its last report.
+    /// Whether the peer is eligible for leadership, according to its last report.
     pub may_lead: bool,
-    /// Where clients reach the peer, once the peer has announced it.
+    /// The peer's client-facing address, once it has been announced.
     pub client_addr: Option<String>,
-    /// The highest feature level that the peer's program knows, from the handshake of the last connection. Zero before
-    /// the first handshake, and for programs older than feature levels.
+    /// The highest feature level that the peer supports, from the last handshake. Zero before the first handshake, and
+    /// for versions that predate feature levels.
     pub level: u32,
 }
 
-/// The status that a member publishes. Changes of role, term, leader, `serving` and connections are
-/// published at once, the numbers at every tick.
+/// A member's published status. Changes of role, term, leader, `serving` and connectivity are published immediately;
+/// indexes and positions at every tick.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReplicaStatus {
     /// The member's raft id.
@@ -100,8 +99,8 @@ pub struct ReplicaStatus {
 }
 
 impl ReplicaStatus {
-    /// Whether an entry that this leader appends reaches the peer at once: the peer is connected, and raft need not
-    /// look for the end of the peer's log first.
+    /// Returns whether new entries replicate to the peer immediately: it is connected, and raft need not probe its log
+    /// first.
     ///
     /// After a connection broke, raft probes the peer until the peer answers an append. Raft appends nothing to a peer
     /// that has all entries. So while there are no writes, such a peer stays in the probing state.
@@ -110,7 +109,7 @@ impl ReplicaStatus {
     }
 }
 
-/// A request from a handle to the owner.
+/// A request from a handle to the Raft task.
 pub(super) enum Command {
     ReadIndex(oneshot::Sender<Result<LogIndex, Refusal>>),
     TransferLeader { to: Option<u64>, reply: oneshot::Sender<Result<u64, Refusal>> },
@@ -119,7 +118,7 @@ pub(super) enum Command {
     Shutdown(oneshot::Sender<()>),
 }
 
-/// A member of a group, cheap to clone. The member stops when the last handle is dropped.
+/// A handle to the local member, cheap to clone. The member stops when the last handle is dropped.
 pub struct ReplicaHandle<P> {
     inner: Arc<Inner<P>>,
 }
@@ -177,20 +176,20 @@ impl<P> ReplicaHandle<P> {
         ReplicaHandle { inner: Arc::new(inner) }
     }
 
-    /// What a peer claimed about its own log.
+    /// Returns the high-water marks that a peer has reported for its own log.
     #[cfg(test)]
     pub(super) fn heard_of(&self, peer: u64) -> raft_log::Heard {
         self.inner.roster.table()[&peer].heard()
     }
 
-    /// Whether a peer has said what its clock shows.
+    /// Returns whether the peer's clock has been sampled.
     #[cfg(test)]
     pub(super) fn knows_clock_of(&self, peer: u64) -> bool {
         self.inner.roster.table()[&peer].clock().is_some()
     }
 
-    /// Hands in a proposal, from any thread, without waiting. The machine answers it when its entry is applied, or the
-    /// sequencer refuses it.
+    /// Submits a proposal from any thread, without blocking. Either the state machine responds when the entry is
+    /// applied, or the sequencer rejects the proposal.
     ///
     /// # Errors
     /// Returns the proposal when this member does not lead ([`Refusal::NotLeader`]), when too many
@@ -201,7 +200,7 @@ impl<P> ReplicaHandle<P> {
         self.inner.queue.push(proposal, weight)
     }
 
-    /// The member's status, now and whenever it changes.
+    /// Subscribes to the member's status.
     pub fn status(&self) -> watch::Receiver<ReplicaStatus> {
         self.inner.status.clone()
     }
@@ -211,40 +210,39 @@ impl<P> ReplicaHandle<P> {
         &self.inner.figures
     }
 
-    /// The group's time in milliseconds since the Unix epoch. Entries are stamped with it, so whatever is due some time
-    /// after an entry is compared with it.
+    /// Returns the group's time in Unix milliseconds. Entry timestamps use this clock, so use it for delays relative to
+    /// an entry.
     pub fn now_ms(&self) -> i64 {
         self.inner.clock.now_ms()
     }
 
-    /// What most members' clocks show, in milliseconds since the Unix epoch. Whatever is due at a time that users name
-    /// is compared with it. It differs from [`ReplicaHandle::now_ms`] after most clocks were set back.
+    /// Returns the median of the members' wall clocks in Unix milliseconds. Use it for absolute times supplied by
+    /// users. It differs from [`ReplicaHandle::now_ms`] after a majority of the clocks was set back.
     pub fn wall_clock_ms(&self) -> i64 {
         self.inner.clock.shown_ms()
     }
 
-    /// How far this machine's clock is ahead of what most members' clocks show, in milliseconds. Negative if it is
-    /// behind.
+    /// Returns how far the local clock is ahead of the members' median, in milliseconds. Negative if it is behind.
     pub fn clock_ahead_ms(&self) -> i64 {
         clock::now_ms() - self.wall_clock_ms()
     }
 
-    /// Notes how full this member's disk is, in percent. The other members are told.
+    /// Records this member's disk usage in percent, which is then reported to the peers.
     pub fn note_disk_use(&self, used_percent: u8) {
         self.inner.disks.note_own_use(used_percent);
     }
 
-    /// How full the disks are that the group needs, now and whenever that changes.
+    /// Subscribes to the disk usage of the members needed for a quorum.
     pub fn disks(&self) -> watch::Receiver<GroupDisks> {
         self.inner.disks.group()
     }
 
-    /// Proposals that wait to become entries.
+    /// Returns the number of queued proposals.
     pub fn waiting(&self) -> usize {
         self.inner.queue.waiting()
     }
 
-    /// Where clients reach the leader, if the leader is known and has announced its address.
+    /// Returns the leader's client-facing address, if the leader is known and has announced it.
     pub fn leader_client_addr(&self) -> Option<String> {
         let (leader, own) = {
             let status = self.inner.status.borrow();
@@ -276,21 +274,21 @@ impl<P> ReplicaHandle<P> {
 
     /// Tells the peers not to hand leadership to this member any more, because it is about to stop.
     pub async fn give_up_leading(&self) {
-        // An error means that the owner has ended, so it does not lead.
+        // A send error means that the Raft task has exited, so this member is not leader anyway.
         let _ = self.inner.commands.send(Command::GiveUpLeading).await;
     }
 
-    /// The group's members as this member knows them, now and whenever they change.
+    /// Subscribes to this member's view of the group membership.
     pub fn group_members(&self) -> watch::Receiver<Arc<GroupMembers>> {
         self.inner.roster.watch()
     }
 
-    /// The released shape of [`ReplicaHandle::group_members`].
+    /// Like [`ReplicaHandle::group_members`], but with the type of the stable public API.
     pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
         self.inner.roster.released.subscribe()
     }
 
-    /// How far a peer's log reached when it last said so, also before this member's start.
+    /// Returns the last log index that a peer reported, possibly before this member restarted.
     pub fn claimed_by(&self, peer: u64) -> LogIndex {
         LogIndex(
             self.inner.roster.table().get(&peer).map_or(0, |peer| peer.heard().current().index),
@@ -307,8 +305,8 @@ impl<P> ReplicaHandle<P> {
         self.inner.roster.table().get(&peer).map_or(Duration::ZERO, |peer| peer.absence())
     }
 
-    /// Begins a change of members, and returns the membership once its goal is committed. Whoever leads finishes the
-    /// change. All members must run a program that knows such changes.
+    /// Starts a membership change, and returns the membership once its target is committed. The current or any later
+    /// leader completes the change. All members must run a version that supports membership changes.
     ///
     /// # Errors
     /// [`Refusal::Overloaded`] while an earlier step is in flight, and [`Refusal::Unknown`] when leadership was lost.
@@ -330,12 +328,12 @@ impl<P> ReplicaHandle<P> {
         if is_adopted { Ok(adopted) } else { Err(Refusal::Unknown.into()) }
     }
 
-    /// Stops the member in order. It takes no more proposals, hands leadership over if another
-    /// member can take it, and syncs everything. Returns when the member's tasks have ended.
+    /// Shuts the member down gracefully: stops accepting proposals, transfers leadership if possible, and fsyncs
+    /// everything. Returns when the member's tasks have exited.
     pub async fn shutdown(&self) {
         let (reply, done) = oneshot::channel();
         if self.inner.commands.send(Command::Shutdown(reply)).await.is_ok() {
-            // An error means that the owner has ended, which is what the caller wants.
+            // An error means that the Raft task has exited, which is what the caller wants.
             let _ = done.await;
         }
     }
@@ -351,15 +349,15 @@ impl<P> ReplicaHandle<P> {
         answer.await.unwrap_or(Err(Refusal::ShuttingDown.into()))
     }
 
-    /// Ends the member as a kill would: from now on it writes, syncs and sends nothing. For tests, and for a process
-    /// that is about to end.
+    /// Aborts the member as if it were killed: it writes, syncs and sends nothing more. For tests, and for a process
+    /// that is about to exit.
     pub fn abort(&self) {
         self.inner.owning.abort();
         self.inner.applying.abort();
     }
 }
 
-/// Gets the membership that has the goal of a request. It may not be committed yet.
+/// Reply channel of a membership change. Receives the proposed membership, which may not be committed yet.
 pub(crate) type ChangeReply = oneshot::Sender<Result<GroupMembers, ChangeError>>;
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
-//! Keeps the claims of the peers in a file, outside of the path of requests.
+//! Persists the peers' claims (their high-water marks: term and last index) in the background, off the request path.
 //!
-//! Invariant: a peer's new process or new term is written within seconds, a newer last entry after
-//! about [`ENTRY_PATIENCE`].
-//! Nothing waits for these writes.
+//! Invariant: a peer's restart or new term is persisted within seconds, a higher last index after about
+//! [`ENTRY_PATIENCE`]. Nothing waits for these writes.
 
 use std::sync::Arc;
 
@@ -12,17 +11,17 @@ use tokio::time::{Duration, Instant, sleep};
 use super::peers::Roster;
 use super::peers::peer::PeerTable;
 
-/// How often the claims are compared with the file.
+/// How often the peers' high-water marks are compared with the persisted ones.
 const POLL_PERIOD: Duration = Duration::from_secs(1);
-/// How long a newer last entry of a peer may stay unwritten.
+/// Maximum delay before a peer's higher last index is persisted.
 const ENTRY_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The claims of all peers.
+/// Returns the high-water marks that all peers have reported.
 pub(super) fn all(table: &PeerTable) -> HeardOf {
     table.iter().map(|(&id, peer)| (id, peer.heard())).collect()
 }
 
-/// Writes changed claims until the task is dropped. `kept` is the content of the file.
+/// Persists changes to the peers' high-water marks until the task is dropped. `kept` is the file's current content.
 pub(super) async fn keep<D: Disk>(roster: Arc<Roster>, file: HeardFile<D>, mut kept: HeardOf) {
     let mut written_at = Instant::now();
     loop {
@@ -33,7 +32,7 @@ pub(super) async fn keep<D: Disk>(roster: Arc<Roster>, file: HeardFile<D>, mut k
         if !much && (now == kept || written_at.elapsed() < ENTRY_PATIENCE) {
             continue;
         }
-        // A permanent failure also hits the log, and then the owner ends the member.
+        // Ignore errors: a permanent disk failure also hits the log, which terminates the member.
         if file.store(&now).await.is_ok() {
             kept = now;
         }

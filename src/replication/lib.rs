@@ -1,9 +1,9 @@
 //! Replication: one member of one raft group, whose log is the broker's CommitLog.
 //!
-//! [`Replica::start`] brings log and state machine together, starts the owner of the `RawNode`, the
-//! applier and the peers' connections, and returns a [`ReplicaHandle`]. Proposals go in by
-//! [`ReplicaHandle::propose`], are turned into entries by the application's [`Sequencer`] on the
-//! leader, and come out committed at its [`Machine`] on every member.
+//! [`Replica::start`] aligns the state machine with the log, spawns the Raft task (which owns the `RawNode`), the
+//! applier and the peer connections, and returns a [`ReplicaHandle`]. Proposals are submitted with
+//! [`ReplicaHandle::propose`], batched into entries by the application's [`Sequencer`] on the leader, and applied by
+//! its [`Machine`] on every member once committed.
 //!
 //! Invariant: in a broker, only this crate uses types of the `raft` crate.
 //!
@@ -89,9 +89,9 @@ use queue::{ProposalQueue, QueueBounds};
 use raftmq_net::spare_port;
 use repair::{LiveLog, Mender};
 
-/// Commands that may wait for the owner task. Beyond that, the senders wait.
+/// Capacity of the Raft task's command channel. Senders wait when it is full.
 const COMMANDS_MAX: usize = 1024;
-/// A member accepts entries of this size whatever its own settings are, because the leader may have others. Members of
+/// Entry size that a member accepts regardless of its own settings, because the leader's limit may differ. Members at
 /// feature level 2 accept 16 MiB.
 const ENTRY_BYTES_ACCEPTED: usize = 130 << 20;
 /// A frame may be this much larger than the largest entry: it also holds headers, or several small
@@ -121,7 +121,7 @@ impl Replica {
         Self::start_as(Founding::Allowed, options, log, sequencer, machine).await
     }
 
-    /// [`Replica::start`] for a caller that has more to ask before a new member may found its group.
+    /// Like [`Replica::start`], for a caller that runs further checks before a new member may bootstrap its group.
     pub async fn start_as<D, S, M>(
         founding: Founding,
         mut options: ReplicaOptions,
@@ -137,8 +137,7 @@ impl Replica {
         let payload_bytes_max = log.payload_bytes_max();
         options.entry_bytes_limit = options.entry_bytes_limit.min(payload_bytes_max);
         options.entry_bytes_target = options.entry_bytes_target.min(payload_bytes_max);
-        // Raft counts the payloads of uncommitted entries, and the log's memory holds those
-        // payloads.
+        // Cap uncommitted bytes at the size of the in-memory log tail, which has to hold their payloads.
         options.uncommitted_bytes_max = options.uncommitted_bytes_max.min(log.tail_bytes_max());
         options.validate()?;
         let aligned = recovery::align(&mut log, &mut machine)?;
@@ -247,7 +246,7 @@ impl Replica {
     }
 }
 
-/// Whether the log has had an entry with a payload. Without one, it is nothing but the headers of entries.
+/// Returns whether the log has ever had an entry with a payload. Otherwise it consists only of entry headers.
 fn has_entries<D: Disk>(log: &Log<D>) -> bool {
     log.tail().0 != log.last_index().0 * ENTRY_HEADER_BYTES
 }
@@ -269,8 +268,8 @@ fn membership_of<D: Disk>(
     Ok(GroupMembers::first(log.initial_state()?.conf_state.voters.into_iter().collect(), addresses))
 }
 
-/// Refuses a start whose configured members are mostly unknown to the group of this directory. Those members could
-/// found a second group of the same name among themselves, and there would be two leaders.
+/// Refuses to start if a majority of the configured members is not in the stored membership. Those members could
+/// bootstrap a second group with the same name, causing a split brain.
 fn refuse_second_group(
     options: &ReplicaOptions,
     membership: &GroupMembers,
@@ -297,13 +296,12 @@ async fn listen(options: &mut ReplicaOptions) -> Result<TcpListener, StartError>
     }
 }
 
-/// Starts the tasks that find and repair damage while the member runs. They end with the peers'
-/// connections.
+/// Spawns the background tasks that detect and repair log corruption. They stop with the peer transport.
 fn keep_whole<D: Disk>(options: &ReplicaOptions, peers: &Peers, reader: &LogReader<D>) {
     let hurt = Arc::new(Notify::new());
     let tell = Arc::clone(&hurt);
     reader.on_damage(move || tell.notify_one());
-    // Damage may have been found before the listener was set.
+    // Corruption may have been detected before the callback was registered.
     hurt.notify_one();
     let mender = Mender { identity: Arc::clone(peers.identity()), reader: reader.clone() };
     peers.spawn(mender.run(hurt));
@@ -318,7 +316,7 @@ fn identity_of(options: &ReplicaOptions, roster: Arc<Roster>) -> Identity {
         group: options.group.clone(),
         member: options.member,
         client_addr: options.client_addr.clone(),
-        // Only has to differ from one process of the member to the next.
+        // The instance id only has to change with every restart.
         instance: history::random_id(),
         level: 0,
         tls: options.tls.clone(),

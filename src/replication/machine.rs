@@ -1,9 +1,9 @@
 //! The traits that a replicated application implements.
 //!
-//! There are two, because they run on two tasks. The [`Sequencer`] runs beside the `RawNode`. It turns proposals into
-//! the payload of one log entry and assigns offsets. It is called only on a leader that has applied the first entry of
-//! its own term. The [`Machine`] receives committed entries, in order, each exactly once in the life of a process. Only
-//! the machine makes entries visible.
+//! There are two traits because they run on different tasks. The [`Sequencer`] runs on the task that owns the
+//! `RawNode`. It batches proposals into the payload of one log entry and assigns offsets. It is called only on a leader
+//! that has applied the first entry of its own term. The [`Machine`] receives committed entries in order, exactly once
+//! per process lifetime. Only the state machine makes entries visible.
 //!
 //! Invariant: a payload depends only on its proposals and on what was sequenced before. The machine's state depends
 //! only on the committed payloads.
@@ -61,7 +61,7 @@ pub struct Slot<'a> {
     pub place: &'a dyn Fn(usize) -> Position,
 }
 
-/// Turns proposals into entry payloads; lives beside the `RawNode`.
+/// Batches proposals into entry payloads. Runs on the task that owns the `RawNode`.
 pub trait Sequencer: Send + 'static {
     /// What callers propose.
     type Proposal: Send + 'static;
@@ -72,16 +72,16 @@ pub trait Sequencer: Send + 'static {
     /// Bytes that a proposal counts towards the bound on waiting proposals.
     fn weight(proposal: &Self::Proposal) -> usize;
 
-    /// This member leads, and has applied every entry up to and including the first of its term.
+    /// Called when this member is leader and has applied all entries up to and including the first of its term.
     fn begin_term(&mut self, term: Term);
 
-    /// The time of the last entry in milliseconds; zero if entries have none. When a term begins, the group's time
-    /// goes on from there.
+    /// Returns the last entry's timestamp in milliseconds, or zero if entries have none. A new leader's time resumes
+    /// from this value.
     fn last_entry_ms(&self) -> i64 {
         0
     }
 
-    /// This member stopped leading. Offsets assigned beyond the applied state are void.
+    /// Called when this member loses leadership. Offsets assigned beyond the applied state become invalid.
     fn end_term(&mut self);
 
     /// Takes proposals from the front of `queue` into one payload. Returns `None` when it refused
@@ -93,28 +93,26 @@ pub trait Sequencer: Send + 'static {
         payload: &mut BytesMut,
     ) -> Option<Self::Pending>;
 
-    /// Whether a proposal is still taken on a full disk.
+    /// Returns the proposal's priority, which decides whether it is accepted on a full disk.
     fn urgency(_proposal: &Self::Proposal) -> Urgency {
         Urgency::Ordinary
     }
 
-    /// Tells the caller that its proposal was not taken.
+    /// Notifies the caller that its proposal was rejected.
     fn refuse(proposal: Self::Proposal, refusal: Refusal);
 
-    /// Tells the callers that wait for an entry that it will not be answered (usually
-    /// [`Refusal::Unknown`]).
+    /// Fails the callers that wait for an entry, usually with [`Refusal::Unknown`].
     fn abandon(pending: Self::Pending, refusal: Refusal);
 }
 
-/// Which proposals are still taken on a full disk.
+/// A proposal's priority when the disk is full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
-    /// Refused at once.
+    /// Rejected as soon as the disk is full.
     Ordinary,
-    /// Small, and clients cannot go on without it: taken as long as the log's reserve of disk space
-    /// is there.
+    /// Small and essential for clients: accepted while the log's reserved disk space lasts.
     Small,
-    /// Frees disk space: taken last of all.
+    /// Frees disk space, and is therefore the last to be rejected.
     MakesRoom,
 }
 
@@ -132,7 +130,7 @@ pub struct Committed {
     pub payload: Bytes,
 }
 
-/// What the machine asks of the log after it applied an entry.
+/// The state machine's request to the log after it has applied an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ApplyOutcome {
     /// Entries below this position are no longer needed.
@@ -142,10 +140,10 @@ pub struct ApplyOutcome {
 /// The keys that encrypted older entries, each wrapped by a later key. A new member needs them before its first entry,
 /// so members pass them on in their handshakes.
 pub trait FormerKeys: Send + Sync {
-    /// Those of this member.
+    /// Returns this member's wrapped former keys.
     fn wrapped(&self) -> Vec<u8>;
 
-    /// Takes those of a peer; durable on return.
+    /// Stores the wrapped keys received from a peer. They are durable on return.
     fn hear(&self, wrapped: &[u8]);
 }
 
@@ -154,8 +152,8 @@ pub trait Machine: Send + 'static {
     /// The same type as [`Sequencer::Pending`].
     type Pending: Send + 'static;
 
-    /// The highest feature level whose entries the machine can apply. Other members are told, because they may run
-    /// another version of the program. Programs older than feature levels have level zero.
+    /// Returns the highest feature level that the state machine can apply. It is advertised to peers, which may run
+    /// another version. Versions that predate feature levels have level zero.
     fn level(&self) -> u32 {
         0
     }
@@ -164,20 +162,20 @@ pub trait Machine: Send + 'static {
     /// decide where the replay begins.
     fn applied(&self) -> LogIndex;
 
-    /// The former keys, if the machine decrypts.
+    /// Returns the retired encryption keys, if the state machine uses encryption.
     fn former_keys(&self) -> Option<Arc<dyn FormerKeys>> {
         None
     }
 
-    /// The next entry with its plain payload, for [`Machine::apply`].
+    /// Decrypts the next entry's payload for [`Machine::apply`].
     ///
     /// # Errors
-    /// A text for the operator when the payload cannot be decrypted. The member ends then.
+    /// A message for the operator if the payload cannot be decrypted. The error is fatal.
     fn decrypt(&mut self, entry: Committed) -> Result<Committed, String> {
         Ok(entry)
     }
 
-    /// Why the machine has no key for a snapshot, if that is so. The member ends then.
+    /// Returns an error message if the snapshot's decryption key is missing, which is fatal.
     fn lacks_key_for(&self, _snapshot: &[u8]) -> Option<String> {
         None
     }

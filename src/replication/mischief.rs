@@ -1,10 +1,10 @@
-//! What a simulation does to messages between members, beyond what its network can: it loses, repeats and
-//! reorders them, slows a link down, hides that a connection has ended, and stalls connections as TCP's back-off does.
+//! Fault injection for peer messages, beyond what the simulated network offers: dropping, duplicating and reordering
+//! messages, delaying links, hiding connection closes, and stalling connections as TCP backoff does.
 //!
-//! Raft takes any of it: a message that was true once stays harmless. What is tested is that nothing
-//! around raft relies on more.
+//! Raft tolerates all these faults, because a message that was once valid stays harmless. The simulation tests that the
+//! code around raft needs no stronger guarantees.
 //!
-//! Invariant: nothing is held back from one connection to the next.
+//! Invariant: a delayed message is never delivered on a later connection.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -16,26 +16,26 @@ use madsim::task::NodeId;
 use raft::eraftpb::Message;
 use tokio::time::{Duration, Instant, sleep};
 
-/// Messages of one link that wait for later ones to go before them.
+/// Maximum number of messages per link that are held back for reordering.
 const HELD_MAX: usize = 4;
 
-/// How many of a thousand messages are upset.
+/// Fault rates, per thousand messages.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Mischief {
-    /// Sent twice.
+    /// Rate of duplicated messages.
     pub repeated_permille: u32,
-    /// Sent behind later ones.
+    /// Rate of reordered messages.
     pub reordered_permille: u32,
-    /// Not sent.
+    /// Rate of dropped messages.
     pub lost_permille: u32,
 }
 
 type Link = (NodeId, u64);
-/// From a node to an address.
+/// Identifies a connection by source node and destination address.
 type Connection = (NodeId, String);
 
 thread_local! {
-    /// A simulation lives on one thread.
+    /// Thread-local because a simulation runs on a single thread.
     static MADE: Cell<Mischief> = const {
         Cell::new(Mischief { repeated_permille: 0, reordered_permille: 0, lost_permille: 0 })
     };
@@ -45,36 +45,36 @@ thread_local! {
     static ENDS_HIDDEN: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Upsets messages like this from now on.
+/// Sets the message fault rates.
 pub fn set(mischief: Mischief) {
     MADE.set(mischief);
 }
 
-/// Makes everything from a node to a member of that number wait from now on; zero for no longer.
+/// Delays each write from a node to member `to` by up to `longest_ms`. Zero removes the delay.
 pub fn slow(from: NodeId, to: u64, longest_ms: u64) {
     SLOW_MS.with_borrow_mut(|slow| {
         slow.insert((from, to), longest_ms);
     });
 }
 
-/// Hides from members, or no longer, that connections between them have ended.
+/// Sets whether members fail to notice that a peer connection has closed.
 pub fn hide_ends(hidden: bool) {
     ENDS_HIDDEN.set(hidden);
 }
 
-/// Stalls the open connections from a node to a member of that number, while new ones work. After a long partition
-/// TCP's back-off does so for up to two minutes, which is longer than the rest of a run.
+/// Stalls the open connections from a node to member `to`; new ones still work. After a long partition, TCP backoff
+/// does this for up to two minutes, which outlasts the simulation run.
 pub fn stall(from: NodeId, to: u64) {
     STALLED_AT.with_borrow_mut(|stalled| stalled.insert((from, to), Instant::now()));
 }
 
-/// For how long no connection has been stalled.
+/// Returns the time since the last injected stall.
 pub fn unstalled_for() -> Duration {
     STALLED_AT.with_borrow(|stalled| stalled.values().max().map_or(Duration::MAX, Instant::elapsed))
 }
 
-/// Runs a new connection to that member. Once stalled, it stays open and carries nothing, until the socket's
-/// `user_timeout` ends it.
+/// Drives a new connection to member `to`. Once stalled, it stays open but carries no data until the socket's
+/// `user_timeout` closes it.
 pub(crate) async fn until_stalled(
     to: u64,
     user_timeout: Duration,
@@ -96,14 +96,14 @@ pub(crate) async fn until_stalled(
     io::ErrorKind::TimedOut.into()
 }
 
-/// Nothing is upset any more.
+/// Stops injecting message faults, delays and hidden closes.
 pub fn stop() {
     set(Mischief::default());
     SLOW_MS.take();
     hide_ends(false);
 }
 
-/// What becomes of a message to the peer at that address.
+/// Randomly drops, duplicates or reorders a message to `to`. Returns the messages to send now.
 pub(crate) fn upset(to: &str, message: Message) -> Vec<Message> {
     let Mischief { repeated_permille, reordered_permille, lost_permille } = MADE.get();
     let connection = (madsim::plugin::node(), to.to_owned());
@@ -125,12 +125,12 @@ pub(crate) fn upset(to: &str, message: Message) -> Vec<Message> {
     })
 }
 
-/// A connection to the peer at that address is new.
+/// Discards the held-back messages for `to`. Called on each new connection.
 pub(crate) fn connected(to: &str) {
     HELD.with_borrow_mut(|held| drop(held.remove(&(madsim::plugin::node(), to.to_owned()))));
 }
 
-/// Before something is written to that member.
+/// Sleeps for the injected link delay, if any. Called before each write to member `to`.
 pub(crate) async fn link_delay(to: u64) {
     let link = (madsim::plugin::node(), to);
     let longest_ms = SLOW_MS.with_borrow(|slow| slow.get(&link).copied().unwrap_or(0));
@@ -139,15 +139,15 @@ pub(crate) async fn link_delay(to: u64) {
     }
 }
 
-/// Returns at once unless the end of a connection is to stay hidden: then whoever waits has to notice by
-/// the silence.
+/// Returns immediately, unless connection closes are hidden. In that case it never returns, so the caller must detect
+/// the close by timeout.
 pub(crate) async fn connection_ended() {
     if ENDS_HIDDEN.get() {
         std::future::pending::<()>().await;
     }
 }
 
-/// Whether a write to a connection that has ended is to seem well.
+/// Returns whether writes to a closed connection should appear to succeed.
 pub(crate) fn ends_hidden() -> bool {
     ENDS_HIDDEN.get()
 }

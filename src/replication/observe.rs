@@ -1,4 +1,4 @@
-//! What a simulation sees of a member: every entry at the moment it is applied, and the bytes in its queues.
+//! Exposes a member's internals to the simulation: each entry as it is applied, and the sizes of its queues.
 //!
 //! Invariant: observing changes nothing.
 
@@ -10,33 +10,33 @@ use madsim::task::NodeId;
 
 use crate::machine::Committed;
 
-/// A member of a group: its machine's node and the group's name.
+/// Identifies a member by its simulated node and group name.
 pub type Place = (NodeId, Arc<str>);
 
-/// Bytes that a group's member holds in its queues, each at its highest.
+/// Peak sizes of a member's queues, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
-    /// Proposals that wait.
+    /// Bytes of queued proposals.
     pub waiting: usize,
-    /// Entries not committed.
+    /// Bytes of uncommitted entries.
     pub uncommitted: usize,
-    /// Entries not applied.
+    /// Bytes of unapplied entries.
     pub unapplied: usize,
-    /// The newest entries.
+    /// Bytes of the in-memory log tail.
     pub tail: usize,
-    /// Messages that wait for one peer.
+    /// Bytes in the largest per-peer send queue.
     pub peer_queue: usize,
 }
 
 thread_local! {
-    /// A simulation lives on one thread.
+    /// Thread-local because a simulation runs on a single thread.
     static APPLIED: RefCell<Vec<(Place, Committed)>> = const { RefCell::new(Vec::new()) };
     static HELD: RefCell<BTreeMap<Place, Held>> = const { RefCell::new(BTreeMap::new()) };
-    /// Whose entry is being applied.
+    /// The member that is currently applying an entry.
     static APPLYING: RefCell<Option<Place>> = const { RefCell::new(None) };
 }
 
-/// An entry is about to be applied by the present node's member of a group.
+/// Records that the current node's member of `group` is about to apply an entry.
 pub(crate) fn applied(group: &Arc<str>, entry: &Committed) {
     let entry = Committed { payload: entry.payload.clone(), ..*entry };
     let place = (madsim::plugin::node(), Arc::clone(group));
@@ -44,7 +44,7 @@ pub(crate) fn applied(group: &Arc<str>, entry: &Committed) {
     APPLIED.with_borrow_mut(|applied| applied.push((place, entry)));
 }
 
-/// The present node's member of a group holds so much.
+/// Updates the peak queue sizes of the current node's member of `group`.
 pub(crate) fn held(group: &str, now: Held) {
     let place = (madsim::plugin::node(), Arc::from(group));
     HELD.with_borrow_mut(|held| {
@@ -57,12 +57,12 @@ pub(crate) fn held(group: &str, now: Held) {
     });
 }
 
-/// The most that each member held since this was last asked.
+/// Returns each member's peak queue sizes since the last call.
 pub fn take_held() -> BTreeMap<Place, Held> {
     HELD.take()
 }
 
-/// All entries applied since this was last asked, in the order of time.
+/// Returns all entries applied since the last call, in chronological order.
 pub fn take_applied() -> Vec<(Place, Committed)> {
     APPLIED.take()
 }

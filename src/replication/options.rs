@@ -17,13 +17,12 @@ pub enum FlushMode {
     /// After the entry was synced to disk.
     #[default]
     Sync,
-    /// After the entry was written to the page cache. Syncs happen in the background. Term and vote
-    /// are synced in both modes. After a loss of power the member hears the other members before it
-    /// takes part.
+    /// After the entry was written to the page cache; fsyncs run in the background. Term and vote are fsynced in both
+    /// modes. After a power loss the member queries its peers before it rejoins.
     Async,
 }
 
-/// How fast the log is searched for damage while it is in use.
+/// Rate limit of the background scrub, which checks the log for corruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ScrubPace {
     /// Bytes read in a second.
@@ -41,11 +40,11 @@ pub enum Listen {
     Bound(TcpListener),
 }
 
-/// A handover is given up after this long, even if elections may take longer: during a handover the leader accepts no
-/// proposals.
+/// Maximum duration of a leadership transfer, even with a longer election timeout, because the leader accepts no
+/// proposals during a transfer.
 const HANDOVER_LIMIT_MAX: Duration = Duration::from_secs(10);
 
-/// How long a handover may take: one election timeout, up to a limit.
+/// Returns the timeout of a leadership transfer: one election timeout, up to a fixed cap.
 pub fn handover_limit(election_timeout_ms: u64) -> Duration {
     Duration::from_millis(election_timeout_ms).min(HANDOVER_LIMIT_MAX)
 }
@@ -62,32 +61,32 @@ pub struct ReplicaOptions {
     pub client_addr: String,
     /// Where peers reach this member.
     pub listen: Listen,
-    /// The other members with which the group begins: raft id to `host:port`.
+    /// The group's other initial members: raft id to `host:port`.
     pub peers: BTreeMap<u64, String>,
     /// When an entry counts as stored.
     pub flush_mode: FlushMode,
     /// Length of raft's tick.
     pub tick_ms: u64,
-    /// Shortest silence of a leader after which a follower stands for election. The longest is twice as long. When the
-    /// leader's process dies, followers react earlier, to its closed connections.
+    /// Minimum election timeout; the maximum is twice as long. When the leader's process dies, followers react earlier,
+    /// because its connections close.
     pub election_timeout_ms: u64,
     /// How often the leader sends heartbeats.
     pub heartbeat_interval_ms: u64,
-    /// A leader hands over when its own syncs take at least this long, and far longer than those of
-    /// its followers. Zero switches this off.
+    /// A leader transfers leadership when its fsyncs take at least this long, and far longer than its followers'. Zero
+    /// disables the check.
     pub slow_sync_ms: u64,
-    /// After a loss of power, a member with asynchronous flush waits this long for the members that are missing once a
-    /// majority has answered. Zero: it waits for ever.
+    /// How long a member with asynchronous flush waits after a power loss for the remaining peers, once a majority has
+    /// responded. Zero waits forever.
     pub doubt_wait_ms: u64,
     /// Payload size at which an entry takes no more proposals.
     pub entry_bytes_target: usize,
     /// Payload size that a single proposal may reach.
     pub entry_bytes_limit: usize,
-    /// Entries built from waiting proposals before the owner does other work.
+    /// Maximum number of entries proposed per iteration of the Raft loop.
     pub entries_per_turn_max: usize,
-    /// Proposals that may wait to be sequenced.
+    /// Maximum number of queued proposals.
     pub waiting_proposals_max: usize,
-    /// Summed weight of the proposals that may wait.
+    /// Maximum total size of queued proposals.
     pub waiting_bytes_max: usize,
     /// Bytes of entries that may be proposed and not yet committed.
     pub uncommitted_bytes_max: usize,
@@ -99,15 +98,15 @@ pub struct ReplicaOptions {
     pub inflight_messages_max: usize,
     /// Bytes of committed entries that raft returns at once.
     pub committed_bytes_max: u64,
-    /// Messages that may wait for one peer's connection.
+    /// Maximum number of messages in one peer's send queue.
     pub peer_queue_messages_max: usize,
-    /// Summed size of the messages that may wait for one peer's connection.
+    /// Maximum total size of one peer's send queue.
     pub peer_queue_bytes_max: usize,
-    /// How members connect to each other. `None` means plain text.
+    /// TLS for peer connections. `None` means plaintext.
     pub tls: Option<Members>,
-    /// How fast the log is searched for damage. `None` switches the search off.
+    /// Rate limit of the background log scrub. `None` disables scrubbing.
     pub scrub: Option<ScrubPace>,
-    /// Called when the member must end.
+    /// Called on a fatal error.
     pub on_fatal: FatalHandler,
 }
 
@@ -136,7 +135,7 @@ pub enum StartError {
     Restore {
         /// Index of the snapshot.
         index: u64,
-        /// The reason that the machine gave.
+        /// The state machine's error message.
         reason: String,
     },
 }
@@ -216,7 +215,8 @@ impl ReplicaOptions {
             election_tick: self.ticks(self.election_timeout_ms),
             heartbeat_tick: self.ticks(self.heartbeat_interval_ms),
             applied,
-            // Raft refuses to start otherwise, and a small tail in memory lowers the bound on uncommitted bytes.
+            // Raft refuses to start if this exceeds the limit on uncommitted bytes, which a small in-memory tail
+            // lowers.
             max_size_per_msg: self.message_bytes_max.min(self.uncommitted_bytes_max as u64),
             max_inflight_msgs: self.inflight_messages_max,
             check_quorum: true,
@@ -224,7 +224,7 @@ impl ReplicaOptions {
             read_only_option: raft::ReadOnlyOption::Safe,
             max_uncommitted_size: self.uncommitted_bytes_max as u64,
             max_committed_size_per_ready: self.committed_bytes_max,
-            // The owner tells followers of commits; see `CommitNotices`.
+            // The Raft task propagates the commit index itself; see `CommitNotices`.
             skip_bcast_commit: true,
             ..raft::Config::default()
         }

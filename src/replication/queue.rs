@@ -1,11 +1,11 @@
 //! Carries proposals from the threads that make them to the task that sequences them.
 //!
-//! It is a plain queue under a lock, and the owner takes everything in it at once. That costs less for each proposal
-//! than a channel. The owner is woken only when the queue was empty, has filled an entry, or has as many proposals as
-//! the owner waits for.
+//! It is a plain mutex-protected queue that the Raft task drains at once, which is cheaper per proposal than a channel.
+//! The task is woken only when the queue becomes non-empty, holds a full entry, or reaches the length that the task is
+//! waiting for.
 //!
-//! Invariant: one bound, by count and by weight, covers the proposals in the queue and those that the owner has taken
-//! and not yet sequenced.
+//! Invariant: the limits on count and bytes cover both queued proposals and those that are dequeued but not yet
+//! sequenced.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub(super) enum Gate {
 pub(super) struct QueueBounds {
     pub proposals_max: usize,
     pub bytes_max: usize,
-    /// The owner is woken again when proposals of this weight have gathered.
+    /// The Raft task is woken again when this many bytes are queued.
     pub wake_bytes: usize,
 }
 
@@ -39,16 +39,16 @@ struct Inner<P> {
     gate: Gate,
     waiting: VecDeque<P>,
     weights: VecDeque<usize>,
-    /// Weight of `waiting`.
+    /// Total size of the proposals in `waiting`.
     waiting_bytes: usize,
-    /// Proposals that the owner has taken and not yet sequenced.
+    /// Number of proposals that are dequeued but not yet sequenced.
     taken: usize,
     taken_bytes: usize,
-    /// The owner is woken when `waiting` gets this length.
+    /// The Raft task is woken when `waiting` reaches this length.
     wake_count: usize,
 }
 
-/// The queue. Shared by all handles and the owner.
+/// The proposal queue, shared by all handles and the Raft task.
 pub(super) struct ProposalQueue<P> {
     inner: Mutex<Inner<P>>,
     bounds: QueueBounds,
@@ -56,7 +56,7 @@ pub(super) struct ProposalQueue<P> {
 }
 
 impl<P> ProposalQueue<P> {
-    /// An empty queue. `wake` wakes the owner.
+    /// Creates an empty queue. `wake` wakes the Raft task.
     pub fn new(bounds: QueueBounds, wake: Arc<Notify>) -> Self {
         let inner = Inner {
             gate: Gate::Following { leader: None },
@@ -99,8 +99,7 @@ impl<P> ProposalQueue<P> {
         Ok(())
     }
 
-    /// Appends all waiting proposals to `proposals` when they weigh at least `at_least_bytes`.
-    /// Returns the weight of the moved proposals.
+    /// Moves all queued proposals to `proposals` if they total at least `at_least_bytes`. Returns the bytes moved.
     pub fn take(
         &self,
         proposals: &mut VecDeque<P>,
@@ -130,13 +129,13 @@ impl<P> ProposalQueue<P> {
         moved_bytes
     }
 
-    /// The number of proposals that are in the queue, or taken and not released.
+    /// Returns the number of proposals that are queued, or dequeued but not yet released.
     pub fn waiting(&self) -> usize {
         let inner = self.inner.lock();
         inner.waiting.len() + inner.taken
     }
 
-    /// Has the owner woken when [`ProposalQueue::waiting`] reaches `count`, unless it takes the proposals before.
+    /// Wakes the Raft task when [`ProposalQueue::waiting`] reaches `count`, unless the queue is drained first.
     pub fn wake_at(&self, count: usize) {
         let mut inner = self.inner.lock();
         inner.wake_count = count.saturating_sub(inner.taken);
@@ -145,14 +144,14 @@ impl<P> ProposalQueue<P> {
         }
     }
 
-    /// The weight of the proposals that are in the queue, or taken and not released.
+    /// Returns the total size of the proposals that are queued, or dequeued but not yet released.
     #[cfg(madsim)]
     pub fn held_bytes(&self) -> usize {
         let inner = self.inner.lock();
         inner.waiting_bytes + inner.taken_bytes
     }
 
-    /// Called when the owner has sequenced or refused this many of the proposals that it took.
+    /// Releases the queue budget of dequeued proposals after they were sequenced or rejected.
     pub fn release(&self, count: usize, bytes: usize) {
         let mut inner = self.inner.lock();
         assert!(inner.taken >= count && inner.taken_bytes >= bytes, "released more than taken");
@@ -160,7 +159,7 @@ impl<P> ProposalQueue<P> {
         inner.taken_bytes -= bytes;
     }
 
-    /// Sets who may propose. Waiting proposals stay until the owner takes them.
+    /// Sets whether new proposals are accepted. Queued ones stay until the Raft task takes them.
     pub fn set_gate(&self, gate: Gate) {
         let mut inner = self.inner.lock();
         if inner.gate != Gate::Stopped {

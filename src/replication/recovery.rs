@@ -1,7 +1,7 @@
 //! Aligns the log and the state machine before raft starts.
 //!
-//! Invariant: afterwards the machine's applied index lies in the log or at its start, and the commit index is neither
-//! below the applied index nor beyond the log. The log decides: a machine that does not fit the log is set back to the
+//! Invariant: after alignment, the applied index is within the log or at its start, and the commit index is between the
+//! applied index and the log's end. The log is authoritative: a state machine that does not match it is reset to the
 //! log's start.
 
 use bytes::Bytes;
@@ -18,7 +18,7 @@ pub(super) struct Aligned {
     pub term: Term,
 }
 
-/// Aligns the machine with the log. The machine may be restored from a snapshot.
+/// Aligns the state machine with the log, restoring it from a snapshot if needed.
 pub(super) fn align<D: Disk, M: Machine>(
     log: &mut Log<D>,
     machine: &mut M,
@@ -41,9 +41,8 @@ pub(super) fn align<D: Disk, M: Machine>(
     Ok(Aligned { applied: LogIndex(applied), term: Term(log.term(applied)?) })
 }
 
-/// Sets the machine back to the log's start, so that the replay rebuilds everything derived from
-/// the log. The machine gets the snapshot there, or the initial state when the log still has its
-/// first entry.
+/// Resets the state machine to the log's start, so that replay rebuilds all derived state. Uses the snapshot at that
+/// position, or the initial state if the log was never compacted.
 fn restore<D: Disk, M: Machine>(
     log: &Log<D>,
     machine: &mut M,

@@ -1,6 +1,6 @@
-//! Changes of members in their released shape, which has no standbys.
+//! Backward-compatible public API for membership changes, without standbys.
 //!
-//! Invariant: the shapes never change, and the program itself uses none of this.
+//! Invariant: these types and signatures never change, and raftmq itself does not use them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use raft_log::Membership;
 
 use crate::{ChangeError, Reconfiguration, ReplicaHandle};
 
-/// The released shape of [`Reconfiguration::Members`].
+/// The stable public form of [`Reconfiguration::Members`].
 #[derive(Debug, Clone, Default)]
 pub struct MemberChange {
     /// The Raft ids and Raft addresses of new members.
@@ -19,10 +19,10 @@ pub struct MemberChange {
 }
 
 impl<P> ReplicaHandle<P> {
-    /// The released shape of [`ReplicaHandle::reconfigure`].
+    /// Calls [`ReplicaHandle::reconfigure`] with the types of the stable public API.
     ///
     /// # Errors
-    /// The same.
+    /// Same as `reconfigure`.
     pub async fn change_members(
         &self,
         MemberChange { add, remove }: MemberChange,

@@ -42,8 +42,8 @@ impl Drain for TracingDrain {
                 tracing::error!(target: "raft", "{}", text(record, values));
             }
             slog::Level::Warning => tracing::warn!(target: "raft", "{}", text(record, values)),
-            // Raft logs every vote and every change of role at this level. The owner logs the
-            // outcome.
+            // Downgraded, because raft logs every vote and role change at info level. The Raft task logs the outcome
+            // itself.
             slog::Level::Info => tracing::debug!(target: "raft", "{}", text(record, values)),
             slog::Level::Debug | slog::Level::Trace => {
                 tracing::trace!(target: "raft", "{}", text(record, values));

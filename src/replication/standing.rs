@@ -1,29 +1,30 @@
-//! Tells a new group from a lost disk, and decides when a member that lost its memory may do what.
+//! Recovery stages (`Standing`): distinguishes a new group from a lost disk, and decides when a member that lost its
+//! Raft state may vote and campaign again.
 //!
-//! A member with a new directory asks all others for their standing, and sends nothing else. If a majority, itself
-//! included, is new too, and nothing else shows that the group exists, the group is being founded. Otherwise this
+//! A member with an empty data directory requests its peers' recovery stages and sends nothing else. If a majority
+//! including itself is new, and there is no other evidence that the group exists, the group bootstraps. Otherwise this
 //! member has lost its votes and log.
 //!
-//! It then has to hear **every** other member before it takes part again: only the candidate may know of this
-//! member's vote, and only the former leader may hold an entry that this member acknowledged. The highest reported term
-//! bounds the terms in which this member can have voted. The furthest reported log end bounds what it can have
-//! acknowledged, because a leader has an entry before it sends it. From then on the member votes only in later terms,
-//! and only for members whose log reaches that bound. It stands for election only when its own log does.
+//! A member that lost its disk must hear from **every** other member before it rejoins: a candidate may be the only one
+//! to know of its vote, and a former leader the only one to hold an entry that it acknowledged. The highest reported
+//! term bounds the terms in which it can have voted. The furthest reported log end bounds what it can have
+//! acknowledged, because a leader has an entry before sending it. From then on the member votes only in later terms,
+//! and only for candidates whose log reaches that bound. It campaigns only when its own log does.
 //!
-//! A member with asynchronous flush whose machine lost power remembers its votes and all but the end of its log. It
-//! hears every other member too, but some of them may have lost power as well: an entry that none of them has any more
-//! was acknowledged on the condition that a majority does not lose power at once. When a member stays away, a majority
-//! is enough after a while.
+//! A member with asynchronous flush that lost power keeps its votes, but may have lost the tail of its log. It also
+//! waits for every other member, although some may have lost power too. An entry that none of them still has was
+//! acknowledged on the assumption that a majority does not lose power at once. If a member stays unreachable, a
+//! majority suffices after a timeout.
 //!
-//! A learner hears only a majority of the voters, so that a member can be replaced that is gone. While that majority
-//! still calls it a learner, nothing can have been decided without them.
+//! A learner needs reports from only a majority of the voters, so that a dead member can be replaced. While that
+//! majority still lists it as a learner, nothing can have been decided without those voters.
 //!
-//! A member that lost its disk need not hear standbys. A standby can stand for election only after a majority of the
-//! voters has adopted a later membership, and one of those would say so.
+//! A member that lost its disk needs no reports from standbys. A standby can campaign only after a majority of the
+//! voters has adopted a later membership, and one of those voters would report that.
 //!
-//! Invariant: every decision follows from the reports alone, without clock or I/O. As long as fewer than a majority of
-//! the members are without memory at a time, no group is founded twice, no member votes twice in a term, and no member
-//! is elected without all acknowledged entries.
+//! Invariant: every decision depends only on the reports, without clock or I/O. As long as fewer than a majority of the
+//! members have lost their state at the same time, no group is bootstrapped twice, no member votes twice in a term, and
+//! no leader is elected without all acknowledged entries.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +52,7 @@ pub(super) type Reports = BTreeMap<u64, StandingReport>;
 
 impl StandingReport {
     fn kind(&self) -> StandingKind {
-        // An unknown standing, from a newer program, counts as lost.
+        // Treat an unknown recovery stage, sent by a newer version, as `Lost`.
         StandingKind::try_from(self.standing).unwrap_or(StandingKind::Lost)
     }
 
@@ -65,7 +66,7 @@ impl StandingReport {
         matches!(self.kind(), StandingKind::Founding | StandingKind::Voter)
     }
 
-    /// Whether the member's term and log end bound everything that it ever promised.
+    /// Returns whether the member's term and log end are upper bounds on all its past votes and acks.
     fn knows(&self) -> bool {
         matches!(self.kind(), StandingKind::Voter | StandingKind::Recovering)
     }
@@ -80,12 +81,12 @@ impl StandingReport {
         !self.knows()
     }
 
-    /// Whether the member remembers all its promises.
+    /// Returns whether the member's votes and log are intact.
     pub fn is_whole(&self) -> bool {
         self.kind() == StandingKind::Voter
     }
 
-    /// Whether the member began with another list of voters than this one.
+    /// Returns whether the member's initial voter set differs from the local one.
     pub fn has_other_first_voters(&self, group: &GroupMembers) -> bool {
         let differs = !self.first_voters.iter().eq(&group.voters);
         group.version == 0 && !self.first_voters.is_empty() && differs
@@ -97,7 +98,7 @@ impl StandingReport {
     }
 }
 
-/// The standing as it is sent to peers.
+/// Converts a recovery stage to its wire form.
 pub(super) fn kind(standing: Standing) -> StandingKind {
     match standing {
         Standing::New => StandingKind::New,
@@ -109,20 +110,20 @@ pub(super) fn kind(standing: Standing) -> StandingKind {
     }
 }
 
-/// What a member that lost its memory knows about itself.
+/// The local inputs to the recovery decision.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Own {
     /// The member's term.
     pub term: u64,
-    /// The greatest claim that the others heard from the member's earlier processes.
+    /// The highest high-water mark that the peers remember from this member's earlier runs.
     pub claimed: Claim,
-    /// What name servers and handshakes have shown of the group.
+    /// Whether bootstrap is allowed, based on evidence from name servers and handshakes.
     pub founding: Founding,
     /// The member's log has no entry.
     pub is_empty: bool,
 }
 
-/// A member in its group.
+/// This member's id and the group membership, for quorum checks.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Electorate<'a> {
     pub member: u64,
@@ -130,7 +131,7 @@ pub(super) struct Electorate<'a> {
 }
 
 impl Electorate<'_> {
-    /// Whether this member and those that `counts` accepts are a quorum.
+    /// Returns whether this member plus the peers that satisfy `counts` form a quorum.
     pub fn has_quorum(self, counts: impl Fn(u64) -> bool) -> bool {
         self.group.is_quorum(|id| id == self.member || counts(id))
     }
@@ -142,7 +143,8 @@ impl Electorate<'_> {
     }
 }
 
-/// The next standing, if the reports of the others allow or demand one. They are of the same membership.
+/// Returns the next recovery stage if the peers' reports allow or require a transition. All reports must have the same
+/// membership version.
 pub(super) fn next(
     standing: Standing,
     reports: &Reports,
@@ -159,7 +161,7 @@ pub(super) fn next(
         Standing::New if own.founding == Founding::Forbidden => Some(Standing::Lost),
         Standing::New if !reports.values().all(StandingReport::is_new) => Some(Standing::Lost),
         Standing::New if own.founding == Founding::Waits => None,
-        // Going on alone with an empty log would found the group a second time.
+        // Continuing alone with an empty log would bootstrap the group a second time.
         Standing::Lost if own.is_empty && electorate.has_everybody(|_| false) => None,
         // A member without peers decides alone.
         _ if electorate.has_everybody(|_| false) && standing != Standing::Voter => {
@@ -171,15 +173,15 @@ pub(super) fn next(
             founds.then_some(Standing::Founding)
         }
         Standing::Founding => {
-            // A majority that takes part is enough. Connected members are still awaited for a while, because one that
-            // is left behind would count as having lost its memory.
+            // A bootstrapping majority is enough. Still wait briefly for connected members, because one that misses the
+            // bootstrap is treated as having lost its disk.
             let nobody_is_left = reports.values().all(StandingReport::founds);
             let founds = electorate.has_quorum(says(StandingReport::founds));
             (founds && (nobody_is_left || waited)).then_some(Standing::Voter)
         }
         Standing::Lost => {
-            // The members that know their past must be part of every majority that can have elected
-            // a leader or committed entries.
+            // The members with intact state must intersect every majority that could have elected a leader or committed
+            // entries.
             let has_witness = |voters| !GroupMembers::is_majority(voters, |id| !knows(id));
             let is_standby = |id| electorate.group.is_standby(id);
             let enough = match electorate.group.votes(electorate.member) {
@@ -189,7 +191,8 @@ pub(super) fn next(
                 }
                 false => electorate.group.is_quorum(knows),
             };
-            // What only a standby has was never committed, and no candidate may be able to reach it.
+            // Ignore standbys: entries that only a standby has were never committed, and possibly no candidate's log
+            // can reach them.
             let mut reports = reports.clone();
             reports.retain(|id, _| !is_standby(*id));
             enough.then(|| Standing::Recovering(beyond(past(&reports, own.term), own)))
@@ -210,8 +213,8 @@ fn past(reports: &Reports, own_term: u64) -> Past {
     Past { term, last_term, last_index }
 }
 
-/// Raises the term if this member once claimed more than the others know. The entries that no other member has need not
-/// be found again, but without a greater claim the member would be taken for an older copy.
+/// Raises the recovery term if this member once announced a high-water mark beyond every peer's log. Entries that no
+/// peer has need not be recovered, but without a higher mark the member would be mistaken for a rolled-back one.
 fn beyond(past: Past, own: Own) -> Past {
     debug_assert!(past.term >= own.term, "the bound covers the member's own term");
     let claimed = own.claimed;
@@ -219,7 +222,7 @@ fn beyond(past: Past, own: Own) -> Past {
     Past { term, ..past }
 }
 
-/// The first members of a group, with the ids from 1 on.
+/// Returns an initial membership with the ids `1..=members`.
 #[cfg(test)]
 pub(super) fn group_of(members: u64) -> GroupMembers {
     GroupMembers::first(
@@ -232,7 +235,7 @@ pub(super) fn group_of(members: u64) -> GroupMembers {
 mod tests {
     use super::*;
 
-    /// The next standing of the first of so many members.
+    /// Returns the next recovery stage of member 1 in a group of size `members`.
     fn next(
         standing: Standing,
         reports: &Reports,

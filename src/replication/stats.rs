@@ -1,6 +1,6 @@
 //! Counters and histograms of a member's own work, for monitoring.
 //!
-//! Invariant: the owner alone counts, once for each entry or sync, and readers never wait.
+//! Invariant: only the Raft task updates the metrics, once per entry or fsync, and readers never block.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,13 +15,13 @@ const MICROSECONDS: &[u64] = &[
 const PROPOSALS: &[u64] = &[1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096];
 const BYTES: &[u64] = &[1 << 8, 1 << 10, 1 << 12, 1 << 14, 1 << 16, 1 << 18, 1 << 20, 1 << 22];
 
-/// The figures of one member; see the module.
+/// Replication metrics of one member.
 pub struct ReplicaFigures {
     /// How long a sync to disk took, in microseconds.
     pub sync_us: Histogram,
     /// Time from proposing an entry to its commit on this leader, in microseconds.
     pub commit_us: Histogram,
-    /// Proposals in one entry.
+    /// Number of proposals per entry.
     pub entry_proposals: Histogram,
     /// Payload bytes of an entry that this member proposed.
     pub entry_bytes: Histogram,
@@ -56,12 +56,12 @@ pub(super) fn microseconds(duration: Duration) -> u64 {
 }
 
 impl ReplicaFigures {
-    /// Terms in which this member stood for election.
+    /// Returns the number of terms in which this member campaigned.
     pub fn elections(&self) -> u64 {
         self.elections.load(Ordering::Relaxed)
     }
 
-    /// Terms in which this member led.
+    /// Returns the number of terms in which this member was leader.
     pub fn leaderships(&self) -> u64 {
         self.leaderships.load(Ordering::Relaxed)
     }

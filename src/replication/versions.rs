@@ -10,8 +10,8 @@ use std::fmt;
 /// The versions that this program speaks.
 pub(super) const SPOKEN: Versions = Versions { least: PROTOCOL_VERSION, most: PROTOCOL_VERSION };
 
-/// The `version` in a handshake, as long as the range begins there. Members of the first release speak only this
-/// version, send no range, and refuse a handshake with another `version`.
+/// The handshake's `version` field, for as long as it is the lowest supported version. Members of the first release
+/// support only this version, send no range, and reject any other `version`.
 pub(super) const PROTOCOL_VERSION: u32 = 2;
 
 /// A range of protocol versions, both bounds included.

@@ -4,7 +4,7 @@
 //! payloads are never copied: encoding keeps a large payload as its own chunk between the small bytes around it, and
 //! decoding makes it a slice of the frame.
 //!
-//! Invariant: `decode(encode(p)) == p` for every parcel that a member sends.
+//! Invariant: `decode(encode(p)) == p` for every message that a member sends.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message as _;
@@ -48,11 +48,10 @@ pub(super) struct Hello {
     /// The member that opens the connection.
     #[prost(uint64, tag = "5")]
     pub member: u64,
-    /// The member that it expects at this address.
+    /// The member that the sender expects at this address.
     #[prost(uint64, tag = "6")]
     pub to: u64,
-    /// Random, drawn at the start of the process: tells a reconnect from a second process with the
-    /// same member id.
+    /// Random id generated at process startup. Distinguishes a reconnect from a second process with the same member id.
     #[prost(fixed64, tag = "7")]
     pub instance: u64,
     /// Where clients reach the member that opens the connection.
@@ -68,10 +67,10 @@ pub(super) struct Hello {
     /// The highest feature level that the member knows.
     #[prost(uint32, tag = "12")]
     pub level: u32,
-    /// The member's membership; empty for the group's first members.
+    /// The sender's encoded group membership; empty for the initial membership.
     #[prost(string, tag = "13")]
     pub members: String,
-    /// Absent from programs that keep no history id.
+    /// The sender's history report. Absent from versions without history ids.
     #[prost(message, optional, tag = "14")]
     pub history: Option<HistoryReport>,
     /// See [`crate::machine::FormerKeys`].
@@ -79,7 +78,7 @@ pub(super) struct Hello {
     pub former_keys: Vec<u8>,
 }
 
-/// What a handshake says of its sender's history.
+/// The sender's history id and fencing state, as sent in a handshake.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct HistoryReport {
     /// The committed history, as [`raft_log::History::encode`] writes it; empty if there is none.
@@ -88,10 +87,10 @@ pub(super) struct HistoryReport {
     /// The sender's log has an entry with a payload.
     #[prost(bool, tag = "2")]
     pub has_entries: bool,
-    /// The sender takes no part. After a forced recovery `history` is its successor.
+    /// The sender is fenced. After a forced recovery, `history` is the history that superseded the sender's.
     #[prost(bool, tag = "3")]
     pub is_fenced: bool,
-    /// The receiver has taken part in this history with a program that keeps no id.
+    /// The sender confirms that the receiver participated in this history while running a version without history ids.
     #[prost(bool, tag = "4")]
     pub vouches: bool,
 }
@@ -110,8 +109,8 @@ pub(super) struct Welcome {
     /// Why the connection is refused; it is closed after this frame.
     #[prost(string, optional, tag = "5")]
     pub refusal: Option<String>,
-    /// The greatest claim that the answering member heard from earlier processes of the connecting
-    /// member.
+    /// The highest high-water mark (term and index) that the responder remembers from the connecting member's earlier
+    /// runs.
     #[prost(uint64, tag = "6")]
     pub heard_term: u64,
     #[prost(uint64, tag = "7")]
@@ -123,16 +122,17 @@ pub(super) struct Welcome {
     pub version_most: u32,
     #[prost(uint32, tag = "10")]
     pub level: u32,
-    /// The answering member's wall clock in milliseconds; zero from programs that do not say it.
+    /// The responder's wall clock in milliseconds; zero from versions that do not report it.
     #[prost(uint64, tag = "11")]
     pub clock_ms: u64,
-    /// As in [`Hello`]. A member of the group gets it with a refusal too, so that it learns of its removal.
+    /// The membership, as in [`Hello`]. Also sent with a rejection within the same group, so that a member learns of
+    /// its removal.
     #[prost(string, tag = "12")]
     pub members: String,
-    /// The answering member leads.
+    /// Whether the responder is the leader.
     #[prost(bool, tag = "13")]
     pub leads: bool,
-    /// As in [`Hello`]. A member of the group gets it with a refusal too.
+    /// The history report, as in [`Hello`]. Also sent with a rejection within the same group.
     #[prost(message, optional, tag = "14")]
     pub history: Option<HistoryReport>,
 }
@@ -180,33 +180,33 @@ impl PeerEntry {
     }
 }
 
-/// How much a member remembers of its own past; see the table in `docs/internals/lost-disk.md`.
+/// A member's recovery stage on the wire; see the table in `docs/internals/lost-disk.md`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub(super) enum StandingKind {
     /// The member's directory is new. Whether the group is new too is not known yet.
     New = 0,
-    /// A majority of the members is new.
+    /// A majority of the members is new, so the group is bootstrapping.
     Founding = 1,
     /// The member lost its votes and entries.
     Lost = 2,
-    /// The member knows a bound on what it lost.
+    /// The member has an upper bound on the votes and entries it lost, and is catching up.
     Recovering = 3,
-    /// The member remembers everything.
+    /// The member's votes and log are intact.
     Voter = 4,
     /// The member may lack its last acknowledged entries.
     Doubtful = 5,
 }
 
-/// How much room a member's disk has for entries. Members of the first release do not say it.
+/// A member's free-space level. Members of the first release do not report it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub(super) enum DiskSpace {
-    /// There is room ahead of the log's end.
+    /// There is enough free space for new entries.
     Ample = 0,
-    /// The disk is full, and the log's reserve is whole.
+    /// The disk is full, but the log's reserved space is untouched.
     Reserve = 1,
-    /// The disk is full, and the reserve is in use.
+    /// The disk is full, and the log's reserved space is in use.
     Least = 2,
 }
 
@@ -218,39 +218,38 @@ pub(super) struct StandingReport {
     pub standing: i32,
     #[prost(uint64, tag = "2")]
     pub term: u64,
-    /// The end of the member's log, durable or not, or the bound on what it lost if that is
-    /// further.
+    /// The end of the member's log, durable or not, or its recovery target if that is further.
     #[prost(uint64, tag = "3")]
     pub last_term: u64,
     #[prost(uint64, tag = "4")]
     pub last_index: u64,
-    /// The member has a reason not to lead.
+    /// The member declines leadership.
     #[prost(bool, tag = "5")]
     pub yields: bool,
     /// The member asks the receiver for a report.
     #[prost(bool, tag = "6")]
     pub asks: bool,
-    /// The receiver asked for this report, and the sender knew the receiver's standing when it
-    /// answered.
+    /// This report responds to the receiver's request, so the sender already knew the receiver's recovery stage.
     #[prost(bool, tag = "7")]
     pub answers: bool,
-    /// How far the member's directory durably reaches: see [`raft_log::Claim`].
+    /// The member's durable high-water mark: see [`raft_log::Claim`].
     #[prost(uint64, tag = "8")]
     pub claim_term: u64,
     #[prost(uint64, tag = "9")]
     pub claim_index: u64,
     #[prost(enumeration = "DiskSpace", tag = "10")]
     pub space: i32,
-    /// Used space of the member's disk in percent. Zero from programs that do not say it.
+    /// The member's disk usage in percent. Zero from versions that do not report it.
     #[prost(uint32, tag = "11")]
     pub disk_used_percent: u32,
     /// The version of the membership that the member has adopted.
     #[prost(uint64, tag = "12")]
     pub members_version: u64,
-    /// That membership, unless the receiver has reported it.
+    /// The sender's encoded membership, omitted if the receiver has already reported that version.
     #[prost(string, tag = "13")]
     pub members: String,
-    /// The group's first voters as the member has them, until they change. Empty from programs that do not say it.
+    /// The sender's initial voter set, sent until the first membership change. Empty from versions that do not report
+    /// it.
     #[prost(uint64, repeated, tag = "14")]
     pub first_voters: Vec<u64>,
 }
@@ -268,14 +267,14 @@ impl Welcome {
         Versions::said(self.version, self.version_least, self.version_most)
     }
 
-    /// The claim that the sender heard from earlier processes of the receiver.
+    /// Returns the high-water mark that the sender remembers from the receiver's earlier runs.
     pub fn heard(&self) -> Claim {
         Claim { term: self.heard_term, index: self.heard_index }
     }
 }
 
 impl StandingReport {
-    /// How far the member's directory durably reaches.
+    /// Returns the member's durable high-water mark.
     pub fn claim(&self) -> Claim {
         Claim { term: self.claim_term, index: self.claim_index }
     }
@@ -291,7 +290,7 @@ pub(super) enum Parcel {
 }
 
 impl Parcel {
-    /// The member that sent the parcel.
+    /// Returns the sender's member id.
     pub fn from(&self) -> u64 {
         match self {
             Parcel::Raft(message) => message.from,
@@ -299,7 +298,7 @@ impl Parcel {
         }
     }
 
-    /// The member that receives the parcel.
+    /// Returns the recipient's member id.
     pub fn to(&self) -> u64 {
         match self {
             Parcel::Raft(message) => message.to,
@@ -308,10 +307,10 @@ impl Parcel {
     }
 }
 
-/// The kind of a frame with a report. Raft's own kinds are far below.
+/// Message type of a status report. Raft's own message types have much lower numbers.
 const STANDING_KIND: i32 = 1000;
 
-/// The envelope of a raft message or another parcel.
+/// The wire envelope of a raft message or a status report.
 #[derive(Clone, PartialEq, prost::Message)]
 struct PeerMessage {
     #[prost(int32, tag = "1")]
@@ -365,8 +364,7 @@ pub(super) enum WireError {
     UnknownKind { what: &'static str, value: i32 },
 }
 
-/// Encoded frames that wait to be written. Small bytes are gathered, large payloads are kept by
-/// reference.
+/// Encoded frames waiting to be written. Small data is copied into one buffer; large payloads are kept by reference.
 #[derive(Default)]
 pub(super) struct FrameBuffer {
     small: BytesMut,
@@ -387,7 +385,7 @@ impl FrameBuffer {
         std::mem::take(&mut self.chunks)
     }
 
-    /// Appends a frame without content, which shows that the sender lives.
+    /// Appends an empty keepalive frame.
     pub fn put_keepalive(&mut self) {
         self.small.put_u32(0);
         self.bytes += LENGTH_BYTES;
@@ -402,7 +400,7 @@ impl FrameBuffer {
         self.bytes += LENGTH_BYTES + length;
     }
 
-    /// Appends one parcel as a frame.
+    /// Appends a raft message or a status report as a frame.
     pub fn put_parcel(&mut self, parcel: Parcel) {
         match parcel {
             Parcel::Raft(message) => self.put_message(message),
@@ -549,7 +547,7 @@ fn from_wire(wire: PeerMessage) -> Result<eraftpb::Message, WireError> {
     Ok(message)
 }
 
-/// Roughly the bytes that a parcel occupies while it waits to be written.
+/// Estimates the memory that a message uses in the send queue.
 pub(super) fn queued_bytes(parcel: &Parcel) -> usize {
     const FIXED_BYTES: usize = 256;
     let entries = match parcel {

@@ -1,8 +1,9 @@
-//! The history to which this member's log belongs. All of the member's tasks share it.
+//! The history id, which identifies the bootstrap or recovery that this member's log descends from. Shared by all of
+//! the member's tasks.
 //!
-//! Raft decides the id like an entry. A leader draws it, every append carries it, and a follower stores it before the
-//! entries. It is committed with the first entry that the leader appended after drawing it, because every later leader
-//! has that entry. From then on handshakes carry it, and [`rules`] decides what follows from them.
+//! The id is agreed like an entry. A leader generates it at random, every append carries it, and a follower persists it
+//! before the entries. It commits with the first entry that the leader appends afterwards, because every later leader
+//! has that entry. From then on handshakes carry the id, and [`rules`] evaluates them.
 //!
 //! Invariants: a history is durable before this member acts on it. No entry of one committed history reaches the log
 //! of another. A fenced member stays fenced.
@@ -26,44 +27,45 @@ use super::wire::HistoryReport;
 use rules::{Own, Verdict};
 use stamp::Stamp;
 
-/// A peer of another history connects again every second. After this long without that, it counts as stopped.
+/// How long a history conflict is remembered. A conflicting peer reconnects every second, so after this long it counts
+/// as stopped.
 const CONFLICT_MEMORY: Duration = Duration::from_secs(10);
-/// The most peers of other histories that are remembered.
+/// Maximum number of tracked peers with a conflicting history.
 const CONFLICTS_MAX: usize = 16;
 
-/// What name servers and operators are told of a member's history.
+/// A member's history status, as reported to name servers and operators.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct HistoryStatus {
     /// The committed history.
     pub history: Option<History>,
     /// Whether the log has entries with a payload.
     pub has_entries: bool,
-    /// The history that has taken this member's place.
+    /// The history that has superseded this member's and thereby fenced it.
     pub fenced_by: Option<History>,
 }
 
-/// Whether a member with a new directory may found its group.
+/// Whether a member with an empty data directory may bootstrap its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Founding {
-    /// Nothing shows that the group exists.
+    /// There is no evidence that the group already exists.
     #[default]
     Allowed,
-    /// Not everybody who could know has been asked.
+    /// Undecided: the checks for an existing group are not complete.
     Waits,
-    /// The group exists.
+    /// The group already exists.
     Forbidden,
 }
 
 /// Replaces the file `history`.
 type Store = Box<dyn Fn(&HistoryRecord) -> Result<(), LogError> + Send + Sync>;
 
-/// See the module.
+/// This member's history id and fencing state.
 pub struct Lineage {
     group: String,
     inner: Mutex<Inner>,
     store: Store,
     status: watch::Sender<HistoryStatus>,
-    /// Wakes the owner.
+    /// Wakes the Raft task.
     wake: Arc<Notify>,
 }
 
@@ -73,19 +75,19 @@ struct Inner {
     /// The encoded [`Stamp`] of the record; empty without one.
     stamp: Bytes,
     founding: Founding,
-    /// All members know histories, so a log that is older than its id may get one.
+    /// All members support history ids, so an existing log without an id may be assigned one.
     may_name: bool,
-    /// The peers whose programs keep no history id.
+    /// Peers that run a version without history ids.
     earlier_programs: BTreeSet<u64>,
     /// The history that all name servers list in place of this member's. It fences the member until its next start.
     rival: Option<History>,
     /// The peers of other histories, and when each was heard last.
     conflicts: BTreeMap<u64, Instant>,
-    /// A peer has told this process the history, and no leader had.
+    /// This process learned the history id from a peer's handshake, not from a leader's append.
     is_from_peer: bool,
-    /// This member has moved to another history, so its votes are not those that the group knows.
+    /// This member has switched to another history, so its stored votes do not belong to this group.
     has_moved: bool,
-    /// A failure of the disk, for the owner.
+    /// A disk error for the Raft task to handle.
     failure: Option<LogError>,
 }
 
@@ -111,13 +113,13 @@ impl Inner {
     }
 }
 
-/// A number that no other group draws.
+/// Returns a random id, unique for practical purposes.
 pub(super) fn random_id() -> u64 {
     RandomState::new().build_hasher().finish()
 }
 
 impl Lineage {
-    /// The history in a log's directory.
+    /// Loads the history record from a log's directory.
     pub(super) fn open<D: Disk>(
         group: &str,
         file: HistoryFile<D>,
@@ -138,12 +140,12 @@ impl Lineage {
         })
     }
 
-    /// The status, now and whenever it changes.
+    /// Subscribes to the history status.
     pub fn watch(&self) -> watch::Receiver<HistoryStatus> {
         self.status.subscribe()
     }
 
-    /// Whether another history has taken this member's place.
+    /// Returns whether this member is fenced because another history has superseded its own.
     pub fn is_fenced(&self) -> bool {
         self.inner.lock().fenced_by().is_some()
     }
@@ -155,12 +157,12 @@ impl Lineage {
         lately.map(|(peer, _)| *peer).collect()
     }
 
-    /// Whether a member with a new directory may found the group.
+    /// Returns whether a member with an empty data directory may bootstrap the group.
     pub fn founding(&self) -> Founding {
         self.inner.lock().founding
     }
 
-    /// Changes whether this member may found the group. Once founding is forbidden, it stays so.
+    /// Sets whether this member may bootstrap the group. `Forbidden` is final.
     pub fn set_founding(&self, founding: Founding) {
         let mut inner = self.inner.lock();
         if inner.founding != Founding::Forbidden {
@@ -169,12 +171,12 @@ impl Lineage {
         }
     }
 
-    /// All members know histories. So a leader may draw an id for a log that has entries already.
+    /// Allows a leader to assign a history id to a non-empty log. Called once all members support history ids.
     pub fn allow_naming(&self) {
         self.inner.lock().may_name = true;
     }
 
-    /// A name server lists another history. If that one replaces this member's, it counts like a peer's word.
+    /// Handles a history listed by a name server. If it supersedes this member's, it is treated like a peer's report.
     pub fn hear_of(&self, listed: &History) {
         let mut inner = self.inner.lock();
         let is_successor = listed.succeeds(inner.own.history(HistoryState::Committed));
@@ -185,7 +187,8 @@ impl Lineage {
         }
     }
 
-    /// All name servers list an unrelated history. Only an operator can say which of the two is right.
+    /// Fences this member because all name servers list an unrelated history. Only an operator can decide which one is
+    /// right.
     pub fn yield_to(&self, rival: History) {
         mistake!(IgnoresHistories => return);
         mistake!(FencesNobody => return);
@@ -204,11 +207,11 @@ impl Lineage {
         }
     }
 
-    /// What this member says in a handshake with a peer.
+    /// Builds the history report for a handshake with `peer`.
     pub(super) fn report_to(&self, peer: u64) -> HistoryReport {
         let inner = self.inner.lock();
         let own = &inner.own;
-        // A fenced member names its successor, so that the other old members are fenced too.
+        // A fenced member reports the superseding history, so that the other old members are fenced too.
         let is_fenced = inner.fenced_by().is_some();
         let history =
             own.history(if is_fenced { HistoryState::Fenced } else { HistoryState::Committed });
@@ -220,7 +223,7 @@ impl Lineage {
         }
     }
 
-    /// Takes a peer's handshake. An error says why the two members must not exchange anything.
+    /// Processes the history report in a peer's handshake. Returns the reason if the peer must be rejected.
     pub(super) fn meet(&self, peer: u64, report: Option<&HistoryReport>) -> Result<(), String> {
         let mut inner = self.inner.lock();
         if report.is_some_and(|report| report.has_entries || !report.history.is_empty()) {
@@ -251,13 +254,13 @@ impl Lineage {
         if fits { Ok(()) } else { Err("the disk has no room for the group's history".to_owned()) }
     }
 
-    /// Whether a peer that was accepted with this report still fits, after this member's history has changed.
+    /// Returns whether an accepted peer's report is still compatible after this member's history has changed.
     pub(super) fn still_fits(&self, peer: u64, report: Option<&HistoryReport>) -> bool {
         let inner = self.inner.lock();
         inner.fenced_by().is_none() && rules::meet(&inner.own, peer, report) == Verdict::Accept
     }
 
-    /// Notes which program a member of the group runs, after its handshake was accepted.
+    /// Records whether a peer's version supports history ids, after its handshake was accepted.
     pub(super) fn note_program(&self, peer: u64, report: Option<&HistoryReport>) {
         let mut inner = self.inner.lock();
         match report {
@@ -277,14 +280,14 @@ impl Lineage {
         }
     }
 
-    /// Lets an append or a snapshot of a leader say to which history its entries belong.
+    /// Attaches the leader's history id to an outgoing append or snapshot.
     pub(super) fn stamp(&self, message: &mut Message) {
         if carries_entries(message) {
             message.context = self.inner.lock().stamp.clone();
         }
     }
 
-    /// Whether raft may receive a message of the present leader. Stores the leader's history first.
+    /// Returns whether a message from the current leader may be passed to raft. Persists the leader's history id first.
     pub(super) fn admits(&self, message: &Message) -> bool {
         if !carries_entries(message) {
             return true;
@@ -315,10 +318,11 @@ impl Lineage {
         self.inner.lock().own.record.as_ref().map(|record| record.state)
     }
 
-    /// Draws an id as the leader of a history without one. False if that has to wait.
+    /// Generates and proposes a history id, on a leader whose log has none. Returns `false` if that is not possible
+    /// yet.
     pub(super) fn propose(&self, is_first_entry: bool) -> bool {
         let mut inner = self.inner.lock();
-        // A leader with an earlier program passes no id on, so a later leader could draw a second one.
+        // A leader running an older version does not propagate the id, so a later leader could generate a second one.
         let history = match is_first_entry && inner.earlier_programs.is_empty() {
             _ if inner.own.record.is_some() => return false,
             true if !inner.own.has_entries => History::founded(random_id()),
@@ -328,7 +332,7 @@ impl Lineage {
         self.adopt(&mut inner, HistoryRecord::new(HistoryState::Proposed, history))
     }
 
-    /// A majority has stored the proposed id.
+    /// Marks the proposed history id as committed, once a majority has stored it.
     pub(super) fn commit(&self) {
         let mut inner = self.inner.lock();
         if let Some(history) = inner.own.history(HistoryState::Proposed).cloned() {
@@ -336,7 +340,7 @@ impl Lineage {
         }
     }
 
-    /// This member is about to propose entries with a payload.
+    /// Marks the log as holding data. Called before this member proposes entries with a payload.
     pub(super) fn note_entries(&self) {
         let mut inner = self.inner.lock();
         if !std::mem::replace(&mut inner.own.has_entries, true) {
@@ -344,20 +348,21 @@ impl Lineage {
         }
     }
 
-    /// Whether this member has just found that its votes belong to another history. `leads_empty` says that it was
-    /// elected with an empty log: in a history that a peer knew to be committed, a majority has entries.
+    /// Returns `true`, once, after this member finds that its votes belong to another history. `leads_empty` means it
+    /// was elected with an empty log, which is impossible in a history that a peer reported as committed, because there
+    /// a majority has entries.
     pub(super) fn take_move(&self, leads_empty: bool) -> bool {
         let mut inner = self.inner.lock();
         let is_usurper = leads_empty && std::mem::take(&mut inner.is_from_peer);
         std::mem::take(&mut inner.has_moved) || is_usurper
     }
 
-    /// A failure of the disk that ends the member.
+    /// Takes the pending fatal disk error, if any.
     pub(super) fn take_failure(&self) -> Option<LogError> {
         self.inner.lock().failure.take()
     }
 
-    /// Returns whether the peer's history is this member's now.
+    /// Applies a handshake decision. Returns whether this member now shares the peer's history.
     fn carry_out(&self, inner: &mut Inner, verdict: Verdict) -> bool {
         match verdict {
             Verdict::Accept => true,
@@ -384,7 +389,7 @@ impl Lineage {
         }
     }
 
-    /// Stores a record and acts on it. False if the disk did not take it.
+    /// Persists a history record and makes it current. Returns `false` if the write failed.
     fn adopt(&self, inner: &mut Inner, mut record: HistoryRecord) -> bool {
         debug_assert!(inner.own.history(HistoryState::Fenced).is_none(), "a fence stays");
         let committed = inner.own.history(HistoryState::Committed);

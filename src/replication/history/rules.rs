@@ -7,7 +7,7 @@ use raft_log::{History, HistoryRecord, HistoryState, Origin};
 
 use crate::wire::HistoryReport;
 
-/// What a member knows of its own history.
+/// This member's local history state.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Own {
     /// The content of the file `history`.
@@ -17,38 +17,38 @@ pub(super) struct Own {
 }
 
 impl Own {
-    /// The history in the file, if it has this state.
+    /// Returns the stored history if its record is in the given state.
     pub fn history(&self, state: HistoryState) -> Option<&History> {
         self.record.as_ref().filter(|record| record.state == state).map(|record| &record.history)
     }
 
-    /// Whether a peer has taken part in this history with a program that keeps no id.
+    /// Returns whether the peer participated in this history while running a version without history ids.
     pub fn vouches_for(&self, peer: u64) -> bool {
         self.record.as_ref().is_some_and(|record| record.unnamed_members.contains(&peer))
     }
 }
 
-/// The result of a handshake, as far as histories are concerned.
+/// The outcome of comparing history ids in a handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The two members may exchange entries.
     Accept,
-    /// They may, once this member has stored the peer's history.
+    /// The members may exchange entries once this member has persisted the peer's history id.
     Adopt(History),
-    /// This history has replaced the member's own.
+    /// The given history has superseded this member's, so this member must be fenced.
     Fence(History),
     /// The peer belongs to another history.
     Refuse,
 }
 
-/// Judges a peer's report. Programs that keep no history id send none.
+/// Evaluates a peer's history report. Versions without history ids send no report.
 pub(super) fn meet(own: &Own, peer: u64, report: Option<&HistoryReport>) -> Verdict {
     mistake!(IgnoresHistories => return Verdict::Accept);
     let committed = own.history(HistoryState::Committed);
     let origin = committed.map(|history| history.origin);
     let accept_if = |fits| if fits { Verdict::Accept } else { Verdict::Refuse };
     let Some(report) = report else {
-        // Nothing tells whether such a member is one of those that a recovery left behind.
+        // Without a report, the peer could be a stale member from before a forced recovery.
         return accept_if(origin != Some(Origin::Recovered));
     };
     if report.history.is_empty() {
@@ -74,8 +74,8 @@ pub(super) fn meet(own: &Own, peer: u64, report: Option<&HistoryReport>) -> Verd
     }
 }
 
-/// Whether a log without a committed id can belong to a history. A founded history has had its id since its first
-/// entry, so a log with entries and without that id is another group's.
+/// Returns whether a log without a committed id can belong to `history`. A history created at bootstrap has had its id
+/// since its first entry, so a non-empty log without that id belongs to another group.
 pub(super) fn may_follow(own: &Own, history: &History) -> bool {
     let is_proposed = own.record.as_ref().is_some_and(|record| record.history.id == history.id);
     !own.has_entries || is_proposed || history.origin == Origin::Upgraded

@@ -1,17 +1,17 @@
 //! The history id as a leader's appends carry it, in the field `context`, which raft does not use there.
 //!
-//! A handshake is too early for the id: the first leader draws it when the connections are open already.
+//! The handshake alone cannot convey the id, because the first leader generates it after the connections are open.
 
 use bytes::{BufMut as _, Bytes};
 use raft_log::{History, HistoryRecord, HistoryState, Origin};
 
 /// The bit that says that the id is committed.
 const COMMITTED: u8 = 1;
-/// The bits that name the origin; both clear for a founded history.
+/// Flag bits for the history's origin. Both are clear for a history created at bootstrap.
 const UPGRADED: u8 = 2;
 const RECOVERED: u8 = 4;
 
-/// What an append says of its leader's history.
+/// The leader's history id and flags, as carried in an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stamp {
     pub id: u64,
@@ -19,7 +19,7 @@ pub(super) struct Stamp {
 }
 
 impl Stamp {
-    /// The stamp of a leader with this record.
+    /// Builds the stamp for a leader's history record.
     pub fn of(record: &HistoryRecord) -> Stamp {
         let origin = match record.history.origin {
             Origin::Founded => 0,
@@ -30,7 +30,8 @@ impl Stamp {
         Stamp { id: record.history.id, flags: origin | state }
     }
 
-    /// The record that a follower stores. None for a recovered history, which only a handshake tells in full.
+    /// Returns the record for a follower to persist, or `None` for a recovered history, which only a handshake carries
+    /// in full.
     pub fn record(self) -> Option<HistoryRecord> {
         let history = match self.flags & !COMMITTED {
             0 => History::founded(self.id),
@@ -48,7 +49,7 @@ impl Stamp {
         bytes.into()
     }
 
-    /// None for the append of a leader that has no id.
+    /// Decodes an append's context. Returns `None` if the leader has no history id.
     pub fn decode(context: &[u8]) -> Option<Stamp> {
         let (id, rest) = context.split_first_chunk()?;
         Some(Stamp { id: u64::from_be_bytes(*id), flags: *rest.first()? })

@@ -1,13 +1,14 @@
-//! Detects that this member runs on an older copy of its own directory.
+//! Detects that this member's data directory was rolled back to an older copy.
 //!
-//! A member tells all others how far its durable log reaches. That is its claim, and the others remember it. When the
-//! member starts, each peer reports the claim of the member's earlier processes in the handshake of the first
-//! connection. The member takes no part until all peers have reported, or a majority has and an election timeout has
-//! passed. If a peer remembers a greater claim than the directory holds, then or later, the directory is an older copy,
-//! and the member counts as lost.
+//! Each member announces its durable high-water mark (term and last index), called its claim, and its peers remember
+//! it. At startup, each peer's first handshake reports the claim from the member's earlier runs. The member does not
+//! participate until all peers have reported, or a majority has and an election timeout has passed. If a peer ever
+//! reports a higher claim than the directory holds, the directory was rolled back, and the member is treated as having
+//! lost its disk.
 //!
-//! Invariants: a claim is durable before it is told. No crash takes a claim back, because a newer term is durable
-//! before entries of an older term are removed. A member on its newest directory is never taken for lost.
+//! Invariants: a claim (high-water mark) is durable before it is announced. A crash never lowers it, because a newer
+//! term is durable before entries of an older term are truncated. An up-to-date directory is never mistaken for a
+//! rolled-back one.
 
 use std::collections::BTreeMap;
 
@@ -16,37 +17,35 @@ use tokio::time::{Duration, Instant};
 
 use crate::standing::Electorate;
 
-/// The claims of this member, and those that the peers remember of it.
+/// This member's claims (high-water marks: term and last index), and those that its peers remember for it.
 pub(super) struct Claims {
-    /// The claim of the directory at the start, or of the past that the member has made up for
-    /// since.
+    /// The directory's high-water mark at startup, raised to the target of any later recovery.
     pub(super) floor: Claim,
-    /// The claim that is durable.
+    /// The durable high-water mark.
     own: Claim,
-    /// The claim that is durable when the current sync ends.
+    /// The high-water mark that becomes durable when the running fsync completes.
     under_way: Claim,
-    /// The claim that was last sent to the peers.
+    /// The high-water mark last sent to the peers.
     told: Claim,
     tell_at: Instant,
-    /// For each peer, the greatest claim that it heard from this member's earlier processes.
+    /// For each peer, the highest high-water mark it received from this member before this restart.
     pub(super) remembered: BTreeMap<u64, Claim>,
-    /// A peer whose heartbeat relies on entries that this log does not hold, with the claim that
-    /// follows.
+    /// A leader whose heartbeat refers to entries missing from this log, and the high-water mark that this implies.
     pub(super) missed: Option<(u64, Claim)>,
-    /// Since when a majority has reported.
+    /// When a majority had first reported.
     since: Option<Instant>,
-    /// The directory may be used, because nothing shows that it is an older copy.
+    /// Whether the rollback check at startup is complete.
     pub(super) settled: bool,
 }
 
-/// What follows from the claims.
+/// Result of the check for a rolled-back data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// Not enough peers have reported.
     Wait,
-    /// The directory counts as the newest one.
+    /// The data directory is considered up to date.
     Newest,
-    /// The directory is an older copy: this peer remembers this greater claim.
+    /// The data directory was rolled back: `peer` remembers the higher high-water mark `heard`.
     Older { peer: u64, heard: Claim },
 }
 
@@ -70,32 +69,32 @@ impl Claims {
         }
     }
 
-    /// Whether the directory may be used.
+    /// Returns whether the rollback check at startup is complete.
     pub fn are_settled(&self) -> bool {
         self.settled
     }
 
-    /// The greatest claim that any peer heard from this member's earlier processes.
+    /// Returns the highest high-water mark that any peer received from this member before this restart.
     pub fn remembered(&self) -> Claim {
         self.remembered.values().copied().max().unwrap_or_default()
     }
 
-    /// Sets the claim that this lost member makes up for before it takes part.
+    /// Raises the baseline of the rollback check to the high-water mark that this member is recovering to.
     pub fn make_up(&mut self, to: Claim) {
         self.floor = self.floor.max(to);
     }
 
-    /// The claim that is durable.
+    /// Returns the durable high-water mark.
     pub fn own(&self) -> Claim {
         self.own
     }
 
-    /// A sync began that makes this claim durable.
+    /// Records the high-water mark covered by an fsync that has just started.
     pub fn sync_began(&mut self, covers: Claim) {
         self.under_way = covers;
     }
 
-    /// The sync that began last has ended.
+    /// Advances the durable high-water mark after the latest fsync has completed.
     pub fn synced(&mut self) {
         self.own = self.own.max(self.under_way);
     }
@@ -121,7 +120,7 @@ impl Claims {
         Verdict::Wait
     }
 
-    /// Whether to send the claim to the peers now. If so, it counts as sent.
+    /// Returns whether the high-water mark should be sent to the peers now, and if so records it as sent.
     pub(super) fn is_due(&mut self, now: Instant, interval: Duration) -> bool {
         let waits = now < self.tell_at && self.own.term == self.told.term;
         if self.own == self.told || waits {
@@ -172,7 +171,7 @@ mod tests {
         let mut claims = Claims::new(Standing::Voter, claim(3, 9), now);
         claims.remembered.insert(2, claim(3, 9));
         assert_eq!(judge(&mut claims, 3, Duration::ZERO, now), Verdict::Newest);
-        // Entries stored since the start do not make up for what the copy lacks.
+        // Entries stored since startup do not mask a rollback.
         claims.sync_began(claim(5, 20));
         claims.synced();
         claims.remembered.insert(3, claim(4, 0));
@@ -180,7 +179,7 @@ mod tests {
         assert_eq!(judge(&mut claims, 3, PATIENCE, now), older);
         claims.make_up(claim(5, 0));
         assert_eq!(judge(&mut claims, 3, PATIENCE, now), Verdict::Newest);
-        // A recovering member may hold less than it once claimed.
+        // A recovering member's log may be behind its earlier high-water mark.
         let past = Past { term: 4, last_term: 4, last_index: 70 };
         let mut claims = Claims::new(Standing::Recovering(past), claim(3, 9), now);
         claims.remembered.insert(2, claim(4, 70));

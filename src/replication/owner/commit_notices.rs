@@ -9,10 +9,10 @@
 use raft::eraftpb::{Message, MessageType};
 use tokio::time::{Duration, Instant};
 
-/// How long a commit may wait for the next entry.
+/// How long a new commit index waits to be piggybacked on an append before a heartbeat announces it.
 const TOLD_WITHIN: Duration = Duration::from_millis(5);
 
-/// The commit index that the followers were told.
+/// Tracks the commit index last sent to the followers.
 #[derive(Debug, Default)]
 pub(super) struct CommitNotices {
     told: u64,

@@ -1,12 +1,12 @@
 //! Hands committed entries to the applier, or leaves them in the log when the applier is behind.
 //!
-//! A member that replays its log after a start, or catches up, learns of commits much faster than it applies entries.
-//! When the applier has no room for entries, or the log's memory no longer holds them, the owner hands over only their
-//! indexes, and the applier reads the entries from the log.
+//! A member that is replaying its log or catching up learns of commits much faster than it can apply entries. When the
+//! apply backlog is full, or the entries are no longer in memory, the Raft task passes only their indexes, and the
+//! applier reads them from the log.
 //!
-//! Invariants: the applier gets every committed entry once, in order, with the callers that wait for it. The entries
-//! that wait in memory are bounded by `unapplied_bytes_max` and one batch. On a leader the entries proposed before come
-//! on top; it proposes nothing more meanwhile.
+//! Invariants: the applier gets every committed entry once, in order, with its waiting callers. The in-memory backlog
+//! is bounded by `unapplied_bytes_max` plus one batch. On a leader, entries that were already proposed can exceed that
+//! bound, but it proposes no more until the backlog shrinks.
 
 use raft::eraftpb::Entry;
 use raft_log::{Disk, LogIndex, Term};
@@ -40,8 +40,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return;
         }
         for entry in entries {
-            // No caller of this leader waits here: entries that the leader proposed are in memory, and it serves only
-            // once everything before them is applied.
+            // No callers are expected here: a leader's own entries are in memory, and it serves only after all earlier
+            // entries are applied.
             if let Some(pending) = self.who_waits(LogIndex(entry.index), Term(entry.term), now) {
                 S::abandon(pending, Refusal::Unknown);
             }

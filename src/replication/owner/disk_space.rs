@@ -1,14 +1,15 @@
-//! Full disks: which entries and proposals the member still takes.
+//! Admission control for entries and proposals when disks are full.
 //!
-//! Members tell each other how much room they have. A leader refuses what a majority cannot store, so that nobody waits
-//! for it. What is on its way by then fits into the followers' reserves, unless a follower is still catching up. Then
-//! the callers are told that the outcome is unknown.
+//! Members report their free space to each other. A leader rejects proposals that a majority cannot store, so that
+//! callers fail fast. Entries already in flight fit into the followers' reserved space, unless a follower is still
+//! catching up. In that case the callers are told that the outcome is unknown.
 //!
 //! Invariants:
-//! - On a full disk a member takes nothing that it may be unable to write. It refuses proposals that free disk space
-//!   last of all. Otherwise the member keeps working: it sends heartbeats, it votes, and its log is read.
-//! - Raft may already rely on something that turns out to have no room: entries that replace others, a snapshot, or a
-//!   standing. Then the member waits for room and does nothing but say so, because its next answer depends on it.
+//! - On a full disk a member accepts nothing that it may be unable to write. Proposals that free disk space are
+//!   rejected last. The member keeps sending heartbeats, voting and serving reads.
+//! - Raft may already depend on a write that then runs out of space: entries that overwrite others, a snapshot, or a
+//!   recovery stage. The member then blocks until space is free, and only reports its full disk, because its next
+//!   response depends on that write.
 
 use raft::eraftpb::{Entry, Message};
 use raft_log::{Disk, LogError};
@@ -21,11 +22,11 @@ use crate::disks::GroupDisks;
 use crate::machine::{Sequencer, Urgency};
 use crate::wire::DiskSpace;
 
-/// How long callers wait for an entry in flight while no majority has room. Producers wait 3 s for their answer.
+/// How long callers wait for an in-flight entry while no majority has free space. Producers time out after 3 s.
 const FULL_PATIENCE: Duration = Duration::from_millis(1_500);
 
 impl DiskSpace {
-    /// The least urgent proposals that are taken.
+    /// Returns the lowest proposal priority that is accepted at this level of free space.
     fn least_urgency(self) -> Urgency {
         match self {
             DiskSpace::Ample => Urgency::Ordinary,
@@ -44,7 +45,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             || (!self.persist.lacks_space() && self.raft.store().has_segment_for(bytes))
     }
 
-    /// Appends what raft counts as appended.
+    /// Appends entries that raft already considers appended, retrying while the disk is full.
     pub(super) async fn append(&mut self, entries: &[Entry]) -> Result<(), LogError> {
         while let Err(error) = self.raft.mut_store().append(entries) {
             self.wait_for_space(error).await?;
@@ -52,9 +53,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Ok(())
     }
 
-    /// Waits for the next look for room if the disk is full. Until then, this member stores nothing, so it tells its
-    /// peers each time: a connection may have been replaced. Returns any other failure; when the member is to stop, it
-    /// returns that one too.
+    /// On a full disk, sleeps until the next free-space check. Reports the full disk to the peers every time, because a
+    /// connection may have been replaced. Returns any other error, and during shutdown also the disk-full error.
     pub(super) async fn wait_for_space(&mut self, failure: LogError) -> Result<(), LogError> {
         if !matches!(failure, LogError::NoSpace { .. }) {
             return Err(failure);
@@ -66,7 +66,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if self.stopping.is_some() {
             return Err(failure);
         }
-        // A log that accepts no more writes says so here.
+        // Fails if the log has permanently stopped accepting writes.
         self.raft.store().look_for_space()
     }
 
@@ -87,7 +87,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Logs when a peer's disk is full, and when it has room again. Its report replaces the last one after this.
+    /// Logs when a peer's disk fills up or has free space again. Call it before storing the peer's new report.
     pub(super) fn observe_space_of(&self, peer: u64, space: DiskSpace) {
         let is_full = space != DiskSpace::Ample;
         if is_full == (self.memory.space_of(peer) != DiskSpace::Ample) {
@@ -104,8 +104,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Refuses the waiting proposals that this leader's disk, or those of a majority, have no room for. First tells the
-    /// broker, so that it can name the reason.
+    /// Rejects the queued proposals for which the leader or a majority lacks disk space. Publishes the disk status
+    /// first, so that the broker can report the reason.
     pub(super) fn refuse_less_urgent(&mut self) {
         let voters = &self.members.current.voters;
         let peers = self.peers.table().values().filter(|peer| voters.contains(&peer.id));
@@ -134,8 +134,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
     }
 }
 
-/// The room that a leader's peers have for an entry that needs a majority. `None` stands for a peer that is away. It
-/// counts as full if another peer is: while all who are there have room, the entry may wait for those who are away.
+/// Returns the free-space level of the peers needed for a quorum. `None` is a disconnected peer, which counts as full
+/// only if another peer is full. While all connected peers have space, an entry may wait for the disconnected ones.
 fn space_of_majority(mut peers: Vec<Option<DiskSpace>>) -> DiskSpace {
     if peers.iter().flatten().all(|space| *space == DiskSpace::Ample) {
         return DiskSpace::Ample;
@@ -144,14 +144,14 @@ fn space_of_majority(mut peers: Vec<Option<DiskSpace>>) -> DiskSpace {
     peers[needed_of(peers.len()) - 1].unwrap_or(DiskSpace::Least)
 }
 
-/// The used space of the fullest disk that a majority needs, in percent. A peer that is away counts with its last
+/// Returns the usage, in percent, of the fullest disk needed for a quorum. A disconnected peer counts with its last
 /// report, because it may soon be back.
 fn used_by_majority(mut peers: Vec<u8>) -> u8 {
     peers.sort_unstable();
     needed_of(peers.len()).checked_sub(1).map_or(0, |last| peers[last])
 }
 
-/// With the leader, so many of its peers are a majority of the group.
+/// Returns how many peers the leader needs for a majority.
 fn needed_of(peers: usize) -> usize {
     peers.div_ceil(2)
 }

@@ -1,4 +1,4 @@
-//! What the owner remembers of its duties between two turns. The files that carry the duties out extend `Owner`.
+//! State that the Raft task keeps between loop iterations. The logic is in the sibling modules that extend `Owner`.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use crate::change::Reconfiguration;
 use crate::handle::ChangeReply;
 use crate::machine::Refusal;
 
-/// Reads under way. The log bounds their number.
+/// Background log reads in progress. The log bounds their number.
 #[derive(Default)]
 pub(super) struct Fetches(pub(super) FuturesUnordered<JoinHandle<Brought>>);
 
 impl Fetches {
-    /// Completes with the next read that ends, and never when none runs. Cancel safe.
+    /// Waits for the next read to complete. Stays pending if there is none. Cancel safe.
     pub async fn next(&mut self) -> Result<Brought, LogError> {
         match self.0.next().await {
             Some(brought) => brought.map_err(|_| LogError::Closed),
@@ -27,7 +27,7 @@ impl Fetches {
     }
 }
 
-/// The entry with which a proposed id is committed.
+/// The entry whose commit also commits a proposed history id.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Naming {
     pub(super) term: u64,
@@ -44,7 +44,7 @@ pub(super) struct Leading {
     pub serving: bool,
 }
 
-/// A handover that is in progress.
+/// A leadership transfer in progress.
 pub(super) struct Transfer {
     pub(super) to: u64,
     pub(super) reply: Option<oneshot::Sender<Result<u64, Refusal>>>,
@@ -52,7 +52,7 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    /// Reports that the handover failed.
+    /// Notifies the caller that the leadership transfer failed.
     pub fn fail(self, refusal: Refusal) {
         if let Some(reply) = self.reply {
             let _ = reply.send(Err(refusal));
@@ -60,18 +60,18 @@ impl Transfer {
     }
 }
 
-/// The group's members, as the owner keeps them.
+/// The Raft task's membership state.
 pub(super) struct Members<D: Disk> {
-    /// The membership that raft has.
+    /// The membership that raft is configured with.
     pub current: Arc<GroupMembers>,
     pub(super) file: MembersFile<D>,
-    /// After the disk was full, the file is not written before this time.
+    /// Earliest time to retry writing the membership file after a disk-full error.
     pub(super) store_at: Option<Instant>,
     pub(super) asked: Option<(Reconfiguration, ChangeReply)>,
-    /// The term and the version of this member's last proposal.
+    /// Term and version of the last membership that this member proposed.
     pub(super) proposed: (u64, u64),
     pub(super) poll_at: Instant,
-    /// The commit index at the last look of this change.
+    /// The commit index at the previous poll of the current membership change.
     pub(super) committed_before: Option<u64>,
 }
 
@@ -88,7 +88,7 @@ impl<D: Disk> Members<D> {
         }
     }
 
-    /// Keeps a request until raft can take a proposal.
+    /// Queues a membership change until raft can accept a proposal. Rejects any change queued earlier.
     pub fn ask(&mut self, change: Reconfiguration, reply: ChangeReply) {
         if let Some((_, earlier)) = self.asked.replace((change, reply)) {
             let _ = earlier.send(Err(Refusal::Overloaded.into()));

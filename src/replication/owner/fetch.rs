@@ -4,7 +4,7 @@
 //! When the read ends, raft is told to ask again. The result is dropped if the term has changed or the follower no
 //! longer needs it.
 //!
-//! Invariant: the owner task never waits for a read from disk.
+//! Invariant: the Raft task never blocks on a disk read.
 
 use raft::StateRole;
 use raft_log::{Asker, Brought, Disk, LogError};

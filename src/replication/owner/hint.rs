@@ -1,30 +1,29 @@
-//! Standing for election early when the leader is probably dead.
+//! Early elections when the leader is probably dead.
 //!
 //! When a process dies, its connections close, and the other members notice that long before an
 //! election timeout passes. Each of them forgets the leader, so that it grants a pre-vote although
 //! it has just heard from the leader. After a short pause, which differs from member to member, it
 //! asks for pre-votes itself.
 //!
-//! Invariant: a leader that a majority still hears is not disturbed. A member that alone lost its
-//! connection to the leader gets no pre-vote from the others, and a message from the leader
-//! withdraws the hint.
+//! Invariant: a leader that can still reach a majority is not disrupted. If only one member lost its connection to the
+//! leader, the others deny its pre-vote, and any message from the leader cancels its early election.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Within this time the other members have noticed the closed connection too.
+/// Delay before the first attempt, so that the other members notice the closed connection too.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
-/// Pause after a start. A living leader would have sent a message within this time.
+/// Delay before an early election at startup. A live leader would have sent a message by then.
 const START_PAUSE: Duration = Duration::from_millis(120);
-/// Additional pause for each rank, so that members do not stand at the same time.
+/// Extra delay per rank, so that members do not campaign at the same time.
 const RANK_PAUSE: Duration = Duration::from_millis(25);
 /// Pause between two attempts. An election takes a few round trips and syncs.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Attempts before the ordinary election timeout takes over.
 const ATTEMPTS_MAX: u32 = 5;
 
-/// A reason to stand for election early, and the time to do so.
+/// A scheduled early election.
 #[derive(Debug)]
 pub(super) struct Hint {
     at: Instant,
@@ -35,17 +34,19 @@ pub(super) struct Hint {
 }
 
 impl Hint {
-    /// The leader's connection closed. `rank` is this member's place among the remaining members.
+    /// Schedules an election because the leader's connection closed. `rank` is this member's index among the remaining
+    /// members.
     pub fn leader_gone(now: Instant, rank: u32) -> Self {
         Hint { at: now + FIRST_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: None }
     }
 
-    /// This member stands already, because `leader` has gone silent. A split vote should not cost a second timeout.
+    /// Schedules a retry of the election that started because `leader` timed out, so that a split vote does not cost a
+    /// second election timeout.
     pub fn leader_silent(now: Instant, rank: u32, leader: u64) -> Self {
         Hint { at: now + RETRY_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: Some(leader) }
     }
 
-    /// A majority is connected, after a start or a partition.
+    /// Schedules an election because a majority has become connected, after startup or a partition.
     pub fn group_assembled(now: Instant, rank: u32) -> Self {
         Hint { at: now + START_PAUSE + RANK_PAUSE * rank, rank, attempts: 0, silent: None }
     }
@@ -65,12 +66,13 @@ impl Hint {
         true
     }
 
-    /// Waits longer, because another member may be about to win.
+    /// Postpones the early election, because another member may be about to win.
     pub fn postpone(&mut self, now: Instant) {
         self.at = now + RETRY_PAUSE + RANK_PAUSE * self.rank;
     }
 
-    /// Whether this member stands again after a split vote. If all did, they would split the next one too.
+    /// Returns whether this member campaigns again after a split vote. If all members did, the next vote would split
+    /// too.
     pub fn breaks_tie(&self) -> bool {
         self.rank == 0 || self.exhausted()
     }

@@ -1,4 +1,4 @@
-//! The owner's part in the group's history: a leader draws and commits the id, and a fenced member steps down.
+//! History id handling in the Raft task: a leader generates and commits the id, and a fenced member steps down.
 //!
 //! Invariant: a new group's id is committed before its first entry with a payload is proposed, unless the disk is full.
 
@@ -34,13 +34,13 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Ok(())
     }
 
-    /// Draws an id if the history has none, and commits a proposed one.
+    /// Generates a history id if there is none, and commits a proposed one.
     async fn name_history(&mut self, leading: Leading) {
         let raft_log = &self.raft.raft.raft_log;
         let (term, last_index, committed) =
             (leading.term, raft_log.last_index(), raft_log.committed);
         match self.lineage.state() {
-            // The first entry of the term has not left this member yet.
+            // The term's first entry has not been sent to the followers yet.
             None if self.raft.store().last_index().0 < leading.first_index => {
                 if leading.first_index == 1 {
                     self.announce(term).await;
@@ -67,8 +67,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Sends heartbeats ahead of the first entry. The founders stand for election one shortly after the other, and the
-    /// next one would do so while this leader syncs the id.
+    /// Sends heartbeats before the first entry. At bootstrap the members campaign in quick succession, and the next one
+    /// would otherwise start an election while this leader fsyncs the history id.
     async fn announce(&mut self, term: u64) {
         if term > self.promises.durable_term() {
             return;
@@ -77,12 +77,12 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let is_heartbeat = |sent: &mut Message| sent.get_msg_type() == MessageType::MsgHeartbeat;
         let heartbeats = self.raft.raft.msgs.extract_if(.., is_heartbeat).collect();
         self.send(heartbeats);
-        // The sync blocks this thread, on which the connections may run.
+        // Let the heartbeats go out first: the fsync blocks this thread, which the connection tasks may share.
         tokio::task::yield_now().await;
     }
 
-    /// Whether this member may found its group, if its directory is new. A peer that refuses it knows of a group that
-    /// differs from the configured one.
+    /// Returns whether this member may bootstrap its group if its directory is empty. A peer that rejects its handshake
+    /// knows a group that differs from the configured one.
     pub(super) fn founding(&self) -> Founding {
         mistake!(FoundsDespiteSigns => return Founding::Allowed);
         match self.lineage.founding() {

@@ -1,7 +1,7 @@
-//! Leading: when the leader serves, and how proposals become entries.
+//! Leader logic: when the leader starts serving, and how proposals are batched into entries.
 //!
-//! An idle leader proposes at once. While a sync runs, proposals gather, so that many of them share
-//! the next entry with its sync and its messages. With many callers the leader may wait a moment more (see
+//! An idle leader proposes immediately. While an fsync runs, proposals accumulate, so that many share the next entry,
+//! its fsync and its messages (group commit). With many callers the leader may wait a little longer (see
 //! [`super::linger`]).
 //!
 //! Invariant: the sequencer makes entries only between `begin_term` and `end_term`, when all
@@ -22,7 +22,7 @@ use crate::fatal::MemberError;
 use crate::machine::{Sequencer, Slot};
 use crate::queue::Gate;
 
-/// With this many uncommitted entries, proposals gather until they fill an entry.
+/// Number of uncommitted entries at which the leader proposes only full batches.
 const UNCOMMITTED_ENTRIES: u64 = 2;
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
@@ -171,7 +171,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.proposals.proposed(LogIndex(index), Term(leading.term), count, pending);
     }
 
-    /// Gives raft an entry, after [`Self::may_propose`] has allowed it.
+    /// Proposes an entry to raft. Check [`Self::may_propose`] first.
     pub(super) fn step_proposal(&mut self, entry: Entry) {
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
@@ -182,8 +182,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 }
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// Starts a round for all gathered reads. Before this leader serves, raft would drop the
-    /// request.
+    /// Starts one read index round for all queued reads. Waits until this leader is serving, because raft would drop an
+    /// earlier request.
     pub(super) fn ask_reads(&mut self) {
         if self.leading.is_some_and(|leading| leading.serving)
             && let Some(context) = self.reads.ask()

@@ -1,61 +1,63 @@
-//! Decides whether a leader waits a moment for more proposals before it makes an entry.
+//! Adaptive linger: decides whether a leader briefly waits for more proposals before it builds an entry.
 //!
-//! Most applications wait for an answer and then ask again. If the first request that comes back starts an entry, the
-//! others wait for its sync, and the callers stay split into small groups for good. Each entry costs three syncs and
-//! about twenty context switches, however little it holds. So after a commit the leader waits for the callers that it
-//! has answered, for a time in proportion to that of a commit.
+//! Most clients are closed-loop: they send the next request after the previous response. If the first new request
+//! starts an entry, the others wait for its fsync, and the clients stay split into small batches permanently. Each
+//! entry costs three fsyncs and about twenty context switches, however small it is. So after a commit the leader waits
+//! for the next requests of the clients it just responded to, for a time proportional to the commit latency.
 //!
-//! Callers that send at a rate of their own do not come back like that, and would only be delayed. A wait that ends in
-//! vain shows this. Then the leader makes entries at once, and tries again more and more rarely.
+//! Open-loop clients send at their own rate, so lingering would only delay them. A linger that times out indicates such
+//! clients. The leader then proposes immediately, and retries lingering with exponential backoff.
 //!
-//! Invariant: a wait delays proposals, but never reorders or drops them. Few callers, and a full entry, never wait.
+//! Invariant: lingering delays proposals but never reorders or drops them. The leader never lingers with few callers or
+//! a full entry.
 
 use tokio::time::{Duration, Instant};
 
-/// Fewer callers are not waited for.
+/// Minimum number of concurrent callers for which the leader lingers.
 const CALLERS_MIN: usize = 4;
-/// The last tenth of the callers is not waited for.
+/// The leader does not wait for the slowest 1/N of the callers.
 const CALLERS_PER_STRAGGLER: usize = 10;
-/// A wait takes at most as long as so many commits. In a longer one, sends at a fixed rate pass for returning callers.
+/// Maximum linger time, in multiples of the commit latency. With a longer one, fixed-rate senders would be mistaken for
+/// closed-loop callers.
 const COMMITS_WAITED: u32 = 2;
-/// The longest wait, however slow commits are.
+/// Absolute cap on the linger time, however slow commits are.
 const WAIT_MAX: Duration = Duration::from_millis(4);
-/// After a wait in vain, one entry for so much distrust is made without a wait.
+/// After a linger times out, lingering is skipped for one entry per this many backoff points.
 const DISTRUST_PER_ENTRY: u32 = 8;
 const DISTRUST_MAX: u32 = 4_096;
 
-/// What a leader does with the proposals that wait.
+/// What the leader does with the queued proposals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Choice {
-    /// It makes an entry now.
+    /// Propose an entry now.
     Propose,
-    /// It lets other tasks read their connections first.
+    /// Yield, so that other tasks can read more requests first.
     Yield,
-    /// It waits for the next commit.
+    /// Wait for the next commit.
     AwaitCommit,
-    /// It waits until so many proposals are there, or until this time.
+    /// Wait until the given number of proposals is queued, or until the deadline.
     AwaitCallers(usize, Instant),
 }
 
-/// See the module.
+/// State of the leader's adaptive batching delay.
 #[derive(Debug, Default)]
 pub struct Linger {
-    /// The proposals that were in flight or waiting at the last commit.
+    /// Number of proposals in flight or queued at the last commit.
     callers: usize,
-    /// Until when they may come back; none if they are not waited for.
+    /// The linger deadline, or `None` if the leader is not lingering.
     until: Option<Instant>,
     /// A moving average of the time from a proposal to its commit.
     commit_time: Duration,
-    /// The proposals that waited at the last choice.
+    /// Number of queued proposals at the last call to `choose`.
     seen: usize,
-    /// Grows fast with waits in vain, and shrinks slowly with the others.
+    /// Backoff score: grows quickly when a linger times out, and decays slowly when one succeeds.
     distrust: u32,
-    /// So many entries are still made without a wait.
+    /// Number of entries still to be proposed without lingering.
     hurried_entries: u32,
 }
 
 impl Linger {
-    /// An entry was committed after `took`. `callers` counts its proposals, and all others that are not answered.
+    /// Records a commit with latency `took`. `callers` counts the entry's proposals plus all other outstanding ones.
     pub fn committed(&mut self, callers: usize, took: Duration, now: Instant) {
         self.callers = callers;
         self.commit_time = (self.commit_time * 7 + took.min(WAIT_MAX)) / 8;
@@ -63,13 +65,13 @@ impl Linger {
         self.until = is_worth_it.then(|| now + (self.commit_time * COMMITS_WAITED).min(WAIT_MAX));
     }
 
-    /// An entry was made.
+    /// Records that an entry was proposed.
     pub fn proposed(&mut self) {
         self.seen = 0;
         self.hurried_entries = self.hurried_entries.saturating_sub(1);
     }
 
-    /// What to do with so many proposals, while the disk is free and they do not fill an entry.
+    /// Decides whether to propose or linger, when the disk is idle and the `waiting` proposals do not fill an entry.
     pub fn choose(&mut self, waiting: usize, has_uncommitted: bool, now: Instant) -> Choice {
         let has_grown = waiting > std::mem::replace(&mut self.seen, waiting);
         let Some(until) = self.until else {
@@ -89,7 +91,7 @@ impl Linger {
         } else if waiting < wanted {
             return Choice::AwaitCallers(wanted, until);
         } else {
-            // `until` stays, so that the stragglers wait for this entry's callers and start no entry of their own.
+            // Keep `until`, so that stragglers join the next batch instead of starting an entry of their own.
             self.distrust -= self.distrust.div_ceil(DISTRUST_PER_ENTRY);
         }
         Choice::Propose
@@ -102,7 +104,7 @@ mod tests {
 
     const COMMIT: Duration = Duration::from_millis(1);
 
-    /// A leader that has answered so many callers for a while, the last time at `now`.
+    /// Returns a steady-state `Linger` with `callers` concurrent callers and its last commit at `now`.
     fn answering(callers: usize, now: Instant) -> Linger {
         let mut linger = Linger { commit_time: COMMIT, ..Linger::default() };
         linger.committed(callers, COMMIT, now);
@@ -134,7 +136,8 @@ mod tests {
         assert_eq!(linger.choose(1, false, now), Choice::AwaitCallers(58, now + WAIT_MAX));
     }
 
-    /// How many of so many entries are waited for, if each time so many of 64 callers come back at once.
+    /// Returns for how many of `entries` the leader lingers, if `coming_back` of 64 callers send again immediately each
+    /// time.
     fn waits(linger: &mut Linger, entries: usize, coming_back: usize) -> usize {
         let mut has_waited = || {
             let now = Instant::now();

@@ -17,16 +17,18 @@ use crate::fatal::MemberError;
 use crate::machine::{Refusal, Sequencer};
 use crate::{FlushMode, MemberName, conf_change};
 
-/// How often a leader tries the next step. A learner has caught up if it holds what was committed that long ago.
+/// How often a leader tries to advance a membership change. A learner has caught up once it has the commit index of the
+/// previous poll.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// False before this member is added to its group, and after it was removed or fenced. It then takes no part.
+    /// Returns `false` before this member is added to its group and after it is removed or fenced. It does not
+    /// participate then.
     pub(super) fn is_member(&self) -> bool {
         self.members.current.is_member(self.options.member) && !self.lineage.is_fenced()
     }
 
-    /// Whether this is the member itself, or a peer to which it is connected.
+    /// Returns whether `id` is this member or a connected peer.
     pub(super) fn is_connected(&self, id: u64) -> bool {
         id == self.options.member
             || self.peers.table().get(&id).is_some_and(|peer| peer.connected())
@@ -37,8 +39,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.members.current.voters.contains(&peer) && self.memory.may_lead(peer)
     }
 
-    /// Whether this member is the only voter and must not stand yet. It would win at once, and raft requires that a new
-    /// leader's log is synced.
+    /// Returns whether this member is the only voter and has unsynced entries. It must not campaign then: it would win
+    /// immediately, and raft requires a new leader's log to be synced.
     pub(super) fn would_lead_unsynced(&self) -> bool {
         let raft = &self.raft.raft;
         raft.state != StateRole::Leader
@@ -46,7 +48,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             && self.members.current.is_quorum(|id| id == raft.id)
     }
 
-    /// Adopts a newer membership, if the applier or a peer has told one.
+    /// Adopts a newer membership if the applier or a peer has reported one.
     pub(super) fn adopt_members(&mut self) -> Result<(), MemberError> {
         if self.members.store_at.is_some_and(|at| Instant::now() < at) {
             return Ok(());
@@ -115,17 +117,18 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 is_informed
             }
             MessageType::MsgSnapshot => {
-                // Raft would go back to the members at the log's start.
+                // Overwrite the snapshot's configuration, or raft would revert to the membership at the log's start.
                 let conf_state = conf_change::conf_state(&self.raft.raft);
                 message.mut_snapshot().mut_metadata().set_conf_state(conf_state);
-                // The snapshot may replace entries that changed the members. Its handshake has told the result.
+                // The snapshot may cover membership changes. Accept it only after adopting the membership reported in
+                // its handshake.
                 !self.peers.roster().has_changed()
             }
             _ => true,
         }
     }
 
-    /// Answers an operator's request, and takes a change one step further.
+    /// Handles an operator's membership request, and advances the change in progress by one step.
     pub(super) fn change_members(&mut self) {
         if let Some((change, reply)) = self.members.asked.take() {
             let _ = reply.send(self.begin_change(&change));
@@ -145,7 +148,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let current = &self.members.current;
         if !current.voters.contains(&self.options.member) {
-            // This leader has no vote after the last step, so its successor proposes that step.
+            // This leader will not be a voter after the final step, so transfer leadership and let the successor
+            // propose it.
             self.start_transfer(None, None);
         } else if current.is_joint() || committed.is_some_and(|index| self.goal_holds(index)) {
             self.propose_members(&change::next_step(current));
@@ -162,7 +166,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let current = &self.members.current;
         match change.begin(current, |id| self.is_connected(id)).map_err(ChangeError::Unfit)? {
             None => Ok(GroupMembers::clone(current)),
-            // Standbys make every member sync, which must not surprise an operator who has chosen otherwise.
+            // Standbys force synchronous flush on all members, which must not silently override the operator's setting.
             Some(next)
                 if self.options.flush_mode == FlushMode::Async
                     && next.standbys.len() > current.standbys.len() =>
@@ -178,7 +182,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Whether this leader may propose a membership. Asks for reports if too few members have sent theirs.
+    /// Returns whether this leader may propose a membership. Requests reports if no quorum has confirmed the current
+    /// one.
     fn may_change(&mut self) -> bool {
         // A leader that serves has adopted every membership that earlier leaders left in its log.
         let Some(leading) = self.leading.filter(|leading| leading.serving) else { return false };
@@ -197,7 +202,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         is_adopted
     }
 
-    /// Whether all learners, and a majority of the goal, hold an entry. Then joint consensus delays no commit.
+    /// Returns whether all joining learners and a majority of the target voters have replicated `index`, so that joint
+    /// consensus will not delay commits.
     fn goal_holds(&self, index: u64) -> bool {
         let (raft, current) = (&self.raft.raft, &self.members.current);
         let holds = |id: u64| {

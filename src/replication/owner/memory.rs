@@ -1,4 +1,4 @@
-//! Whether this member remembers all its promises, and what its peers have said of theirs.
+//! Tracks whether this member may have lost votes or acknowledged entries, and the peers' reports of their own state.
 
 use raft::eraftpb::{Message, MessageType};
 use raft_log::{Disk, GroupMembers, Log, Standing};
@@ -8,19 +8,18 @@ use super::claims::Claims;
 use crate::standing::Reports;
 use crate::wire::{DiskSpace, StandingReport};
 
-/// How often a member that is not sure of its memory asks for reports.
+/// How often a member that may have lost state requests reports from its peers.
 pub(super) const ASK_EVERY: Duration = Duration::from_millis(250);
-/// After a majority has answered, a group is founded without silent members after this long. Members of an existing
-/// group connect again every second, also those that this member's configuration does not name.
+/// How long bootstrap waits for unresponsive members once a majority has responded. Members of an existing group
+/// reconnect every second, even those missing from this member's configuration.
 pub(super) const ANSWER_PATIENCE: Duration = Duration::from_millis(1250);
-/// After a majority has founded the group, it begins without members that are connected but slower
-/// after this long.
+/// How long a majority that has bootstrapped the group waits for connected but slower members.
 pub(super) const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
-/// After this long the operator is told which members are missing, and then every `NEXT_WARNING`.
+/// Delay before the first warning about missing members. It then repeats every `NEXT_WARNING`.
 const FIRST_WARNING: Duration = Duration::from_secs(3);
 pub(super) const NEXT_WARNING: Duration = Duration::from_secs(60);
 
-/// Why a report is sent.
+/// Whether a status report is an unsolicited update, a request or a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Saying {
     Update,
@@ -28,25 +27,25 @@ pub(super) enum Saying {
     Answer,
 }
 
-/// What this member knows of its own past and of the other members' past.
+/// This member's recovery stage and its peers' latest status reports.
 pub(super) struct Memory {
     pub(super) standing: Standing,
     /// The last report of each peer.
     pub(super) reports: Reports,
-    /// The last report of each peer that answered a question of this member since its start.
+    /// Each peer's latest report that responded to a request this member sent since startup.
     pub(super) answers: Reports,
-    /// Since when a majority has reported, or is founding the group.
+    /// When a majority had first reported, or started bootstrapping.
     pub(super) since: Option<Instant>,
     pub(super) ask_at: Instant,
     pub(super) warn_at: Instant,
-    /// A new report has not been judged yet.
+    /// Whether a new report is waiting to be evaluated.
     pub(super) has_new_report: bool,
     pub claims: Claims,
-    /// This member has a reason not to lead.
+    /// Whether this member declines leadership.
     pub yields: bool,
-    /// That reason is its stop, so it lasts.
+    /// Whether this member declines leadership permanently, because it is shutting down.
     pub yields_for_good: bool,
-    /// The room on this member's disk, and its used space in percent, as the peers were told.
+    /// The free-space level and disk usage in percent last reported to the peers.
     pub told_disk: (DiskSpace, u8),
 }
 
@@ -68,12 +67,12 @@ impl Memory {
         }
     }
 
-    /// Whether this member is an ordinary voter on its newest directory.
+    /// Returns whether this member is a normal voter that has passed the rollback check.
     pub fn is_whole(&self) -> bool {
         self.standing == Standing::Voter && self.claims.are_settled()
     }
 
-    /// The member's standing, which holds if the directory is the newest one.
+    /// Returns the recovery stage, which is valid only if the data directory was not rolled back.
     pub fn standing(&self) -> Standing {
         self.standing
     }
@@ -88,13 +87,13 @@ impl Memory {
         matches!(self.standing, Standing::Lost | Standing::Doubtful | Standing::Recovering(_))
     }
 
-    /// Whether a report has to be judged before further messages are read.
+    /// Returns whether a new report must be evaluated before more messages are read.
     pub fn has_changed(&self) -> bool {
         self.has_new_report && !self.is_whole()
     }
 
-    /// The reports to judge by. A member that lost votes or entries uses only answers to its own questions: a peer
-    /// forgets what it believed of this member before it answers.
+    /// Returns the reports on which to base recovery. A member that lost votes or entries uses only responses to its
+    /// own requests, because a peer resets its replication progress for this member before it responds.
     pub(super) fn heard(&self, group: &GroupMembers) -> Reports {
         let mut heard = match self.standing {
             Standing::Lost | Standing::Doubtful => self.answers.clone(),
@@ -102,12 +101,12 @@ impl Memory {
         };
         // A peer with another membership may still follow a leader that this member does not ask.
         heard.retain(|_, report| report.members_version == group.version);
-        // Majorities of two different lists need not overlap.
+        // Ignore peers with different initial voters, because their quorums need not overlap with ours.
         heard.retain(|_, report| !report.has_other_first_voters(group));
         heard
     }
 
-    /// Forgets what former members said.
+    /// Drops the reports of removed members.
     pub fn keep_members(&mut self, group: &GroupMembers) {
         self.reports.retain(|id, _| group.is_member(*id));
     }
@@ -123,7 +122,7 @@ impl Memory {
         report.is_some_and(|report| (report.term, report.members_version) == (term, version))
     }
 
-    /// Whether a peer has reported that it remembers all its promises.
+    /// Returns whether a peer has reported that its votes and log are intact.
     pub fn is_full_member(&self, peer: u64) -> bool {
         self.reports.get(&peer).is_some_and(StandingReport::is_whole)
     }
@@ -133,7 +132,7 @@ impl Memory {
         self.reports.get(&peer).is_none_or(StandingReport::may_lead)
     }
 
-    /// How much room a peer's disk has, by its last report.
+    /// Returns a peer's free-space level, from its last report.
     pub fn space_of(&self, peer: u64) -> DiskSpace {
         self.reports.get(&peer).map_or(DiskSpace::Ample, StandingReport::space)
     }

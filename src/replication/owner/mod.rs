@@ -1,12 +1,11 @@
-//! The task that owns the `RawNode`. No other task touches it.
+//! The Raft task, which owns the `RawNode`. No other task touches the node.
 //!
-//! One turn of its loop takes everything that arrived, in bounded batches, lets raft process it, and writes the result
-//! to the log. Only then it sequences waiting proposals: every earlier entry is in the log, so the index and position
-//! of the next one are exact.
+//! Each loop iteration drains its inputs in bounded batches, steps raft, and writes the result to the log. Only then
+//! does it sequence queued proposals: all earlier entries are in the log, so the next index and position are exact.
 //!
-//! Invariants: a leader sends entries before they are stored on its own disk, any other member speaks only of what is
-//! durable. The callers that wait for an entry are answered exactly once: by the machine when the entry is applied, or
-//! with "unknown" when the owner abandons it.
+//! Invariants: a leader sends entries before its own fsync; other members acknowledge only durable state. The callers
+//! waiting for an entry get exactly one response: from the state machine when the entry is applied, or "unknown" when
+//! this task abandons it.
 
 mod claims;
 mod commit_notices;
@@ -69,37 +68,36 @@ use proposals::Proposals;
 use reads::Reads;
 use status_publisher::StatusPublisher;
 
-/// Events taken in one turn before ticks, proposals and the disk are served.
+/// Maximum peer events per loop iteration, before ticks, proposals and disk I/O are handled.
 const EVENTS_PER_TURN: usize = 128;
-/// How often a member with a full disk tries to write again, and an idle log fills its next segment
-/// further.
+/// How often a member retries writes on a full disk, and an idle log preallocates more of its next segment.
 const SPACE_POLL: Duration = Duration::from_millis(200);
-/// An orderly stop waits this long for uncommitted entries and for another leader. A handover that began in this time
-/// may finish.
+/// How long a graceful shutdown waits for uncommitted entries and for a new leader. A leadership transfer that started
+/// within this time may finish.
 const STOP_PATIENCE: Duration = Duration::from_millis(1500);
 
-/// An orderly stop that is in progress.
+/// A graceful shutdown in progress.
 struct Stopping {
     replies: Vec<oneshot::Sender<()>>,
     deadline: Instant,
 }
 
-/// Where other tasks reach the owner.
+/// The Raft task's input channels.
 struct Inbox {
     events: mpsc::Receiver<PeerEvent>,
     commands: mpsc::Receiver<Command>,
     wake: Arc<Notify>,
 }
 
-/// The applier, and what the owner knows of it.
+/// The applier's handle, task and last observed progress.
 struct Applying<P> {
     applier: Applier<P>,
     task: JoinHandle<()>,
-    /// Index up to which entries were applied when the owner looked last.
+    /// The applied index when the Raft task last checked.
     applied: LogIndex,
 }
 
-/// Reasons to stand for election before the election timeout.
+/// State for campaigning before the election timeout.
 #[derive(Default)]
 struct Election {
     hint: Option<Hint>,
@@ -107,14 +105,14 @@ struct Election {
     assembled: bool,
 }
 
-/// Times at which the owner acts without being asked.
+/// Deadlines of the Raft task's periodic work.
 struct Timers {
     next_tick: Instant,
     next_space_poll: Instant,
     alarm: Alarm,
 }
 
-/// The state of the owner task; see [`Owner::run`].
+/// State of the Raft task; see [`Owner::run`].
 pub(super) struct Owner<D: Disk, S: Sequencer> {
     options: ReplicaOptions,
     raft: RawNode<Log<D>>,
@@ -122,7 +120,7 @@ pub(super) struct Owner<D: Disk, S: Sequencer> {
     peers: Peers,
     members: Members<D>,
     lineage: Arc<Lineage>,
-    /// The entry that commits an id which this member drew in the middle of a term.
+    /// The entry that commits a history id which this leader generated mid-term.
     naming: Option<Naming>,
     inbox: Inbox,
     proposals: Proposals<S>,
@@ -208,11 +206,11 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Runs until the member is stopped or cannot go on.
+    /// Runs until shutdown or a fatal error.
     pub async fn run(mut self) {
         match self.work().await {
             Ok(()) => {}
-            // It was waiting for room. What had none was never acknowledged.
+            // Shutdown interrupted a wait for disk space. The unwritten data was never acknowledged.
             Err(MemberError::Log(LogError::NoSpace { .. })) if self.stopping.is_some() => {}
             Err(error) => {
                 let (group, member) = (&self.options.group, self.options.member);
@@ -258,7 +256,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Runs one turn. Returns `true` when more work is ready.
+    /// Runs one iteration of the event loop. Returns `true` if more work is ready.
     async fn turn(&mut self) -> Result<bool, MemberError> {
         self.adopt_members()?;
         self.judge_standing().await?;
@@ -303,7 +301,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         tokio::select! {
             biased;
             released = self.persist.finished() => match released {
-                // Tried again at the next look for room. If the log cannot go on, that look returns the error.
+                // Retried at the next free-space check, which returns the error if the log has failed permanently.
                 Err(LogError::NoSpace { .. }) => {}
                 released => self.synced(released?),
             },
@@ -318,7 +316,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             () = std::future::ready(()), if more => {}
         }
         if more {
-            // The connections and the applier run on the same threads.
+            // Yield, because the connection tasks and the applier share these threads.
             tokio::task::yield_now().await;
         }
         Ok(())
@@ -356,8 +354,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 
     fn step(&mut self, mut message: raft::eraftpb::Message) {
         let kind = message.get_msg_type();
-        // A member proposes and reads only through its own owner. Such messages from other members
-        // are ignored.
+        // Ignore forwarded proposals and reads: a member accepts those only locally.
         if is_local_msg(kind) || matches!(kind, MessageType::MsgPropose | MessageType::MsgReadIndex)
         {
             return;
@@ -419,8 +416,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         })
     }
 
-    /// Ticks at most once a turn, and again one whole tick later. So after a pause of the process, waiting messages are
-    /// read first, and the pause does not count as silence of the leader.
+    /// Ticks raft at most once per iteration and skips missed ticks. After a process pause, queued messages are thus
+    /// read first, and the pause does not count towards the election timeout.
     fn tick_if_due(&mut self) -> Result<(), MemberError> {
         let now = Instant::now();
         if now < self.timers.next_tick {
@@ -459,8 +456,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Ok(())
     }
 
-    /// Tells the followers the commit index by a heartbeat when no entry has carried it within a
-    /// moment.
+    /// Sends the commit index in a heartbeat if no append has carried it in time.
     fn tell_commit(&mut self) {
         let committed = self.raft.raft.raft_log.committed;
         let leads = self.leading.is_some();
@@ -537,7 +533,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         if hint.exhausted() {
             self.election.hint = None;
         }
-        // A new election would make a candidate's open vote requests void. With none open, the vote was split.
+        // A new election would invalidate outstanding vote requests. If none is outstanding, the vote was split.
         let awaits_vote = self.peers.table().iter().any(|(id, peer)| {
             let is_asked = peer.connected() && self.members.current.votes(*id);
             is_asked && silent != Some(*id) && !raft.prs().votes().contains_key(id)
@@ -627,7 +623,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.proposals.stop();
     }
 
-    /// A stopping leader finishes the proposals that it has taken, and then hands leadership over.
+    /// Advances shutdown on a leader: finishes the accepted proposals, then transfers leadership.
     fn advance_stop(&mut self) {
         let in_time = self.stopping.as_ref().is_some_and(|stop| Instant::now() < stop.deadline);
         if !in_time || self.leading.is_none() || self.transfer.is_some() {
@@ -650,7 +646,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         (idle && dispensable) || gave_up
     }
 
-    /// Tells all waiting callers that no answer will come.
+    /// Fails all waiting callers and stops the peer transport.
     fn close(&mut self) {
         self.proposals.stop();
         self.end_leading();
@@ -674,8 +670,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let log = self.raft.mut_store();
         log.set_hard_state(hard_state);
         match log.begin_sync().await {
-            // No other member was told that these entries are stored. The next start goes on with
-            // what is durable.
+            // Safe to ignore: these entries were never acknowledged. The next startup resumes from the durable state.
             Err(LogError::NoSpace { .. }) => return Ok(()),
             synced => synced?,
         }

@@ -1,5 +1,5 @@
-//! Exchanges claims with the peers, and acts when they show that this member runs on an older copy of its directory.
-//! [`super::claims`] has the rules.
+//! Exchanges claims (high-water marks) with the peers, and reacts when they show that this member's data directory was
+//! rolled back. The rules are in [`super::claims`].
 
 use raft::Ready;
 use raft::eraftpb::{Entry, Message};
@@ -15,8 +15,7 @@ use crate::machine::Sequencer;
 use crate::standing::Electorate;
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// Takes over the claim that a newly connected peer remembers of this member's earlier
-    /// processes.
+    /// Records the high-water mark that a newly connected peer remembers from this member's earlier runs.
     pub(super) fn hear_claim(&mut self, peer: u64) {
         let Some(heard) = self.peers.table().get(&peer).map(|peer| peer.remembers()) else {
             return;
@@ -38,8 +37,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         true
     }
 
-    /// Accepts the directory as the newest one, or declares the member lost, once enough peers have
-    /// reported.
+    /// Evaluates the peers' reports: either accepts the data directory as up to date, or enters the `Lost` recovery
+    /// stage.
     pub(super) async fn judge_claims(&mut self) -> Result<(), MemberError> {
         let standing = self.memory.standing();
         if matches!(standing, Standing::New | Standing::Lost) {
@@ -63,8 +62,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Gives the directory up as an older copy. From now on the member makes no promise that rests on the directory,
-    /// until it has made up for what the directory lacks.
+    /// Handles a rolled-back data directory. The member stops voting and acknowledging based on that directory until it
+    /// has recovered the missing state.
     async fn give_up_directory(&mut self, peer: u64, heard: Claim) -> Result<(), MemberError> {
         let held = self.memory.claims.floor;
         tracing::error!(
@@ -78,14 +77,15 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.become_lost().await
     }
 
-    /// From now on the member makes no promise that rests on its directory, until it has heard the other members.
+    /// Steps down and enters the `Lost` stage, in which the member neither votes nor acknowledges until its peers have
+    /// reported.
     pub(super) async fn become_lost(&mut self) -> Result<(), MemberError> {
         self.memory.claims.settled = true;
         self.step_down();
         self.change_standing(Standing::Lost).await
     }
 
-    /// Gives up leading and standing at once, with all messages that have not left yet.
+    /// Becomes a follower immediately and discards all unsent messages.
     pub(super) fn step_down(&mut self) {
         let raft = &mut self.raft.raft;
         let term = raft.term;
@@ -95,7 +95,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.observe_role();
     }
 
-    /// Sends the claim to the peers: a new term at once, new entries once in a heartbeat interval.
+    /// Sends the high-water mark to the peers: immediately for a new term, otherwise at most once per heartbeat
+    /// interval.
     pub(super) fn tell_claim(&mut self, now: Instant) {
         let interval = Duration::from_millis(self.options.heartbeat_interval_ms);
         if self.memory.claims.is_due(now, interval) {
@@ -103,10 +104,10 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Makes a newer leader's term durable before its entries replace entries of this log. Otherwise, after a crash in
-    /// between, the directory would hold less in the older term than the member has claimed.
+    /// Makes a new leader's term durable before its entries overwrite local ones. Otherwise a crash in between would
+    /// leave the log below the high-water mark announced for the old term.
     pub(super) async fn keep_claim(&mut self, ready: &Ready) -> Result<(), LogError> {
-        // An earlier ready may have brought the hard state, and its sync may not have ended.
+        // The hard state may come from an earlier `Ready` whose fsync is still running.
         let hard_state = ready.hs().unwrap_or(self.promises.given());
         if hard_state.term <= self.promises.durable_term() {
             return Ok(());
@@ -116,7 +117,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         let takes_back = |entry: &Entry| entry.index <= last;
         if ready.entries().first().is_some_and(takes_back) || !ready.snapshot().is_empty() {
             log.set_hard_state(hard_state.clone());
-            // On a full disk, the entries may go on waiting for room.
+            // Sync only the hard state: on a full disk the entries may still be waiting for space.
             log.begin_hard_state_sync().await?;
             self.promises.stored(hard_state.term);
         }

@@ -4,44 +4,43 @@
 //! do the clients that read what the leader applies. So the leader compares two times: how long its own syncs take, and
 //! how soon the fastest follower had the same entries on disk.
 //!
-//! Invariants: leadership is not handed over while all disks are equally slow, nor twice within [`AGAIN_AFTER`].
-//! Measuring costs two readings of the clock for each sync. The followers are looked at only while a sync takes longer
-//! than a tick.
+//! Invariants: leadership is not transferred while all disks are equally slow, nor twice within [`AGAIN_AFTER`].
+//! Measuring costs two clock reads per fsync. Follower progress is checked only while an fsync takes longer than a
+//! tick.
 
 use tokio::time::{Duration, Instant};
 
-/// The leader's disk is slow when its syncs take this many times as long as the fastest follower
-/// needs in all.
+/// The leader's disk counts as slow when its fsyncs take this many times the fastest follower's total replication
+/// latency.
 const TIMES_SLOWER: u64 = 4;
-/// The disk must have been slow for this long ...
+/// How long the disk must stay slow before leadership is transferred.
 const WINDOW: Duration = Duration::from_secs(2);
-/// ... and in this many syncs, or in one sync that takes longer than the window.
+/// Minimum number of slow fsyncs before a transfer, unless a single fsync lasts longer than the window.
 const SYNCS_MIN: u32 = 4;
-/// For this long, a member that handed leadership over neither takes it back nor hands it over
-/// again.
+/// Cooldown after a transfer, during which the member neither takes leadership back nor transfers it again.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// When no member took over, the leader tries again after this long.
 const OFFER_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
-/// The sync that runs now.
+/// The fsync in progress.
 struct Syncing {
     began: Instant,
     /// The last entry that the sync covers.
     upto: u64,
-    /// After this time the fastest follower had the entries on disk.
+    /// How long the fastest follower took to make the same entries durable.
     followed_us: Option<u64>,
 }
 
 /// Measurements of the leader's disk and of its fastest follower.
 pub(super) struct Pace {
-    /// Syncs faster than this are never slow. Zero switches the comparison off.
+    /// Fsyncs faster than this never count as slow. Zero disables slow-disk detection.
     floor_us: u64,
     pub(super) own_us: u64,
     pub(super) follower_us: u64,
     syncing: Option<Syncing>,
     slow_since: Option<Instant>,
     slow_syncs: u32,
-    /// A sync has ended since the last judgement.
+    /// Whether an fsync has completed since the last evaluation.
     has_new_sample: bool,
     /// Leadership was offered, and no member has taken over yet.
     gave: bool,
@@ -57,7 +56,7 @@ fn average(average_us: u64, sample_us: u64) -> u64 {
 }
 
 impl Pace {
-    /// `slow_sync_ms` of zero switches the comparison off.
+    /// Creates the slow-disk detector. A `slow_sync_ms` of zero disables it.
     pub fn new(slow_sync_ms: u64) -> Self {
         Pace {
             floor_us: slow_sync_ms.saturating_mul(1000),
@@ -72,23 +71,23 @@ impl Pace {
         }
     }
 
-    /// A sync of the leader began. It covers entries up to `upto`.
+    /// Records the start of a leader fsync that covers entries up to `upto`.
     pub fn began(&mut self, now: Instant, upto: u64) {
         self.syncing = Some(Syncing { began: now, upto, followed_us: None });
     }
 
-    /// Whether the sync that ends was measured.
+    /// Returns whether the current fsync is being timed.
     pub fn measures(&self) -> bool {
         self.syncing.is_some()
     }
 
-    /// Whether the followers' progress has to be looked at.
+    /// Returns whether the followers' progress still needs to be sampled for the current fsync.
     pub fn is_curious(&self) -> bool {
         self.floor_us > 0
             && self.syncing.as_ref().is_some_and(|syncing| syncing.followed_us.is_none())
     }
 
-    /// The most advanced follower has entries up to `matched` on disk.
+    /// Records that the most advanced follower has durable entries up to `matched`.
     pub fn followed(&mut self, now: Instant, matched: u64) {
         if let Some(syncing) = &mut self.syncing
             && matched >= syncing.upto
@@ -98,7 +97,7 @@ impl Pace {
         }
     }
 
-    /// The sync ended. A follower that gets the entries only later counts as equally slow.
+    /// Records the end of the fsync. If no follower finished earlier, the followers count as equally slow.
     pub fn ended(&mut self, now: Instant) {
         let Some(syncing) = self.syncing.take() else { return };
         let took_us = micros(now - syncing.began);
@@ -122,8 +121,7 @@ impl Pace {
             && own_us >= follower_us.saturating_mul(TIMES_SLOWER)
     }
 
-    /// Whether another member should lead. Judged only when a sync has just ended, or takes too
-    /// long.
+    /// Returns whether to transfer leadership. Evaluated only when an fsync has just completed or is taking too long.
     pub fn gives_up(&mut self, now: Instant) -> bool {
         let mut has_new_sample = std::mem::take(&mut self.has_new_sample);
         let mut lasting = self.slow_syncs >= SYNCS_MIN;
@@ -139,19 +137,18 @@ impl Pace {
         has_new_sample && lasting && sustained && allowed
     }
 
-    /// Leadership was offered to another member.
+    /// Records that a leadership transfer was started, and begins the cooldown.
     pub fn gave(&mut self, now: Instant) {
         self.gave = true;
         self.not_before = Some(now + AGAIN_AFTER);
     }
 
-    /// This member stopped leading. Its measurements say nothing about the next time it leads.
+    /// Resets the measurements when leadership ends, because they will be stale by the next term.
     pub fn left(&mut self) {
         *self = Pace { not_before: self.not_before, ..Pace::new(self.floor_us / 1000) };
     }
 
-    /// Whether this member still leads although it offered leadership. It may then offer it again
-    /// soon.
+    /// Returns whether an attempted transfer left this member as leader, and if so allows an early retry.
     pub(super) fn kept(&mut self, now: Instant) -> bool {
         let kept = std::mem::take(&mut self.gave);
         if kept {
@@ -171,8 +168,8 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// Syncs that each take `took`, while a follower has the entries after `followed`. Returns after how long
-    /// leadership is handed over.
+    /// Simulates fsyncs of duration `took`, with follower latency `followed`. Returns the time until leadership is
+    /// transferred.
     fn run(
         pace: &mut Pace,
         took: Duration,

@@ -1,7 +1,7 @@
-//! Holds messages back until the disk has stored what they promise.
+//! Holds outgoing Raft messages until the state they acknowledge is persisted.
 //!
-//! Invariant: messages leave in the order of the readies that produced them, each after a sync that
-//! began when its ready had been written. No message mentions a term or a vote that is not durable.
+//! Invariant: messages are sent in `Ready` order, each after a sync that started after its `Ready` was written. No
+//! message carries a term or vote that is not durable.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -11,16 +11,16 @@ use raft::eraftpb;
 use raft_log::LogError;
 use tokio::time::{Duration, Instant};
 
-/// How often writes that need no sync are synced in the background.
+/// Interval of background fsyncs, for writes that need no immediate fsync.
 const BACKGROUND_SYNC: Duration = Duration::from_millis(500);
 
-/// A sync that runs.
+/// An fsync in progress.
 pub(super) type Sync = Pin<Box<dyn Future<Output = Result<(), LogError>> + Send>>;
 
-/// What must happen to a ready's writes before its messages leave.
+/// The durability that a `Ready` needs before its messages are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
-    /// The ready wrote nothing.
+    /// The `Ready` has no writes.
     Nothing,
     /// The entries are written to a file. Enough for a group with asynchronous flush.
     Written,
@@ -28,18 +28,18 @@ pub(super) enum Need {
     Durable,
 }
 
-/// The messages of one ready.
+/// The held messages of one `Ready`.
 struct Waiting {
     number: u64,
     need: Need,
     messages: Vec<eraftpb::Message>,
 }
 
-/// The messages that may leave after a sync.
+/// The messages that a completed sync releases for sending.
 pub(super) struct Released {
     /// The term that is durable now.
     pub term: u64,
-    /// Every ready up to this number is stored.
+    /// Every `Ready` up to this number is persisted.
     pub number: u64,
     /// Messages to send now.
     pub messages: Vec<eraftpb::Message>,
@@ -47,16 +47,16 @@ pub(super) struct Released {
     pub began: Option<Instant>,
 }
 
-/// Readies that were written and are not durable yet.
+/// Tracks each `Ready` that is written but not yet durable.
 pub(super) struct Persist {
     waiting: VecDeque<Waiting>,
-    /// The sync that runs, the last ready that it covers, and the term that it covers.
+    /// The sync in progress, with the last `Ready` number and the term that it covers.
     syncing: Option<(Sync, u64, u64)>,
-    /// Something was appended that not even the running sync covers.
+    /// Whether data was appended after the latest fsync started.
     dirty: bool,
     /// The last sync failed because the disk is full.
     lacks_space: bool,
-    /// Nothing is written before the next look for room.
+    /// Writes are paused until the next free-space check.
     held: bool,
     /// When the running sync began, if it makes something durable.
     began: Option<Instant>,
@@ -64,7 +64,7 @@ pub(super) struct Persist {
 }
 
 impl Persist {
-    /// No ready waits, and no sync runs.
+    /// Creates an idle tracker.
     pub fn new(now: Instant) -> Self {
         Persist {
             waiting: VecDeque::new(),
@@ -82,7 +82,7 @@ impl Persist {
         now >= self.next_background_sync && self.is_free()
     }
 
-    /// Whether no messages wait, so that those of a ready without writes may leave at once.
+    /// Returns whether no messages are held, so that a `Ready` without writes can send its messages immediately.
     pub fn is_clear(&self) -> bool {
         self.waiting.is_empty()
     }
@@ -118,19 +118,20 @@ impl Persist {
         self.dirty
     }
 
-    /// Something was appended.
+    /// Records that unsynced data was appended.
     pub fn mark_dirty(&mut self) {
         self.dirty = true;
     }
 
-    /// Queues a ready's messages behind the earlier ones.
+    /// Queues the messages of a `Ready` after the earlier ones.
     pub fn push(&mut self, number: u64, need: Need, messages: Vec<eraftpb::Message>) {
         let last = self.waiting.back();
         debug_assert!(last.is_none_or(|last| last.number < number), "readies wait in their order");
         self.waiting.push_back(Waiting { number, need, messages });
     }
 
-    /// Takes over a sync, or a write, that covers everything appended so far. `term` is durable when it ends.
+    /// Tracks a newly started fsync or write that covers everything appended so far. `term` is durable when it
+    /// completes.
     pub fn begin(&mut self, sync: Sync, kind: Need, term: u64) {
         assert!(self.syncing.is_none(), "one sync at a time");
         let covered = self.waiting.back().map_or(0, |last| last.number);
@@ -148,8 +149,8 @@ impl Persist {
         self.waiting.iter_mut().for_each(|waiting| waiting.messages.clear());
     }
 
-    /// Completes when the running sync ends, and never when none runs. Cancel safe. After a sync that found the disk
-    /// full, the next one writes the same data.
+    /// Waits for the running sync, or stays pending if there is none. Cancel safe. After a disk-full error, the next
+    /// sync retries the same data.
     pub async fn finished(&mut self) -> Result<Released, LogError> {
         let Some((sync, covered, term)) = &mut self.syncing else {
             return std::future::pending().await;

@@ -1,10 +1,10 @@
-//! The term and the vote that this member has promised, and which term is durable.
+//! Tracks this member's hard state (term and vote) and the highest durable term.
 //!
 //! Invariant: a term and its vote are durable before any message of that term leaves.
 
 use raft::eraftpb::HardState;
 
-/// The promises of one member; see the module.
+/// The latest hard state and the highest durable term.
 pub(super) struct Promises {
     /// The hard state that was last handed to the log.
     given: HardState,
@@ -28,7 +28,7 @@ impl Promises {
         hard_state.term != self.given.term || hard_state.vote != self.given.vote
     }
 
-    /// A hard state was handed to the log.
+    /// Records the hard state that was passed to the log.
     pub fn give(&mut self, hard_state: HardState) {
         let HardState { term, vote, .. } = self.given;
         debug_assert!(hard_state.term >= term, "a term never decreases");
@@ -44,7 +44,7 @@ impl Promises {
         self.durable_term
     }
 
-    /// A sync that covers this term has ended.
+    /// Records that `term` is durable.
     pub fn stored(&mut self, term: u64) {
         self.durable_term = self.durable_term.max(term);
     }

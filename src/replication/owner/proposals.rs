@@ -1,7 +1,7 @@
 //! The proposals of this member that are not sequenced yet, and the proposed entries that are not committed yet.
 //!
-//! Invariant: a proposal taken from the queue is released, with its weight, when it is sequenced or refused. The
-//! callers that wait for an entry are answered once.
+//! Invariant: a proposal's share of the queue budget is released when it is sequenced or rejected. The callers waiting
+//! for an entry get exactly one response.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,22 +19,22 @@ struct InFlight<P> {
     index: u64,
     term: u64,
     since: Instant,
-    /// Proposals in it.
+    /// Number of proposals in the entry.
     count: usize,
     /// The callers that wait for the entry; none after they were told that its outcome is unknown.
     pending: Option<P>,
 }
 
-/// An entry as the sequencer made it.
+/// An entry built by the sequencer.
 pub(super) struct Sequenced<P> {
     pub payload: Bytes,
-    /// Proposals in it.
+    /// Number of proposals in the entry.
     pub count: usize,
     /// The callers that wait for the entry.
     pub pending: P,
 }
 
-/// The proposals of one member; see the module.
+/// A member's queued proposals and in-flight entries.
 pub(super) struct Proposals<S: Sequencer> {
     sequencer: S,
     queue: Arc<ProposalQueue<S::Proposal>>,
@@ -69,7 +69,7 @@ impl<S: Sequencer> Proposals<S> {
         }
     }
 
-    /// Sets who may propose. Returns `true` when the gate changed.
+    /// Sets whether the queue accepts proposals. Returns `true` if that state changed.
     pub fn set_gate(&mut self, gate: Gate) -> bool {
         let is_new = gate != self.gate;
         if is_new {
@@ -84,14 +84,14 @@ impl<S: Sequencer> Proposals<S> {
         self.queue.set_gate(Gate::Stopped);
     }
 
-    /// This member begins to serve as leader. Returns the time of the last entry in milliseconds.
+    /// Starts the sequencer's term as leader. Returns the last entry's timestamp in milliseconds.
     pub fn begin_term(&mut self, term: Term) -> i64 {
         self.linger = Linger::default();
         self.sequencer.begin_term(term);
         self.sequencer.last_entry_ms()
     }
 
-    /// This member stops serving as leader.
+    /// Ends the sequencer's term as leader.
     pub fn end_term(&mut self) {
         self.sequencer.end_term();
     }
@@ -106,13 +106,13 @@ impl<S: Sequencer> Proposals<S> {
         self.waiting.is_empty() && self.in_flight.is_empty()
     }
 
-    /// Weight of the proposals in the queue and of those taken from it.
+    /// Returns the total size of unsequenced proposals, whether still queued or already dequeued.
     #[cfg(madsim)]
     pub fn held_bytes(&self) -> usize {
         self.queue.held_bytes()
     }
 
-    /// Weight of the proposals that were taken and are not sequenced yet.
+    /// Returns the total size of dequeued proposals that are not sequenced yet.
     pub fn waiting_bytes(&self) -> usize {
         self.waiting_bytes
     }
@@ -122,13 +122,12 @@ impl<S: Sequencer> Proposals<S> {
         !self.waiting.is_empty()
     }
 
-    /// Takes the proposals from the queue if all waiting ones together weigh at least
-    /// `wanted_bytes`.
+    /// Dequeues all proposals if that brings the unsequenced total to at least `wanted_bytes`.
     pub fn gather(&mut self, wanted_bytes: usize) {
         self.take(wanted_bytes.saturating_sub(self.waiting_bytes));
     }
 
-    /// Whether to make an entry of the proposals that wait, although they do not fill one.
+    /// Decides whether to propose a partial batch now or to linger.
     pub fn choose(&mut self) -> Choice {
         let waiting = self.queue.waiting();
         if waiting == 0 {
@@ -208,8 +207,8 @@ impl<S: Sequencer> Proposals<S> {
         self.hold_until = Instant::now() + patience;
     }
 
-    /// Tells the callers of entries that have been in flight for so long that their outcome is unknown. The entries
-    /// stay in flight.
+    /// Fails the callers of entries that have been in flight for at least `patience`, with an unknown outcome. The
+    /// entries stay in flight.
     pub fn release_callers_after(&mut self, patience: Duration) {
         let late = self.in_flight.iter_mut().take_while(|entry| entry.since.elapsed() >= patience);
         for pending in late.filter_map(|entry| entry.pending.take()) {
@@ -233,7 +232,7 @@ impl<S: Sequencer> Proposals<S> {
         self.refuse_unless(refusal, |_| false);
     }
 
-    /// Refuses proposals below an urgency, or all of them if the disk has no room for their weight.
+    /// Rejects proposals with a priority below `least`, or all of them if the disk has no space for their total size.
     pub fn refuse_less_urgent(
         &mut self,
         least: Urgency,

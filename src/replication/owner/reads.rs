@@ -1,7 +1,7 @@
-//! Linearizable reads. One round of heartbeats confirms the leader for all reads that have gathered.
+//! Linearizable reads by read index. One heartbeat round confirms leadership for a whole batch of reads.
 //!
-//! Invariant: a read is answered only after a majority has confirmed, later than the read was requested, that this
-//! member leads, and after everything committed by then is applied here.
+//! Invariant: a read completes only after a majority has confirmed this member's leadership since the read was
+//! requested, and everything committed by then is applied locally.
 
 use std::collections::VecDeque;
 
@@ -65,7 +65,7 @@ impl Reads {
         }
     }
 
-    /// The next index whose application allows an answer.
+    /// Returns the lowest index that a confirmed read is waiting to have applied.
     pub fn next_index(&self) -> Option<LogIndex> {
         self.confirmed.front().map(|(index, _)| *index)
     }

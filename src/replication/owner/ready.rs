@@ -1,9 +1,9 @@
-//! Passes raft's readies to the disk, the network and the applier, in the order that safety requires.
+//! Dispatches each raft `Ready` to the disk, the network and the applier, in the order that safety requires.
 //!
 //! A leader sends its messages before it writes to its own disk, so the followers' disks work at the same time.
 //!
-//! Invariant: entries are readable in the log before raft goes on. A ready is reported as persisted only when it and
-//! all readies before it are. A term or a vote is durable before any message that depends on it leaves.
+//! Invariant: entries are readable in the log before raft advances. A `Ready` is reported as persisted only when it and
+//! all earlier ones are. A term or vote is durable before any message that depends on it is sent.
 
 use std::task::Poll;
 
@@ -22,7 +22,7 @@ use crate::stats::microseconds;
 use crate::wire::Parcel;
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// Handles readies until raft has none.
+    /// Processes each pending raft `Ready` until none is left.
     pub(super) async fn ready(&mut self) -> Result<(), MemberError> {
         loop {
             self.observe_role();
@@ -78,7 +78,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Ok(())
     }
 
-    /// Appends the ready's entries and stages its hard state. Returns what must happen before its messages leave.
+    /// Appends the entries of a `Ready` and stages its hard state. Returns the durability needed before its messages
+    /// are sent.
     async fn write(&mut self, ready: &mut Ready) -> Result<Need, LogError> {
         let mut need = Need::Nothing;
         let entries = ready.take_entries();
@@ -103,8 +104,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Ok(need)
     }
 
-    /// A group with standbys always syncs, also if a member's file was changed later. Otherwise, after a loss of
-    /// power, the voters would lack entries that a standby has applied.
+    /// Returns the effective flush mode. A group with standbys always fsyncs, even if a member's config file was
+    /// changed later. Otherwise, after a power loss, the voters could lack entries that a standby has applied.
     pub(super) fn flush_mode(&self) -> FlushMode {
         match self.members.current.standbys.is_empty() {
             true => self.options.flush_mode,
@@ -112,8 +113,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Sends answers to heartbeats at once if their term is durable, because they promise nothing
-    /// else. Otherwise a slow disk would make the leader believe that it lost its quorum.
+    /// Sends heartbeat responses immediately if their term is durable, because they acknowledge nothing else. Otherwise
+    /// a slow disk would make the leader think it had lost its quorum.
     fn send_ahead(&mut self, messages: &mut Vec<Message>) {
         let durable_term = self.promises.durable_term();
         let may_leave = |message: &mut Message| {
@@ -138,7 +139,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             }
             Need::Durable => {
                 if !self.persist.lacks_space() {
-                    // A sync that is tried again still counts from its first attempt.
+                    // A retried fsync is still timed from its first attempt.
                     self.pace_sync(now);
                 }
                 self.memory.claims.sync_began(self.raft.store().claim());
@@ -159,7 +160,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 self.pace.ended(now);
             }
         }
-        // Before the leader hears that entries are stored, it hears that there is no room for more.
+        // Report a full disk to the leader before acknowledging the entries.
         self.report_space();
         self.send(released.messages);
         self.raft.on_persist_ready(released.number);
@@ -190,14 +191,13 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         while self.persist.is_syncing() || self.persist.wanted() != Need::Nothing {
             self.sync();
             match self.persist.finished().await {
-                // The entries that wait for room are about to be replaced.
+                // Ignore a full disk: the snapshot is about to replace the unwritten entries.
                 Err(LogError::NoSpace { .. }) => {}
                 released => self.synced(released?),
             }
         }
         if self.persist.lacks_space() {
-            // The entries that wait to be written are removed with the log, which also frees their
-            // room.
+            // The unwritten entries are discarded with the log, which frees their space, so drop their held messages.
             self.persist.hush();
         }
         let mut ready = self.raft.ready();
@@ -239,9 +239,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Ok(())
     }
 
-    /// Reports entries to raft as applied as soon as the applier has them. Before an election raft reads all entries
-    /// that are not applied, to look for membership changes. Reading them could exceed the memory, and behind an
-    /// installed snapshot they are not in the log. The rules of [`super::members`] make that search unnecessary.
+    /// Reports entries to raft as applied as soon as they are queued for the applier. Before an election, raft scans
+    /// all unapplied entries for membership changes. That scan could exhaust memory, and entries covered by an
+    /// installed snapshot are no longer in the log. The rules in [`super::members`] make the scan unnecessary.
     fn handed(&mut self, index: LogIndex) {
         self.raft.advance_apply_to(index.0);
     }

@@ -1,12 +1,12 @@
-//! Finds out whether this member remembers all its promises, and keeps it silent until then.
+//! Determines whether this member has lost votes or acknowledged entries, and keeps it out of Raft until that is known.
 //!
-//! A member sends a report to every peer on each new connection and whenever its standing changes. A member that is not
-//! sure of its own memory also asks for reports again and again. [`crate::standing`] decides what the
-//! reports mean, and this module carries it out.
+//! A member sends a status report on each new peer connection and whenever its recovery stage (`Standing`) changes. A
+//! member that may have lost state also requests reports periodically. [`crate::standing`] interprets the reports, and
+//! this module acts on the result.
 //!
-//! Invariants: a standing is durable before anything rests on it. Before the bound on the member's past is known, raft
-//! receives and sends nothing. When a member has lost its memory, the leader forgets that member's progress before it
-//! answers it.
+//! Invariants: a recovery stage is durable before anything depends on it. Raft sends and receives nothing until an
+//! upper bound on the member's earlier votes and acks is known. When a member has lost state, the leader resets that
+//! member's replication progress before responding to it.
 
 use raft::eraftpb::{Message, MessageType};
 use raft_log::{Disk, LogError, Past, Standing, Term};
@@ -24,8 +24,8 @@ use crate::standing::{self, Electorate, NOBODY, Own, Patience};
 use crate::wire::{Parcel, StandingReport};
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// Whether raft may receive the message. A heartbeat from before the loss may name a commit index that this log
-    /// does not reach any more, so the index is lowered to the log's end.
+    /// Returns whether the message may be passed to raft. A heartbeat from before the data loss may carry a commit
+    /// index beyond this log, so that index is clamped to the last index.
     pub(super) fn admit(&self, message: &mut Message) -> bool {
         if message.get_msg_type() == MessageType::MsgHeartbeat {
             message.commit = message.commit.min(self.raft.raft.raft_log.last_index());
@@ -33,7 +33,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.memory.admits(message)
     }
 
-    /// Takes up the stored standing, before the member does anything else.
+    /// Resumes from the persisted recovery stage. Runs before the member does anything else.
     pub(super) async fn take_up_standing(&mut self) -> Result<(), MemberError> {
         if let Standing::Recovering(past) = self.memory.standing {
             self.bind(past);
@@ -42,7 +42,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         while let Err(error) = self.raft.mut_store().answer_unsynced(unsynced) {
             self.wait_for_space(error).await?;
         }
-        // Entries found at the start are synced once more before they are claimed.
+        // Entries found at startup are fsynced again before they are announced as durable.
         self.persist.mark_dirty();
         self.say_that_it_asks();
         self.judge_standing().await
@@ -57,7 +57,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Changes the standing when the reports, or the entries in the log by now, allow it.
+    /// Advances the recovery stage when the peers' reports or the log's progress allow it.
     pub(super) async fn judge_standing(&mut self) -> Result<(), MemberError> {
         self.judge_claims().await?;
         if self.memory.is_whole() {
@@ -109,7 +109,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Ok(next)
     }
 
-    /// How long a majority has been heard, as the wait that the current standing needs.
+    /// Classifies the time since a majority reported against the timeouts of the current recovery stage.
     fn patience(&self, heard_for: Duration) -> Patience {
         let enough = match self.memory.standing {
             Standing::Founding => FOUNDING_PATIENCE,
@@ -125,8 +125,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Whether the log durably reaches the bound `past`, and the vote in its term is given, so that this member can
-    /// vote in no term up to that one any more.
+    /// Returns whether the log is durable up to the recovery target `past`, and this member can no longer vote in any
+    /// term up to the target's term.
     async fn holds_durably(&mut self, past: Past) -> Result<bool, MemberError> {
         let promised = self.promises.given();
         let bound = promised.term > past.term
@@ -138,7 +138,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return Ok(false);
         }
         match log.begin_sync().await {
-            // Asked again at the next turn.
+            // Retried in the next loop iteration.
             Err(LogError::NoSpace { .. }) => Ok(false),
             synced => Ok(synced.map(|()| true)?),
         }
@@ -157,7 +157,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.memory.since = None;
         match next {
             Standing::Lost if former != Standing::New => {
-                // Peers that answered earlier did not know yet that this member is lost.
+                // Discard earlier responses: the peers sent them before they knew that this member had lost state.
                 self.memory.answers.clear();
                 self.memory.ask_at = Instant::now();
             }
@@ -198,8 +198,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         Ok(())
     }
 
-    /// Moves raft to the last term in which this member may have voted, and counts the vote in it
-    /// as given.
+    /// Advances raft to the last term in which this member may have voted, and treats that term's vote as already cast.
     fn bind(&mut self, past: Past) {
         let raft = &mut self.raft.raft;
         if raft.term < past.term {
@@ -210,7 +209,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Takes a peer's report.
+    /// Handles a peer's status report.
     pub(super) fn take_report(&mut self, from: u64, report: StandingReport) {
         self.peers.roster().hear_text(&report.members);
         if self.leading.is_some() && report.forgot() {
@@ -245,8 +244,8 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         progress.next_idx = last + 1;
     }
 
-    /// While this member is not sure of its memory: asks for reports, and tells the operator which
-    /// members are missing.
+    /// While this member may have lost state, requests reports from its peers and warns about those that have not
+    /// responded.
     pub(super) fn pursue_standing(&mut self) {
         if !self.memory.asks() || !self.is_member() {
             return;
@@ -269,7 +268,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Logs what the operator can do.
+    /// Logs why recovery is blocked and what the operator can do about it.
     fn warn_of_waiting(&self) {
         let heard = self.memory.heard(&self.members.current);
         let silent = self
@@ -304,11 +303,11 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         );
     }
 
-    /// Sends a report of this member's standing to a peer.
+    /// Sends this member's status report, including its recovery stage, to a peer.
     pub(super) fn report_to(&mut self, peer: u64, saying: Saying) {
         let members_version = self.members.current.version;
         if members_version == 0 && !self.is_member() {
-            // A member that waits to be added must not help to found a group.
+            // A member that is waiting to be added must not help bootstrap a group.
             return;
         }
         let is_behind = self.memory.members_version_of(peer) < members_version;

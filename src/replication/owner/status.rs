@@ -1,7 +1,7 @@
-//! Publishes the member's status, without building it anew at every turn.
+//! Publishes the member's status without rebuilding it on every loop iteration.
 //!
-//! Invariant: a change of role, term, leader, `serving` or connection is published in the turn that detects it, and a
-//! change of leader before that turn waits for the disk. Indices and positions are published at most one tick late.
+//! Invariant: a change of role, term, leader, `serving` or connectivity is published in the loop iteration that detects
+//! it, and a leader change before that iteration waits for the disk. Indexes and positions are at most one tick stale.
 
 use raft::{ProgressState, StateRole, Storage as _};
 use raft_log::{Disk, LogIndex, Term};
@@ -51,8 +51,9 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Publishes a change of leader in the middle of a turn. The rest of the turn may wait for a stalled disk, and a
-    /// deposed leader must not go on serving meanwhile. The indices stay, because the log is not written yet.
+    /// Publishes a leader change in the middle of a loop iteration. The rest of the iteration may block on a stalled
+    /// disk, and a deposed leader must not keep serving meanwhile. Indexes are left unchanged, because the log is not
+    /// written yet.
     pub(super) fn publish_leader(&self) {
         let ReplicaStatus { role, term, leader, serving, .. } = self.leadership();
         self.status.sender.send_modify(|status| {

@@ -20,7 +20,7 @@ struct Urgent {
     lost: bool,
 }
 
-/// The sender of the status.
+/// Publishes the member's status on a watch channel.
 pub(super) struct StatusPublisher {
     pub(super) sender: watch::Sender<ReplicaStatus>,
     pub(super) member: u64,
@@ -41,7 +41,7 @@ impl StatusPublisher {
         StatusPublisher { sender, member, last: Urgent::default(), tick: true }
     }
 
-    /// Marks the numbers as due.
+    /// Marks the status as due, to refresh its indexes and positions.
     pub fn tick(&mut self) {
         self.tick = true;
     }

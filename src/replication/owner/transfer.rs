@@ -1,5 +1,5 @@
-//! Hands leadership to another member, so that a planned stop costs no election timeout, or because this member's disk
-//! is slow ([`super::pace`]).
+//! Leadership transfer, used to avoid an election timeout on planned shutdown, and when this member's disk is slow
+//! ([`super::pace`]).
 //!
 //! Invariant: a transfer ends, one way or the other, within [`handover_limit`].
 
@@ -55,7 +55,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         self.transfer = Some(transfer);
     }
 
-    /// Completes a handover when another member leads.
+    /// Completes a leadership transfer once another member is leader.
     pub(super) fn observe_transfer(&mut self) {
         let (None, Some(leader)) = (self.leading, self.known_leader()) else { return };
         if let Some(reply) = self.transfer.take().and_then(|transfer| transfer.reply) {
@@ -63,7 +63,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
     }
 
-    /// Gives up a handover when the target did not take over in time.
+    /// Aborts a leadership transfer that has timed out.
     pub(super) fn expire_transfer(&mut self) {
         if self.transfer.as_ref().is_some_and(|transfer| Instant::now() >= transfer.deadline)
             && let Some(transfer) = self.transfer.take()
@@ -80,7 +80,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
 }
 
 impl<D: Disk, S: Sequencer> Owner<D, S> {
-    /// A sync that makes entries durable begins.
+    /// Starts timing an fsync for slow-disk detection.
     pub(super) fn pace_sync(&mut self, now: Instant) {
         if self.leading.is_some() && self.flush_mode() == FlushMode::Sync {
             self.pace.began(now, self.raft.store().last_index().0);

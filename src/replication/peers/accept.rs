@@ -1,7 +1,7 @@
 //! Connections that peers open to this member: the handshake, then their messages.
 //!
-//! Invariant: no message is accepted before the handshake has succeeded. A refused member is told why, and the operator
-//! reads the reason once, not at every attempt. Any number of connections leaves the log enough open files.
+//! Invariant: no message is accepted before the handshake succeeds. A rejected member is sent the reason, and the log
+//! line about it is rate-limited. However many connections arrive, the log keeps enough file descriptors.
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,7 +32,7 @@ use crate::wire::{self, FrameBuffer, Hello, MAGIC, Parcel, Purpose, Welcome};
 
 /// How long a new connection may take to send its handshake.
 const HELLO_PATIENCE: Duration = Duration::from_secs(5);
-/// A peer sends something at least twice a second. Silence of this length breaks the connection.
+/// Read timeout of a peer connection. A live peer sends something at least twice a second.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A peer heard from this recently is alive. Another process with the same id is then refused.
 const ALIVE: Duration = Duration::from_millis(1500);
@@ -41,7 +41,7 @@ const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 /// Pause after the operating system refuses to accept, usually because no file descriptor is free.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What every incoming connection needs.
+/// State shared by all incoming connections.
 pub(super) struct Acceptor {
     pub identity: Arc<Identity>,
     /// The source of entries for peers that lost some.
@@ -74,14 +74,14 @@ pub(super) async fn run(acceptor: Arc<Acceptor>, listener: &TcpListener, tasks: 
 
 impl Acceptor {
     async fn serve(&self, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
-        // Without it, answers on this socket wait for the peer's delayed acknowledgement.
+        // Without `TCP_NODELAY`, responses on this socket would wait for the peer's delayed ACK.
         let _ = stream.set_nodelay(true);
         let introduced = tokio::select! {
             biased;
             introduced = self.hear_hello(stream) => introduced,
             () = stranger.is_to_go() => return,
         };
-        // A port scan or a peer that gave up: nothing was said.
+        // No handshake arrived: a port scan, or a peer that disconnected.
         let Some((mut reader, hello)) = introduced else { return };
         drop(stranger);
         let of_group = self.check_group(hello.as_ref());
@@ -124,7 +124,7 @@ impl Acceptor {
         }
     }
 
-    /// Waits for the first frame. Its content may not be a handshake.
+    /// Reads the first frame. The inner `Option` is `None` if that frame is not a valid handshake.
     async fn hear_hello(&self, stream: TcpStream) -> Option<(FrameReader<Stream>, Option<Hello>)> {
         let stream = match &self.identity.tls {
             Some(tls) => timeout(HELLO_PATIENCE, tls.open(stream)).await.ok()?.ok()?,
@@ -207,8 +207,7 @@ impl Acceptor {
         }
     }
 
-    /// Reads messages until the connection breaks. Tells the owner if the peer has no other
-    /// connection.
+    /// Reads messages until the connection breaks, then notifies the Raft task unless the peer has a newer connection.
     async fn listen(
         &self,
         events: &mpsc::Sender<PeerEvent>,
@@ -240,7 +239,7 @@ impl Acceptor {
     ) -> io::Result<()> {
         let lineage = &self.identity.roster.lineage;
         let mut history = lineage.watch();
-        // The history may have changed since the handshake was judged.
+        // The history may have changed since the handshake was validated.
         history.mark_changed();
         while let Some(frame) = reader.next_within(SILENCE_MAX).await? {
             if history.has_changed().unwrap_or(false) {
@@ -323,7 +322,7 @@ impl Peer {
     }
 }
 
-/// Forgets the connection when it ends, unless a newer one exists.
+/// Guard that unregisters an inbound connection on drop, unless a newer one has replaced it.
 struct Mute<'a> {
     peer: &'a Peer,
     sequence: u64,

@@ -1,7 +1,7 @@
-//! What the clocks of the peers show.
+//! Samples the peers' wall clocks.
 //!
-//! The answer to every handshake says it. While a connection lasts, this member asks again by a handshake on another
-//! one, because an answer that waits behind entries would say little about the clock.
+//! Every handshake response carries the peer's clock. This member resamples it with a handshake on a separate
+//! connection, because a response queued after entries would give an imprecise sample.
 
 use std::sync::Arc;
 
@@ -13,24 +13,24 @@ use super::peer::Peer;
 use crate::clock_reading::Reading;
 use crate::wire::Purpose;
 
-/// How long a peer's clock may be wrong before the others notice.
+/// Clock sampling interval, which bounds how long a peer's wrong clock goes unnoticed.
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
-/// Asks a peer for its clock until the task is dropped.
+/// Samples a peer's clock periodically until the task is dropped.
 pub(super) async fn ask(identity: Arc<Identity>, peer: Arc<Peer>) {
     loop {
         sleep(ASK_EVERY).await;
-        // A peer that never said its clock runs an earlier version.
+        // Skip peers that never reported their clock: they run an older version.
         if peer.connected() && peer.clock().is_some() {
-            // In all versions a connection for repairs may end without a request. If the peer does not answer, its last
-            // reading counts.
+            // Use a repair connection, which all versions allow to close without a request. If the peer does not
+            // respond, its last sample stays in use.
             let _ = connect(&identity, &peer, Purpose::Repair).await;
         }
     }
 }
 
 impl Peer {
-    /// The peer said what its clock shows.
+    /// Records a sample of the peer's clock, unless the existing sample is more accurate.
     pub(crate) fn learn_clock(&self, reading: Reading) {
         let mut known = self.clock.lock();
         *known = Some(known.map_or(reading, |known| known.or_newer(reading)));

@@ -1,8 +1,8 @@
 //! The connection that this member opens to a peer, and opens again whenever it breaks.
 //!
-//! Invariants: messages queued for a broken connection are dropped, never sent on the next one. Raft
-//! repeats those that still matter. A write that succeeds proves nothing: the connection ends when the peer is not
-//! heard.
+//! Invariants: messages queued for a broken connection are dropped, never sent on the next one; raft retransmits those
+//! that still matter. A successful write does not prove liveness: the connection is closed when nothing is received
+//! from the peer.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -36,7 +36,7 @@ pub(super) const WRITE_PATIENCE: Duration = Duration::from_secs(5);
 const KEEPALIVE: Duration = Duration::from_millis(500);
 /// Messages are encoded up to this many bytes before they are written.
 const WRITE_BYTES: usize = 1 << 20;
-/// Shortest and longest pause between attempts.
+/// Minimum and maximum reconnect backoff.
 const BACKOFF_MS: std::ops::RangeInclusive<u64> = 50..=1000;
 /// Largest handshake frame. It holds a membership.
 pub(super) const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
@@ -70,7 +70,7 @@ pub(super) async fn run(
     let mut backoff = Backoff::new(identity.instance ^ peer.id);
     let mut last_failures = BTreeMap::new();
     loop {
-        // An attempt that timed out has paused long enough.
+        // Measure the backoff from the start of the attempt, so that a timed-out attempt is retried immediately.
         let (address, mut pause_from) = (peer.address(), Instant::now());
         match connect(&identity, &peer, Purpose::Messages).await {
             Ok(stream) => {
@@ -84,7 +84,7 @@ pub(super) async fn run(
                 crate::mischief::connected(&peer.address());
                 peer.connected.store(true, Ordering::Relaxed);
                 let _ = events.send(PeerEvent::Reachable { peer: peer.id }).await;
-                // For a connection that is dropped on its way while the peer's own one works.
+                // Detects that this outbound connection is black-holed while the peer's inbound one still works.
                 keepalive::limit_silence(tls::socket(&stream), SILENCE_MAX);
                 peer.note_heard(Instant::now());
                 let speaking = speak(stream, &peer, &mut queued);
@@ -135,7 +135,7 @@ pub(crate) async fn connect(
     let connected = greeted.and_then(|Greeted { stream, welcome, asked, answered }| {
         let lineage = &identity.roster.lineage;
         let is_welcome = check_welcome(&welcome, peer.id);
-        // Only the wanted member of this group tells its history and its membership.
+        // Only the expected member of this group includes its history and membership in the response.
         if is_welcome.is_ok() || welcome.history.is_some() || !welcome.members.is_empty() {
             lineage.meet(peer.id, welcome.history.as_ref()).map_err(DialError::History)?;
         }
@@ -152,8 +152,8 @@ pub(crate) async fn connect(
         if welcome.clock_ms > 0 {
             peer.learn_clock(Reading::new(welcome.clock_ms, asked, answered));
         }
-        // Connections for other purposes may deliver the answer of the peer's earlier process after that of its later
-        // one.
+        // Take the feature level only from the message connection. Other connections may deliver a stale response from
+        // before the peer restarted.
         if purpose == Purpose::Messages {
             peer.level.store(welcome.level, Ordering::Relaxed);
         }
@@ -166,7 +166,7 @@ pub(crate) async fn connect(
     connected
 }
 
-/// A connection on which a member of some group has answered.
+/// A connection with a handshake response that is not validated yet.
 struct Greeted {
     stream: Stream,
     welcome: Welcome,
@@ -204,12 +204,12 @@ async fn greet(
     timeout(CONNECT_PATIENCE, attempt).await.unwrap_or(Err(DialError::NoAnswer))
 }
 
-/// The address at which a peer runs with entries in its log. This member learns nothing from the answer.
+/// Returns the address at which a peer is running with a non-empty log. The response does not change local state.
 pub(crate) async fn find_running(identity: &Identity, peer: &Peer) -> Option<String> {
     let addresses = peer.addresses.lock().clone();
     for address in addresses {
         if let Ok(Greeted { welcome, .. }) = greet(identity, peer, &address, Purpose::Repair).await
-            // An earlier program does not say what it has.
+            // Older versions do not report whether they have entries.
             && welcome.history.map_or(welcome.refusal.is_none(), |report| report.has_entries)
         {
             return Some(address);
@@ -256,7 +256,7 @@ async fn speak(stream: Stream, peer: &Peer, queued: &mut mpsc::Receiver<Parcel>)
     }
 }
 
-/// Completes when the peer has not been heard for too long.
+/// Completes when nothing has been received from the peer within the timeout.
 async fn silent(peer: &Peer) -> io::Error {
     mistake!(TrustsWrites => std::future::pending::<()>().await);
     while peer.silence() < SILENCE_MAX {
@@ -278,7 +278,7 @@ async fn closed(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
     }
 }
 
-/// Encodes the parcel and the ones queued behind it.
+/// Encodes the message and any others queued after it, up to the write batch size.
 fn gather(
     parcel: Parcel,
     peer: &Peer,
@@ -311,8 +311,7 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), frames: &mut FrameBuffer)
     written
 }
 
-/// Doubling pauses between attempts. Each is shortened at random, so that members do not connect in
-/// step.
+/// Exponential backoff with jitter, so that members do not reconnect in lockstep.
 pub(crate) struct Backoff {
     pause_ms: u64,
     state: u64,

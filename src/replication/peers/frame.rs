@@ -13,8 +13,8 @@ use tokio::time::{Instant, timeout};
 use crate::alarm::Alarm;
 use crate::wire::{FrameBuffer, LENGTH_BYTES};
 
-/// Room for a read when the size of the next frame is not known yet. Simulations have small frames,
-/// so they use a smaller room to split frames more often.
+/// Read buffer size while the next frame's length is unknown. Simulations have small frames, so they use a smaller
+/// buffer to split frames more often.
 const READ_BYTES: usize = if cfg!(madsim) { 2 << 10 } else { 64 << 10 };
 /// A large frame's buffer grows by at most this much ahead of the bytes that have arrived.
 const GROW_BYTES: usize = 4 << 20;
@@ -35,7 +35,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         FrameReader { reader, buffer: BytesMut::new(), frame_bytes_max, alarm: Alarm::new() }
     }
 
-    /// Sets another bound, for the frames after the handshake.
+    /// Changes the frame size limit, for the frames after the handshake.
     pub fn set_frame_bytes_max(&mut self, frame_bytes_max: usize) {
         self.frame_bytes_max = frame_bytes_max;
     }
@@ -78,7 +78,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 () = alarm.at(deadline) => return Err(silent()),
             };
             if read == 0 {
-                // A simulation may hide the end of the connection. Then the silence has to show it.
+                // A simulation may hide the close, which must then be detected by the read timeout.
                 return tokio::select! {
                     biased;
                     end = ended(buffer.is_empty()) => end,
@@ -88,7 +88,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// The next frame if all of it has arrived; otherwise makes room for more of it.
+    /// Returns the next frame if it is complete. Otherwise reserves buffer space for more of it.
     fn take(&mut self) -> io::Result<Option<Bytes>> {
         let FrameReader { buffer, frame_bytes_max, .. } = self;
         let mut wanted = READ_BYTES;
@@ -112,7 +112,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 }
 
-/// The peer has closed the connection, between two frames or within one.
+/// Handles EOF, which is a clean close between frames and an error within one.
 #[cfg_attr(not(madsim), allow(clippy::unused_async, reason = "a simulation may wait here"))]
 async fn ended(between_frames: bool) -> io::Result<Option<Bytes>> {
     #[cfg(madsim)]

@@ -1,4 +1,4 @@
-//! What this member says of itself in a handshake.
+//! The identity that this member presents in a handshake.
 
 use std::sync::Arc;
 
@@ -18,15 +18,15 @@ pub(crate) struct Identity {
     pub group: String,
     pub member: u64,
     pub client_addr: String,
-    /// Random, drawn at the start of the process.
+    /// Random id of this process, generated at startup.
     pub instance: u64,
-    /// The highest feature level that this program knows. Zero while the log is being repaired: the
-    /// requests for entries are as old as the protocol.
+    /// The highest supported feature level. Zero while the log is being repaired, because every protocol version
+    /// supports repair requests.
     pub level: u32,
-    /// How members connect to each other; none for plain text.
+    /// TLS for peer connections, or `None` for plaintext.
     pub tls: Option<Members>,
     pub roster: Arc<Roster>,
-    /// None without encryption, and while the log is being repaired.
+    /// Retired encryption keys. `None` without encryption, and while the log is being repaired.
     pub former_keys: Option<Arc<dyn FormerKeys>>,
 }
 

@@ -5,8 +5,8 @@
 //! then repeats them, but they are never altered, and the messages of one connection arrive in
 //! order.
 //!
-//! Invariant: a message reaches the owner only from a member of the same cluster, group and history that
-//! completed the handshake. At most one process speaks for a member at a time.
+//! Invariant: the Raft task receives messages only from members of the same cluster, group and history that completed
+//! the handshake. At most one process at a time is accepted for each member id.
 
 mod accept;
 mod clocks;
@@ -36,10 +36,10 @@ use tasks::Tasks;
 
 pub(super) use roster::Roster;
 
-/// Messages from all peers that may wait for the owner. Beyond that, the connections are not read.
+/// Capacity of the Raft task's inbox for peer messages. When it is full, reading from the connections pauses.
 const EVENTS_MAX: usize = 256;
 
-/// The transport as the owner uses it. Dropping it closes every connection.
+/// The Raft task's handle to the peer transport. Dropping it closes every connection.
 pub(super) struct Peers {
     identity: Arc<Identity>,
     table: PeerTable,
@@ -49,8 +49,8 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    /// Starts to listen and to connect. Peers that lost entries get them from `source`. `heard` holds the claims that
-    /// earlier processes of this member heard from the peers.
+    /// Starts listening and connecting. `source` serves the peers' repair requests. `heard` holds the peers' high-water
+    /// marks that were persisted before this restart.
     pub fn start(
         identity: Identity,
         listener: TcpListener,
@@ -82,7 +82,8 @@ impl Peers {
         let before = std::mem::replace(&mut self.table, self.identity.roster.table());
         for gone in before.values().filter(|peer| !self.table.contains_key(&peer.id)) {
             gone.tasks.abort_all();
-            // The peer's own connection ends with its next frame. Its next handshake tells it why.
+            // The removed peer's inbound connection closes at its next frame. The peer learns why in its next
+            // handshake.
             *gone.inbound.lock() = None;
         }
         for peer in self.table.values() {
@@ -108,8 +109,8 @@ impl Peers {
         &self.table
     }
 
-    /// Queues a parcel. Returns `false` when it was dropped, because the peer is not connected or
-    /// its queue is full. The caller then tells raft. An empty queue takes a message of any size.
+    /// Queues a message. Returns `false` if it was dropped because the peer is disconnected or its queue is full; the
+    /// caller then reports the peer as unreachable to raft. An empty queue accepts a message of any size.
     #[must_use]
     pub fn send(&self, parcel: Parcel) -> bool {
         let Some(peer) = self.table.get(&parcel.to()) else {
@@ -141,7 +142,7 @@ impl Peers {
         self.tasks.spawn(snapshot::send(identity, peer, message, self.events.clone()));
     }
 
-    /// Runs a task that ends with the connections.
+    /// Spawns a task that is aborted when the transport stops.
     pub fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn(work);
     }
@@ -159,7 +160,7 @@ impl Drop for Peers {
     }
 }
 
-/// Lets peers in while this member's log is being repaired, only to answer their requests for entries. Dropping it
+/// Accepts peer connections while this member's log is being repaired, only to serve their repair requests. Dropping it
 /// closes its connections.
 pub(super) struct RepairDoor {
     acceptor: Arc<accept::Acceptor>,
@@ -167,7 +168,7 @@ pub(super) struct RepairDoor {
 }
 
 impl RepairDoor {
-    /// Answers requests from `source`.
+    /// Creates a server that serves repair requests from `source`.
     pub fn new(identity: &Arc<Identity>, source: Arc<dyn EntrySource>) -> Self {
         let acceptor = accept::Acceptor {
             identity: Arc::clone(identity),

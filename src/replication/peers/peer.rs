@@ -1,4 +1,4 @@
-//! Another member: the state of its connections, and the messages that wait for it.
+//! Per-peer state: connections and the send queue.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::tasks::Tasks;
 use crate::clock_reading::Reading;
 use crate::wire::Parcel;
 
-/// An event that a connection reports to the owner.
+/// An event that a connection reports to the Raft task.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
     /// A message or report arrived.
@@ -36,7 +36,7 @@ pub(super) struct Inbound {
     pub(super) heard: Instant,
 }
 
-/// One peer. Shared by the owner and the tasks of the peer's connections.
+/// One peer. Shared by the Raft task and the peer's connection tasks.
 pub(crate) struct Peer {
     pub id: u64,
     /// The address in this member's configuration and the one in the membership, if they differ. The first is in use.
@@ -50,9 +50,9 @@ pub(crate) struct Peer {
     pub(super) seen_at: Mutex<Instant>,
     /// When the peer was last heard in a handshake, or on a connection that has ended.
     heard_at: Mutex<Instant>,
-    /// The peer said in the last handshake that it leads.
+    /// Whether the peer reported being leader in the last handshake.
     pub(super) leads: AtomicBool,
-    /// A member of a group answered at the peer's address, and refused the last connection.
+    /// Whether the last handshake reached a member of some group but was rejected.
     pub(super) refuses: AtomicBool,
     pub(super) queued_bytes: AtomicUsize,
     pub(super) connected: AtomicBool,
@@ -63,11 +63,11 @@ pub(crate) struct Peer {
     pub(super) inbound: Mutex<Option<Inbound>>,
     /// The number of connections that the peer has opened so far.
     pub(super) inbound_count: AtomicU64,
-    /// The peer's claim about its own log.
+    /// The high-water marks (term and last index) that the peer reported for its own log.
     pub(super) heard: Mutex<Heard>,
-    /// The claim of this member's earlier processes, as the peer reported it last.
+    /// This member's high-water mark from before its restart, as last reported by the peer.
     pub(super) remembers: Mutex<Claim>,
-    /// What the peer's clock showed; `None` until the peer has said it.
+    /// The best sample of the peer's clock, or `None` before the first one.
     pub(super) clock: Mutex<Option<Reading>>,
 }
 
@@ -102,7 +102,7 @@ impl Peer {
         self.addresses.lock().front().cloned().unwrap_or_default()
     }
 
-    /// The peer did not answer at an address, so the next attempt goes to its other one.
+    /// Records that the peer was not reachable at `address`, so that the next attempt uses its other address.
     pub(super) fn is_not_at(&self, address: &str) {
         self.leads.store(false, Ordering::Relaxed);
         let mut addresses = self.addresses.lock();
@@ -111,12 +111,12 @@ impl Peer {
         }
     }
 
-    /// Whether the peer said in the last handshake that it leads.
+    /// Returns whether the peer reported being leader in the last handshake.
     pub fn leads(&self) -> bool {
         self.leads.load(Ordering::Relaxed)
     }
 
-    /// Whether a member of a group answered at the peer's address, and refused the last connection.
+    /// Returns whether the last handshake reached a member of some group but was rejected.
     pub fn refuses(&self) -> bool {
         self.refuses.load(Ordering::Relaxed)
     }
@@ -131,13 +131,14 @@ impl Peer {
         *heard_at = at.max(*heard_at);
     }
 
-    /// For how long the peer has not been heard. Zero while its own connection is open, which silence ends.
+    /// Returns the time since the peer was last heard from. Zero while its inbound connection is open, because that
+    /// connection has its own read timeout.
     pub(super) fn silence(&self) -> Duration {
         let is_speaking = self.inbound.lock().is_some();
         if is_speaking { Duration::ZERO } else { self.heard_at.lock().elapsed() }
     }
 
-    /// Bytes of the messages that wait for the peer's connection.
+    /// Returns the size of the peer's send queue in bytes.
     #[cfg(madsim)]
     pub fn queued_bytes(&self) -> usize {
         self.queued_bytes.load(Ordering::Relaxed)
@@ -159,18 +160,18 @@ impl Peer {
         self.client_addr.lock().clone()
     }
 
-    /// The peer's claim about its own log.
+    /// Returns the high-water marks (term and last index) that the peer reported for its own log.
     pub fn heard(&self) -> Heard {
         *self.heard.lock()
     }
 
-    /// The claim that the peer heard from this member's earlier processes. Valid once the peer was
-    /// connected.
+    /// Returns this member's high-water mark from before its restart, as the peer remembers it. Valid after the first
+    /// connection.
     pub fn remembers(&self) -> Claim {
         *self.remembers.lock()
     }
 
-    /// What the peer's clock showed, if the peer has ever said it.
+    /// Returns the best sample of the peer's clock, if any.
     pub fn clock(&self) -> Option<Reading> {
         *self.clock.lock()
     }

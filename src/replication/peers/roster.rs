@@ -1,7 +1,8 @@
-//! The membership by which this member goes, with a peer for each other member. All of the member's tasks share it.
+//! This member's current view of the membership, with a `Peer` for each other member. Shared by all of the member's
+//! tasks.
 //!
-//! A committed membership is a fact, whoever tells it. The applier finds it in the log, and peers pass it on in
-//! handshakes and reports. So a member that was away finds its group as long as it reaches one peer that it knows.
+//! A committed membership is authoritative whatever its source. The applier finds it in the log, and peers gossip it in
+//! handshakes and reports. A member that was offline therefore finds its group as long as it can reach one known peer.
 //!
 //! Invariant: the version only grows, and a membership is durable before it is adopted.
 
@@ -17,14 +18,14 @@ use super::peer::{Peer, PeerTable};
 use crate::history::Lineage;
 use crate::options::ReplicaOptions;
 
-/// See the module.
+/// The current membership and the peer table.
 pub(crate) struct Roster {
     member: u64,
     /// The peers' addresses in this member's configuration.
     configured: BTreeMap<u64, String>,
     queue_messages_max: usize,
     adopted: watch::Sender<Arc<GroupMembers>>,
-    /// The same in its released shape.
+    /// The adopted membership, as the type of the stable public API.
     pub released: watch::Sender<Arc<Membership>>,
     table: Mutex<PeerTable>,
     /// The newest membership of which this member has heard.
@@ -37,7 +38,8 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
-    /// The roster of a log with this file. `has_entries` says whether the log has had an entry with a payload.
+    /// Creates the roster and loads the history file. `has_entries` is whether the log has ever had an entry with a
+    /// payload.
     pub fn open<D: Disk>(
         options: &ReplicaOptions,
         membership: GroupMembers,
@@ -68,7 +70,7 @@ impl Roster {
         Arc::clone(&self.adopted.borrow())
     }
 
-    /// The adopted membership, now and whenever it changes.
+    /// Subscribes to the adopted membership.
     pub fn watch(&self) -> watch::Receiver<Arc<GroupMembers>> {
         self.adopted.subscribe()
     }
@@ -78,13 +80,14 @@ impl Roster {
         Arc::clone(&self.table.lock())
     }
 
-    /// The adopted membership for a peer; empty for the first members, which each member has from its configuration.
+    /// Encodes the adopted membership for sending to a peer. Empty for the initial membership, which each member reads
+    /// from its configuration.
     pub fn text(&self) -> String {
         let membership = self.membership();
         if membership.version == 0 { String::new() } else { membership.encode() }
     }
 
-    /// Notes a committed membership.
+    /// Records a committed membership for adoption, if it is the newest seen.
     pub fn hear(&self, membership: GroupMembers) {
         let mut newest = self.newest.lock();
         if membership.version > newest.version {
@@ -93,7 +96,7 @@ impl Roster {
         }
     }
 
-    /// Notes the [`Roster::text`] of a peer.
+    /// Decodes and records a membership that a peer encoded with [`Roster::text`].
     pub fn hear_text(&self, text: &str) {
         if let Some(membership) = GroupMembers::decode(text.as_bytes()) {
             self.hear(membership);
@@ -139,7 +142,8 @@ impl Roster {
         *table = Arc::new(ids.into_iter().map(peer).collect());
     }
 
-    /// Whether this member leads. A removed member learns from it where to forward its clients' requests.
+    /// Returns whether this member is leader. Handshakes report this, so that a removed member knows where to forward
+    /// client requests.
     pub fn leads(&self) -> bool {
         self.leads.load(Ordering::Relaxed)
     }

@@ -1,6 +1,6 @@
 //! Sending a snapshot: one connection, one frame, one acknowledgement.
 //!
-//! Invariant: the owner is told exactly once how the sending ended, so that raft goes on.
+//! Invariant: the result of each transfer is reported to the Raft task exactly once, so that replication resumes.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::wire::{FrameBuffer, Purpose};
 /// How long the receiver may take to read and accept the snapshot.
 const ACKNOWLEDGE_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Sends the snapshot and reports the result to the owner.
+/// Sends the snapshot and reports the result to the Raft task.
 pub(super) async fn send(
     identity: Arc<Identity>,
     peer: Arc<Peer>,

@@ -1,15 +1,17 @@
 //! Incoming connections that have not sent their handshake yet.
 //!
-//! Peers send it at once. So a connection that is still silent while many others arrive is not from a peer.
+//! Peers send their handshake immediately, so a connection that stays silent while many others arrive is not from a
+//! peer.
 //!
-//! Invariant: there are at most [`STRANGERS_MAX`] such connections. When another one arrives, the oldest is closed.
+//! Invariant: at most [`STRANGERS_MAX`] connections await a handshake. When another one arrives, the oldest is closed.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 use tokio::sync::Notify;
 
-/// More than all peers open at a time, and a small part of the files that are reserved for peers.
+/// Maximum number of connections awaiting a handshake: more than all peers open at once, yet a small share of the file
+/// descriptors reserved for peers.
 const STRANGERS_MAX: usize = 16;
 
 #[derive(Default)]
@@ -34,7 +36,7 @@ impl Strangers {
 }
 
 impl Stranger {
-    /// Completes when this connection has to make room for another one.
+    /// Completes when this connection is evicted in favour of a newer one.
     pub async fn is_to_go(&self) {
         self.0.notified().await;
     }

@@ -1,6 +1,6 @@
-//! Tasks that are ended together.
+//! A set of tasks that are aborted together.
 //!
-//! Invariant: after [`Tasks::abort_all`] none of them runs on, and none that is spawned later starts.
+//! Invariant: after [`Tasks::abort_all`], no task of the set keeps running and no new one starts.
 
 use std::future::Future;
 use std::sync::Arc;

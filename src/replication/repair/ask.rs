@@ -1,6 +1,6 @@
 //! Asks one peer for entries or a snapshot that are missing or damaged in this log.
 //!
-//! Invariant: only this member's log decides whether an answer is accepted.
+//! Invariant: a peer's response is accepted only if the local log validates it.
 
 use std::io;
 use std::time::Duration;
@@ -23,10 +23,10 @@ use crate::wire::{FrameBuffer, Purpose, WireError};
 
 /// How long a peer may take to read entries from its disk.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Largest answer accepted.
+/// Maximum size of a repair response.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
 
-/// Why a peer could not help.
+/// Why a repair from a peer failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AskError {
     #[error(transparent)]
@@ -96,8 +96,8 @@ impl Asking {
     }
 }
 
-/// Builds a patch for the first damage from the peer's entries. If the peer proves that the group gave up the entry
-/// before the damage, the patch removes the damaged entries.
+/// Builds a patch for the first corrupt range from the peer's entries. If the peer proves that the group overwrote the
+/// entry before that range, the patch removes the corrupt entries instead.
 pub(super) async fn fill<D: Disk>(
     identity: &Identity,
     peer: &Peer,
@@ -119,8 +119,8 @@ pub(super) async fn fill<D: Disk>(
     Ok(patch)
 }
 
-/// Repairs a damaged entry with the one that the peer has. If the peer has none, it may prove that the group gave up
-/// the entry before.
+/// Repairs a corrupt entry with the peer's copy. If the peer has no matching copy, checks whether the group overwrote
+/// the preceding entry.
 pub(super) async fn mend_one<D: Disk>(
     identity: &Identity,
     peer: &Peer,

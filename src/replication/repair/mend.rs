@@ -1,10 +1,10 @@
-//! Repairs single entries of a log that is in use, and searches for damaged ones.
+//! Online repair of individual log entries, and the background scrub that finds corrupt ones.
 //!
-//! Before a start, an entry that no peer will ever have ends the repair, and the caller decides what happens to the
-//! log. A running member waits until retention or raft removes the entry.
+//! At startup, repair stops at an entry that no peer can ever supply, and the caller decides what to do with the log. A
+//! running member instead waits until retention or raft removes the entry.
 //!
-//! Invariant: neither the repair nor the search needs the owner of the raft node. Readers of a damaged entry wait: a
-//! follower for its copy, a client for its message.
+//! Invariant: neither repair nor scrubbing involves the Raft task. Followers and clients that need a corrupt entry wait
+//! for its repair.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,8 +25,8 @@ use crate::peers::identity::Identity;
 /// Bytes that a scrub reads at a time, if an entry is not larger: about a millisecond of the disk's
 /// time.
 const STEP_BYTES: u64 = 256 << 10;
-/// If a peer has not given an entry by then, the next one is asked too. A peer that stands still would otherwise hold
-/// up the entry's readers for seconds.
+/// Hedging delay: if a peer has not returned an entry by then, the next peer is queried too. Otherwise a hung peer
+/// would block the entry's readers for seconds.
 const NEXT_PEER_AFTER: Duration = Duration::from_millis(250);
 
 /// Repairs the damaged entries of a log.
@@ -35,7 +35,7 @@ pub(crate) struct Mender<D: Disk> {
     pub reader: LogReader<D>,
 }
 
-/// Received entries that wait for other entries of the same page, each with the peer that gave it.
+/// Fetched entries that cannot be written until the other entries of their disk page arrive, each with its source peer.
 type Waiting = BTreeMap<Position, (DamagedEntry, u64)>;
 
 /// The result of asking all peers once.
@@ -57,7 +57,7 @@ impl Round {
 }
 
 impl<D: Disk> Mender<D> {
-    /// Repairs damaged entries whenever `hurt` reports some, until dropped.
+    /// Repairs corrupt entries whenever `hurt` is notified, until the future is dropped.
     pub async fn run(self, hurt: Arc<Notify>) {
         loop {
             hurt.notified().await;
@@ -65,8 +65,7 @@ impl<D: Disk> Mender<D> {
         }
     }
 
-    /// Repairs until nothing is damaged. With `give_up`, ends at an entry that no peer can repair,
-    /// and returns it.
+    /// Repairs entries until none is corrupt. With `give_up`, stops at an entry that no peer can repair and returns it.
     pub(super) async fn mend(&self, give_up: bool) -> Option<DamagedEntry> {
         let mut backoff = Backoff::new(self.identity.instance);
         let mut throttle = LogThrottle::default();
@@ -96,7 +95,7 @@ impl<D: Disk> Mender<D> {
         if self.reader.lost_snapshot().is_none() {
             return Vec::new();
         }
-        // The log may begin at another position by now.
+        // The log's start may have moved in the meantime.
         let problem = self.reader.check_snapshot().await.err();
         let Some(position) = self.reader.lost_snapshot() else { return Vec::new() };
         let mut problems: Vec<String> = problem.iter().map(ToString::to_string).collect();
@@ -130,7 +129,7 @@ impl<D: Disk> Mender<D> {
         loop {
             let mut damaged = self.reader.missing();
             if damaged.is_empty() && asked.is_empty() {
-                // Every entry was received, and some are damaged again.
+                // All entries were fetched, but some have become corrupt again.
                 damaged = self.reader.damaged();
             }
             damaged.retain(|entry| asked.insert(entry.index));
@@ -155,7 +154,7 @@ impl<D: Disk> Mender<D> {
         round
     }
 
-    /// Asks one peer after the other for an entry, until one of them gives it.
+    /// Requests an entry from the peers in turn until one supplies it.
     async fn ask_for(&self, damaged: DamagedEntry, waiting: &mut Waiting, round: &mut Round) {
         let mut compacted = 0;
         let mut problems = Vec::new();
@@ -187,7 +186,7 @@ impl<D: Disk> Mender<D> {
                 }
             }
         }
-        // The same reasons give the same text, in whichever order the peers answered.
+        // Sort, so that the log throttle sees the same text regardless of response order.
         problems.sort();
         if compacted == peers.len() {
             problems.push(format!(
@@ -215,7 +214,7 @@ fn places(entries: Vec<DamagedEntry>) -> BTreeMap<Position, DamagedEntry> {
     entries.into_iter().map(|entry| (entry.position, entry)).collect()
 }
 
-/// Reads the whole log, and the snapshot before it, again and again, slowly, until dropped.
+/// Repeatedly verifies the whole log and the snapshot at its start, at a limited rate, until the future is dropped.
 pub(crate) async fn scrub<D: Disk>(reader: LogReader<D>, pace: ScrubPace) {
     loop {
         sleep(pace.pause).await;
@@ -240,13 +239,13 @@ pub(crate) async fn scrub<D: Disk>(reader: LogReader<D>, pace: ScrubPace) {
     }
 }
 
-/// Checks the entries that raft reads at a start: everything behind `applied`.
+/// Verifies the entries that raft reads at startup: all those after `applied`.
 pub(crate) async fn check_unapplied<D: Disk>(
     reader: &LogReader<D>,
     applied: LogIndex,
 ) -> Result<(), raft_log::LogError> {
     let last = reader.last_index();
-    // A state that does not fit the log is rebuilt from the log's start.
+    // If the applied index is outside the log, the state is rebuilt from the log's start, so verify everything.
     let known = applied >= LogIndex(reader.first_index().0 - 1) && applied <= last;
     let mut next = if known { LogIndex(applied.0 + 1) } else { reader.first_index() };
     while next <= last {

@@ -1,18 +1,18 @@
 //! Repairs a member's log with the entries of its peers.
 //!
-//! A member whose log is damaged asks its peers for the missing entries, by index, on separate connections. The peer
-//! reads them from its own log, verifies them, and adds its commit index. Entries that prove themselves correct (see
-//! [`raft_log::Patch`]) are written in place.
+//! A member with a corrupt log requests the missing entries from its peers, by index, on separate connections. The peer
+//! reads and verifies them, and includes its commit index. Entries that pass validation (see [`raft_log::Patch`]) are
+//! written in place.
 //!
-//! Before a start, `stage` repairs the log as a whole, and removes entries that the group gave up. In a running member
-//! a scrub reads the log again and again. Damage that it or any reader finds is repaired entry by entry.
-//! Until then only the readers of that entry wait.
+//! At startup, `stage` repairs the whole log and removes entries that the group has discarded. In a running member, a
+//! background scrub rereads the log repeatedly. Corruption found by the scrub or by any reader is repaired entry by
+//! entry, and blocks only the readers of that entry.
 //!
-//! The snapshot at a log's start is fetched in the same way, by its position. Before a start there is no state to apply
-//! entries to without it. In a running member, followers that need it wait.
+//! The snapshot at the log's start is fetched the same way, by position. Startup cannot proceed without it, because
+//! replay needs a base state. In a running member, followers that need it wait.
 //!
-//! Invariant: a member whose raft node cannot wait for the repair neither votes nor acknowledges, because its raft node
-//! does not run. It answers peers meanwhile, so that members with different damages repair each other.
+//! Invariant: during a startup repair the raft node is not running, so the member neither votes nor acknowledges. It
+//! still serves repair requests, so that members corrupted in different places can repair each other.
 
 mod ask;
 mod mend;

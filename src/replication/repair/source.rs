@@ -1,7 +1,7 @@
-//! Gives entries and snapshots to a peer that lost them.
+//! Serves entries and snapshots to a peer that is repairing its log.
 //!
-//! Invariant: every entry was read from this member's log and verified. Up to the commit index in the answer, entries
-//! are the same on every member for ever. So is a snapshot, because it is the state of applied entries.
+//! Invariant: every served entry was read from the local log and verified. Entries up to the response's commit index
+//! are immutable and identical on all members. So are snapshots, because they hold applied state.
 
 use std::future::Future;
 use std::io;
@@ -19,7 +19,7 @@ use crate::handle::ReplicaStatus;
 use crate::peers::frame::{FrameReader, write_all};
 use crate::wire::FrameBuffer;
 
-/// Payload bytes in one answer, if the first entry is not larger.
+/// Maximum payload bytes per response, unless the first entry is larger.
 const ANSWER_BYTES: usize = 1 << 20;
 /// How long a peer may take to send its next request, or to read an answer.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ pub(crate) struct LiveLog<D: Disk> {
 
 impl<D: Disk> EntrySource for LiveLog<D> {
     fn fetch(&self, request: FetchRequest) -> Pin<Box<dyn Future<Output = FetchAnswer> + Send>> {
-        // Read before the entries: an entry committed by now is still committed when it is read.
+        // Read the commit index first: an entry that is committed now is still committed when it is read.
         let commit = self.status.borrow().commit;
         let reader = self.reader.clone();
         Box::pin(async move {

@@ -1,7 +1,6 @@
 //! Opens a member's log before its raft node runs, and repairs it if it is damaged.
 //!
-//! Invariant: the returned log is whole. Until then this member does nothing in the group but give
-//! peers the entries that they lost.
+//! Invariant: the returned log is intact. Until then, this member only serves its peers' repair requests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -47,8 +46,8 @@ pub async fn open_log<D: Disk>(
     };
     let stage = Stage::new(options, members, history)?;
     let listener = listen(options).await?;
-    // The position before which everything was found whole or repaired, and whether the first snapshot was. That
-    // snapshot and the first entry have one position.
+    // Repair progress: the position up to which the log is intact, and whether the starting snapshot is too. The flag
+    // is needed because that snapshot and the first entry share a position.
     let mut whole_to = None;
     loop {
         let reached = match &opened {
@@ -59,7 +58,7 @@ pub async fn open_log<D: Disk>(
             }
         };
         if let Some((place, error)) = reached {
-            // Repaired entries are damaged again: this disk does not keep what is written.
+            // If a repaired range is corrupt again, the disk is losing writes, so fail.
             if whole_to.is_some_and(|before| place <= before) {
                 return Err(error.into());
             }
@@ -82,15 +81,15 @@ pub async fn open_log<D: Disk>(
 /// The result of repairing an open log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MendedLog {
-    /// Nothing that raft reads at its start is damaged.
+    /// Everything that raft reads at startup is intact.
     Whole,
-    /// The group has replaced the damaged entries, or its retention has removed them. The caller closes the log and
-    /// opens it again with this position doubted, and [`open_log`] then removes those entries.
+    /// The group has overwritten the corrupt entries, or retention has deleted them. The caller reopens the log with
+    /// this position marked as suspect, and [`open_log`] then removes those entries.
     GivenUp(Position),
 }
 
-/// Repairs the known damage in an open log, and all damage behind `applied`: raft reads those entries at its start, and
-/// cannot wait for them.
+/// Repairs the known corruption in an open log, and any corruption after `applied`, because raft reads those entries at
+/// startup and cannot wait for a repair.
 ///
 /// # Errors
 /// When the log is damaged and the member has no peers.
@@ -132,10 +131,10 @@ pub async fn mend_log<D: Disk>(
 enum Help {
     /// A peer has the entries.
     Entries(u64, Patch),
-    /// A peer's snapshot replaces the entries, and the log is intact behind it.
+    /// A peer's snapshot replaces the missing entries, and the log after it is intact.
     Start(BoundarySnapshot),
-    /// No member has the entries any more, and every other log begins behind the end of this one. So a new start from a
-    /// snapshot loses nothing.
+    /// No member has the entries any more, and every other log starts after this one ends. Discarding this log and
+    /// starting from a snapshot therefore loses nothing.
     Anew,
 }
 
@@ -154,7 +153,7 @@ impl<D: Disk> Stage<D> {
         Ok(Stage { identity: Arc::new(identity_of(options, roster)), members })
     }
 
-    /// Awaits a repair. Meanwhile gives peers entries from `source`, and follows changes of the group's members.
+    /// Awaits a repair while serving the peers' repair requests from `source` and tracking membership changes.
     async fn serving<T>(
         &self,
         listener: &TcpListener,
@@ -175,21 +174,21 @@ impl<D: Disk> Stage<D> {
         };
         tokio::select! {
             biased;
-            // First, because a repair may remove the entries that changed the members.
+            // Polled first, because a repair may remove the entries that changed the membership.
             error = follow_members => Err(error),
             repaired = repair => Ok(repaired),
             () = door.keep(listener) => unreachable!("a door is kept until it is dropped"),
         }
     }
 
-    /// Whether these are still all peers: their answers may have named other members.
+    /// Returns whether `peers` is still the full peer set. Their responses may have revealed a newer membership.
     fn are_all(&self, peers: &PeerTable) -> bool {
         let roster = &self.identity.roster;
         !roster.has_changed() && Arc::ptr_eq(peers, &roster.table())
     }
 
-    /// Repairs the first damage. When no member has the missing entries, the log begins behind the
-    /// damage, or anew.
+    /// Repairs the first corrupt range. If no member has the missing entries, moves the log's start past that range, or
+    /// discards the log.
     async fn repair(
         &self,
         listener: &TcpListener,
@@ -225,7 +224,7 @@ impl<D: Disk> Stage<D> {
         Ok(opened)
     }
 
-    /// Fetches the snapshot at the log's start. When no member has it, the log begins anew.
+    /// Fetches the snapshot at the log's start. If no member has it, discards the log.
     async fn find_head(
         &self,
         listener: &TcpListener,
@@ -279,8 +278,8 @@ impl<D: Disk> Stage<D> {
         }
     }
 
-    /// Asks one peer after the other for the missing entries, until one gives all of them, or no member has them any
-    /// more and the log can begin elsewhere.
+    /// Requests the missing entries from the peers in turn, until one supplies them all, or no member has them any more
+    /// and the log can start at a later position.
     async fn ask(&self, log: &DamagedLog<D>, damage: &Damage) -> Result<Help, StartError> {
         let mut rounds = Rounds::new(&self.identity);
         loop {
@@ -317,8 +316,8 @@ impl<D: Disk> Stage<D> {
         }
     }
 
-    /// Asks the peers whose logs begin in an intact part of this log for the snapshot there. Returns `None` when a peer
-    /// may still give it later.
+    /// Requests the starting snapshot from peers whose logs start within an intact part of this log. Returns `None` if
+    /// a retry may succeed.
     async fn ask_for_start(
         &self,
         log: &DamagedLog<D>,
@@ -332,24 +331,24 @@ impl<D: Disk> Stage<D> {
             let given = fetch_snapshot(&self.identity, &peer, position).await;
             match given.map(|encoded| log.check_start(encoded)) {
                 Ok(Ok(snapshot)) => return Ok(Some(Help::Start(snapshot))),
-                // The peer's log differs from this one before that position, so nothing in this log
-                // follows its snapshot.
+                // The peer's log diverges from this one before that position, so the local entries cannot follow its
+                // snapshot.
                 Ok(Err(LogError::BadSnapshot(_))) => {}
                 Ok(Err(error)) => return Err(error.into()),
-                // The peer's log may begin elsewhere by now, or the peer does not run.
+                // Retry later: the peer's log start may have moved, or the peer is down.
                 Err(_) => may_come = true,
             }
         }
         match may_come {
             true => Ok(None),
-            // After one of several disks was replaced, the others may begin at a segment that it held.
+            // After one of several disks was replaced, the peers' logs may start at a segment that was on that disk.
             false if log.is_lost()? => Ok(Some(Help::Anew)),
             false => Err(damage.error().into()),
         }
     }
 }
 
-/// Repeated rounds of asking all peers.
+/// Backoff and log throttling between rounds of repair requests.
 struct Rounds {
     backoff: Backoff,
     throttle: LogThrottle,

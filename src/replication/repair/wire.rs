@@ -1,7 +1,6 @@
 //! The request for missing entries or snapshots, and its answer, each in one frame.
 //!
-//! Invariant: an answer arrives as it was sent, or as an error. The log of the asking member checks
-//! whether the content is right.
+//! Invariant: a response either decodes unchanged or fails with an error. The requester's log validates its content.
 
 use bytes::Bytes;
 use raft::eraftpb::Entry;
@@ -36,13 +35,13 @@ impl FetchRequest {
     }
 }
 
-/// The answer, with some of the requested entries or none.
+/// The response to a repair request. It may hold only some of the requested entries, or none.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct FetchAnswer {
-    /// Index of the first entry that the answering log still has.
+    /// First index in the responder's log.
     #[prost(uint64, tag = "1")]
     pub first_index: u64,
-    /// The answering member's commit index.
+    /// The responder's commit index.
     #[prost(uint64, tag = "2")]
     pub commit: u64,
     /// Header checksum of the entry before the first one in the answer.
@@ -53,7 +52,7 @@ pub(crate) struct FetchAnswer {
     /// The requested snapshot in its stored form.
     #[prost(bytes = "bytes", tag = "5")]
     pub snapshot: Bytes,
-    /// The answering log is whole and has no such snapshot.
+    /// The responder's log is intact but has no such snapshot.
     #[prost(bool, tag = "6")]
     pub lacks_snapshot: bool,
 }

@@ -1,4 +1,4 @@
-//! The smallest application: a list of numbers, each stored with some padding.
+//! A minimal state machine for tests: a list of numbers, each stored with some padding.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub struct State {
     /// Terms that the sequencer began, and how many ended.
     pub begun: Vec<u64>,
     pub ended: usize,
-    /// The feature level that the member's program knows.
+    /// The feature level that the member supports.
     pub level: u32,
     /// The next restore waits until the sender is dropped. Needs a runtime with several threads.
     pub hold_restore: Option<std::sync::mpsc::Receiver<()>>,
@@ -46,7 +46,7 @@ pub struct State {
 
 pub type Shared = Arc<Mutex<State>>;
 
-/// The callers that wait for one entry, and the position that the sequencer was told.
+/// The callers waiting for one entry, and the log position given to the sequencer.
 pub struct Waiters {
     index: LogIndex,
     payload_position: Position,

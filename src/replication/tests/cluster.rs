@@ -1,4 +1,4 @@
-//! A group of members in one process: real sockets, and real files or a hostile disk each.
+//! An in-process test group with real sockets, and either real files or fault-injecting disks.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -35,7 +35,7 @@ pub struct Settings {
     pub waiting_proposals_max: usize,
     pub doubt_wait_ms: u64,
     pub election_timeout_ms: u64,
-    /// Zero: all members share one machine, so a comparison of their disks says nothing.
+    /// Slow-disk threshold. Zero (off) by default: all members share one host, so comparing their disks is meaningless.
     pub slow_sync_ms: u64,
     pub unapplied_bytes_max: usize,
     /// Bytes at the log's end that stay in memory.
@@ -58,7 +58,7 @@ impl Default for Settings {
             entry_bytes_target: 64 << 10,
             waiting_proposals_max: 64 << 10,
             doubt_wait_ms: 0,
-            // Longer than an overloaded machine delays any member. Dead members are detected by their connections.
+            // Longer than any delay on an overloaded host. Dead members are detected by their closed connections.
             election_timeout_ms: 5000,
             slow_sync_ms: 0,
             unapplied_bytes_max: 64 << 20,
@@ -94,7 +94,7 @@ pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
 }
 
 impl Cluster<SimDisk> {
-    /// A stopped member's machine loses power.
+    /// Simulates a power loss on a stopped member's host.
     pub fn lose_power(&mut self, id: u64, loss: Loss) {
         *self.boots.entry(id).or_default() += 1;
         self.disks[&id].restart(loss);
@@ -113,12 +113,12 @@ impl Cluster {
 }
 
 impl<D: Disk> Cluster<D> {
-    /// A cluster in which every member takes part, each with its own disk.
+    /// Starts a cluster with one disk per member, and waits until all members have joined.
     pub async fn running_on(settings: Settings, disk: impl Fn(u64) -> D) -> Cluster<D> {
         let mut cluster = Cluster::prepare_on(settings, disk).await;
         cluster.start_all().await;
         for id in 1..=settings.members {
-            // A member that came too late for the founding needs a moment longer.
+            // A member that missed the bootstrap takes a little longer to join.
             let takes_part =
                 |status: &ReplicaStatus| status.role != Role::Recovering && status.leader.is_some();
             cluster.wait_status(id, "every member to take part", takes_part).await;
@@ -209,14 +209,14 @@ impl<D: Disk> Cluster<D> {
         options
     }
 
-    /// Opens and repairs a member's log as its start does.
+    /// Opens and repairs a member's log, as at startup.
     pub async fn mended_log(&self, id: u64) -> Result<(Log<D>, ReplicaOptions), StartError> {
         let mut options = self.options(id).await;
         let log = self.mended_log_with(id, None, &mut options).await?;
         Ok((log, options))
     }
 
-    /// Like [`Cluster::mended_log`], with a position doubted.
+    /// Like [`Cluster::mended_log`], with a position marked as suspect.
     pub async fn mended_log_with(
         &self,
         id: u64,
@@ -232,7 +232,7 @@ impl<D: Disk> Cluster<D> {
         self.start_with(id, Shared::default()).await;
     }
 
-    /// Starts a member whose machine survived.
+    /// Starts a member with an existing state machine state.
     pub async fn start_with(&mut self, id: u64, state: Shared) {
         let (log, options) = self.mended_log(id).await.unwrap();
         self.start_on(id, state, log, options).await;
@@ -252,7 +252,7 @@ impl<D: Disk> Cluster<D> {
         member.handle.abort();
         let mut status = member.handle.status();
         drop(member.handle);
-        // The owner holds the sender of the status, so this ends with the owner.
+        // The Raft task holds the status sender, so this loop ends when that task exits.
         within("the member's end", async { while status.changed().await.is_ok() {} }).await;
         let applier_gone = async {
             while Arc::strong_count(&member.state) > 1 {

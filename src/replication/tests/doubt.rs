@@ -1,5 +1,5 @@
-//! Members with asynchronous flush on machines that lose power. The others still have the entries that one of them
-//! forgets, and no member is elected without those entries.
+//! Tests of power loss with asynchronous flush. Peers still have the entries that a member loses, and no leader is
+//! elected without them.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +54,7 @@ async fn try_tear(doubt_wait_ms: u64) -> Option<Torn> {
     if cluster.open_log(forgot).last_index() >= acknowledged {
         return None;
     }
-    // Cut before the third member is connected again, so that the leader does not send it the rest.
+    // Isolate the leader before reconnecting the third member, so that it does not receive the remaining entries.
     cluster.links_of(leader).for_each(Link::cut);
     cluster.mend(forgot, behind);
     cluster.wait_status(leader, "the leader to give up", |status| !status.serving).await;

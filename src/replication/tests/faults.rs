@@ -10,7 +10,7 @@ use super::cluster::{Cluster, Settings, within};
 use super::{append_many, compact_without, values};
 use crate::machine::Refusal;
 
-/// Holds what is on its way when a follower's disk is full.
+/// Reserved disk space, enough for the entries in flight when a follower's disk fills up.
 const RESERVE_BYTES: u64 = 64 << 10;
 
 /// Proposes once and waits for the outcome. The member may have stopped taking proposals.
@@ -60,8 +60,7 @@ async fn a_leader_whose_disk_fails_is_replaced() {
     assert!((0..100).all(|value| have.contains(&value)));
 }
 
-// On one thread, so that no proposal arrives after a refusal and makes the member look at the disk
-// again.
+// Single-threaded, so that no proposal arrives after a rejection and triggers another free-space check.
 #[tokio::test]
 async fn a_full_disk_refuses_and_when_there_is_room_again_takes() {
     let disk = SimDisk::new();
@@ -84,7 +83,7 @@ async fn a_full_disk_refuses_and_when_there_is_room_again_takes() {
     assert!(cluster.fatal.lock().is_empty());
 }
 
-/// Starts three members on simulated disks, each with a reserve.
+/// Starts three members on simulated disks, each with reserved space.
 async fn start_with_reserves(settings: Settings) -> Cluster<SimDisk> {
     let mut cluster = Cluster::prepare_on(settings, |_| SimDisk::new()).await;
     for id in 1..=3 {
@@ -105,7 +104,7 @@ async fn while_both_followers_are_full_nobody_waits_and_one_with_room_is_enough(
     cluster.handle(leader).read_index().await.unwrap();
     followers.iter().for_each(|id| cluster.disk(*id).set_capacity_bytes(Some(0)));
     let mut acknowledged = Vec::new();
-    // Whatever was proposed before the leader knew is answered as well.
+    // Proposals made before the leader learned of the full disks also get a response.
     let refusal = loop {
         let value = acknowledged.len() as u64;
         match cluster.append(leader, value, 4_000).await {
@@ -132,14 +131,14 @@ async fn entries_in_flight_that_no_follower_has_room_for_are_answered() {
     let leader = cluster.leader().await;
     cluster.handle(leader).read_index().await.unwrap();
     (1..=3).filter(|id| *id != leader).for_each(|id| cluster.disk(id).set_capacity_bytes(Some(0)));
-    // They are proposed before the leader knows of the disks, and are more than the followers' reserves hold.
+    // These entries are proposed before the leader learns of the full disks, and exceed the followers' reserved space.
     let appends = (0..16).map(|value| cluster.append(leader, value, 50_000));
     let answers = within("all answers", futures_util::future::join_all(appends)).await;
     assert!(answers.iter().any(Result::is_err), "{answers:?}");
     assert!(cluster.handle(leader).status().borrow().serving);
 }
 
-/// The member that waits cannot even acknowledge what it has, so the leader must not count on its disk.
+/// A member blocked on disk space cannot even acknowledge what it has stored, so the leader must not count on its disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_waits_for_a_member_that_found_no_room_while_it_caught_up() {
     let settings =
@@ -157,7 +156,7 @@ async fn nobody_waits_for_a_member_that_found_no_room_while_it_caught_up() {
     cluster.disk(late).set_capacity_bytes(Some(0));
     let (reader, before) = (log.reader(), log.last_index());
     cluster.start_on(late, Shared::default(), log, options).await;
-    // Of the leader's first message, what has a segment is in the log. The rest waits for room.
+    // The entries of the first append that fit an existing segment are in the log. The rest wait for disk space.
     let begun = async {
         while reader.last_index() == before {
             tokio::task::yield_now().await
@@ -200,7 +199,7 @@ async fn a_member_without_room_for_a_snapshot_waits_and_can_be_stopped() {
         assert!(log.give_up_reserve().unwrap() && disk.exists(&ahead).unwrap());
         disk.set_capacity_bytes(Some(0));
         cluster.start_on(follower, Shared::default(), log, options).await;
-        // The first thing that the log gives up for the snapshot.
+        // This file is the first that the log deletes when it installs the snapshot.
         let refused = async {
             while disk.exists(&ahead).unwrap() {
                 tokio::task::yield_now().await

@@ -1,5 +1,5 @@
-//! A former leader was cut off, and the group gave up its last entries. It returns with one of them damaged in a full
-//! segment.
+//! Tests in which a partitioned former leader's last entries were discarded by the group. It restarts with one of them
+//! corrupt in a full segment.
 
 use raft_log::fault::SimDisk;
 use raft_log::{Log, LogIndex, Position, Standing};
@@ -17,11 +17,11 @@ const ITS_OWN: u64 = 400;
 
 struct LeftBehind {
     cluster: Cluster<SimDisk>,
-    /// The former leader. It does not run.
+    /// The former leader, which is stopped.
     former: u64,
     state: Shared,
     leader: u64,
-    /// The first entry of the former leader that the group gave up.
+    /// The first of the former leader's entries that the group discarded.
     first: LogIndex,
 }
 
@@ -48,7 +48,7 @@ async fn left_behind(values: u64) -> LeftBehind {
     LeftBehind { cluster, former, state, leader, first: LogIndex(last.0 + 1) }
 }
 
-/// The log as a start repairs it, and how often it was opened again.
+/// Repairs the log as at startup. Returns the log and how often it had to be reopened.
 async fn whole_log(
     cluster: &Cluster<SimDisk>,
     id: u64,
@@ -72,7 +72,7 @@ type Hurt = fn(&SimDisk, &std::path::Path, u64) -> bool;
 async fn damage_among_entries_that_the_group_gave_up_keeps_no_member_from_starting() {
     let flip: Hurt = |disk, path, offset| disk.flip_bit(path, offset + 20, 3);
     let lose: Hurt = |disk, path, offset| disk.lose_page(path, offset);
-    // An idle group has not reached the damaged entries.
+    // If the group was idle, its log has not reached the indexes of the corrupt entries.
     for (hurt, behind, gone_on) in
         [(flip, 0, 100), (flip, 5, 100), (lose, 0, 100), (flip, 5, 0), (lose, 0, 0), (lose, 50, 0)]
     {

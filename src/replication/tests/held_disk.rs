@@ -14,7 +14,7 @@ use raft_log::{Disk, DiskFile, DiskMap, Lane, PAGE_BYTES};
 use tokio::sync::Notify;
 use tokio::time::{Duration, sleep};
 
-/// A read ends after this time in any case.
+/// Maximum time for which a read is blocked.
 const HELD_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Default)]
@@ -70,7 +70,7 @@ impl HeldDisk {
         self.late_ms.store(late_ms, Ordering::Relaxed);
     }
 
-    /// Has no room for a new file with the group's members, and room for everything else.
+    /// Sets whether creating the membership file fails with a disk-full error. Other writes succeed.
     pub fn refuse_members_file(&self, refuses: bool) {
         self.refuses_members_file.store(refuses, Ordering::Relaxed);
     }
@@ -166,7 +166,7 @@ impl DiskFile for HeldFile {
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        // A log reads the rest of its last page once, for its writer. Such short reads pass.
+        // Do not block short reads: the log reads its last partial page once, for its writer.
         if buffer.len() as u64 >= PAGE_BYTES {
             self.reads.pass();
         }

@@ -1,4 +1,4 @@
-//! How a group gets its history id, and what the id keeps apart.
+//! Tests of how a group gets its history id, and how the id keeps unrelated logs apart.
 
 use raft_log::fault::{Loss, SimDisk};
 use raft_log::{Disk, History, Origin};

@@ -37,8 +37,7 @@ impl<D: Disk> Cluster<D> {
     }
 }
 
-/// A member stands for election again and again, and no member is elected within the longest time
-/// between two of its attempts.
+/// Asserts that a member campaigns, but no leader is elected within the maximum election timeout.
 pub async fn stands_in_vain<D: Disk>(cluster: &Cluster<D>, id: u64) {
     let candidate = |status: &ReplicaStatus| status.role == Role::Candidate;
     cluster.wait_status(id, "an election", candidate).await;
@@ -47,14 +46,14 @@ pub async fn stands_in_vain<D: Disk>(cluster: &Cluster<D>, id: u64) {
     assert!(elected.is_err(), "elected without what was acknowledged: {elected:?}");
 }
 
-/// The group continues, and the member that had lost something takes part again.
+/// Waits until the group converges and the member that lost state is a full member again.
 pub async fn goes_on<D: Disk>(cluster: &Cluster<D>, forgot: u64) {
     let serving = cluster.leader().await;
     cluster.converge(serving).await;
     cluster.wait_whole(forgot).await;
 }
 
-/// Like [`goes_on`], and all members have these values.
+/// Like [`goes_on`], and also asserts that all members have the `wanted` values.
 pub async fn all_have<D: Disk>(cluster: &Cluster<D>, forgot: u64, wanted: Range<u64>) {
     goes_on(cluster, forgot).await;
     for id in 1..=3 {
@@ -91,7 +90,7 @@ async fn a_follower_with_an_empty_disk_is_given_everything_and_then_counts() {
     cluster.kill(lost).await;
     cluster.wipe(lost);
     cluster.start_member(lost).await;
-    // The leader believed that the member had all entries, and would have waited for ever.
+    // Without a progress reset, the leader would assume forever that the member has all entries.
     cluster.converge(leader).await;
     cluster.wait_whole(lost).await;
     let flows = |status: &ReplicaStatus| {
@@ -154,7 +153,7 @@ async fn while_the_only_other_copy_is_away_nobody_is_elected_without_it() {
     cluster.start_member(lost).await;
     cluster.wait_recovering(lost).await;
     stands_in_vain(&cluster, behind).await;
-    // Another crash of the lost member does not change that.
+    // No leader is elected even after the wiped member crashes again.
     cluster.kill(lost).await;
     assert_eq!(cluster.open_log(lost).standing(), Standing::Lost);
     cluster.start_member(lost).await;

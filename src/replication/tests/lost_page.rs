@@ -1,4 +1,4 @@
-//! Members with a page, full of entries, that their disk cannot read any more, or with a bit that has flipped.
+//! Tests of repairing an unreadable disk page full of entries, and a flipped bit.
 
 use raft_log::LogIndex;
 use raft_log::fault::SimDisk;
@@ -12,7 +12,7 @@ use crate::mend_log;
 const PAGE_BYTES: u64 = 4096;
 const SEGMENT_BYTES: u64 = 64 << 10;
 
-/// Far less than one pause for each entry of the page.
+/// Time limit for the repair, far less than one backoff per entry on the page.
 const AT_ONCE: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -58,7 +58,7 @@ async fn a_member_that_is_to_apply_a_damaged_entry_waits_for_its_repair() {
     let hurt = cluster.others(leader)[0];
     cluster.kill(hurt).await;
 
-    // The bit flips after the start has checked the log.
+    // Flip the bit after the startup check of the log.
     let (log, options) = cluster.mended_log(hurt).await.unwrap();
     let reader = log.reader();
     let position = reader.position_of(LogIndex(200)).unwrap().0;

@@ -1,5 +1,5 @@
-//! Members that cannot read the snapshot at their log's start, or entries that the others gave up. Peers give them the
-//! missing part, or everything.
+//! Tests of members that cannot read the snapshot at their log's start, or entries that their peers have compacted.
+//! Peers supply the missing part, or a full copy.
 
 use raft_log::{LogError, Position, Standing};
 
@@ -64,7 +64,7 @@ impl Cluster {
         std::fs::remove_file(self.segment_file(id, segment)).unwrap();
     }
 
-    /// A damaged file has the same effect as a file that the disk cannot read.
+    /// Corrupts a snapshot file, which has the same effect as a read error.
     #[allow(clippy::disallowed_methods)] // damages files without the Disk trait
     fn lose_snapshot(&self, id: u64, segment: u64) {
         std::fs::write(self.snapshot_file(id, segment), b"damaged").unwrap();
@@ -196,11 +196,10 @@ async fn who_lacks_entries_before_the_others_begin_begins_there_too_and_keeps_wh
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn entries_that_another_member_has_not_applied_for_good_are_not_given_up() {
     let (cluster, leader, _, lost) = without_a_segment().await;
-    // Nothing in the member's own log proves that its entries behind the gap follow the others'
-    // snapshot.
+    // Nothing in the member's own log proves that its entries after the gap continue from the peers' snapshot.
     cluster.lose_segment(lost, 5);
     let others: Vec<u64> = (1..=3).filter(|&id| id != lost).collect();
-    // The others' logs begin behind the gap, and before this log's end.
+    // The peers' logs start after the gap but before this log's end.
     cluster.compact(leader, &others, 5, 2000).await;
     let ended = cluster.mended_log(lost).await.map(|_| ()).unwrap_err();
     assert!(matches!(&ended, StartError::Log(LogError::Corrupt { .. })), "{ended}");

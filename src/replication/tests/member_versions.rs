@@ -24,7 +24,7 @@ fn addition() -> MemberChange {
     MemberChange { add: [(4, "127.0.0.1:0".to_owned())].into(), ..MemberChange::default() }
 }
 
-/// Asks until the leader takes the request. Returns the new version.
+/// Retries a membership change until the leader accepts it. Returns the new membership version.
 async fn change(cluster: &Cluster<HeldDisk>, leader: u64, change: MemberChange) -> u64 {
     let taken = async {
         loop {

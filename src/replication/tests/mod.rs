@@ -116,7 +116,7 @@ async fn a_dead_leader_is_replaced_at_once_and_nothing_acknowledged_is_lost() {
                 acknowledged.insert(value);
             }
         }
-        // The applier of a killed member may still run, so its machine is not used again.
+        // A killed member's applier may still be running, so its state machine is not reused.
         cluster.start_member(leader).await;
         cluster.converge(next).await;
         let have: BTreeSet<u64> = values(&cluster, next).into_iter().collect();
@@ -140,7 +140,7 @@ async fn a_restarted_member_catches_up_from_where_its_state_stands() {
     let follower = (1..=3).find(|&id| id != leader).unwrap();
     cluster.stop(follower).await;
     append_many(&cluster, leader, 100, 100, 100).await;
-    // The follower's machine has its own checkpoint, taken some time before the stop.
+    // The follower's state machine has its own checkpoint, taken some time before the stop.
     let kept = State { values: (0..100).collect(), ..State::default() };
     let state: Shared = Arc::new(kept.into());
     let upto = cluster.members[&leader].state.lock().applied;
@@ -194,7 +194,7 @@ async fn a_member_that_lags_behind_the_log_gets_a_snapshot() {
             .await;
     }
     assert_eq!(cluster.members[&follower].state.lock().restored, 1);
-    // The follower starts again from the installed snapshot, with an empty machine.
+    // The follower restarts from the installed snapshot, with an empty state machine.
     cluster.kill(follower).await;
     append_many(&cluster, leader, 1020, 10, 500).await;
     cluster.start_member(follower).await;
@@ -207,7 +207,7 @@ async fn a_member_that_lags_behind_the_log_gets_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn a_member_may_be_elected_before_its_snapshot_is_applied() {
-    // Long, so that a handover has enough time.
+    // Use a long election timeout, so that a leadership transfer has enough time.
     let settings = Settings {
         segment_bytes: 64 << 10,
         entry_bytes_target: 4 << 10,
@@ -245,7 +245,7 @@ async fn a_member_may_be_elected_before_its_snapshot_is_applied() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_is_handed_over_on_request_and_on_shutdown() {
-    // Long, so that a handover has enough time.
+    // Use a long election timeout, so that a leadership transfer has enough time.
     let settings = Settings { election_timeout_ms: 20_000, ..Settings::default() };
     let mut cluster = Cluster::start(settings).await;
     let leader = cluster.leader().await;
@@ -384,7 +384,7 @@ async fn more_than_may_wait_is_refused_as_overload() {
     }
 }
 
-/// Connects to the first member in the name of the second. The error is the reason of a refusal.
+/// Connects to member 1, posing as member 2. Returns the reason as an error if the handshake is rejected.
 async fn knock<D: Disk>(
     cluster: &Cluster<D>,
     change: impl FnOnce(&mut Hello),

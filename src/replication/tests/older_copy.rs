@@ -1,5 +1,5 @@
-//! Members that are started on an older copy of their own directory. Any member that heard a greater claim detects it,
-//! and no acknowledged entry is lost. An ordinary restart is never taken for an older copy.
+//! Tests of members that start on a rolled-back data directory. Any peer that remembers a higher high-water mark
+//! exposes the rollback, and no acknowledged entry is lost. A normal restart is never mistaken for a rollback.
 
 use std::path::{Path, PathBuf};
 
@@ -53,8 +53,8 @@ impl<D: Disk> Cluster<D> {
         within("a claim to be heard", heard).await;
     }
 
-    /// Appends a value on the leader among two members that cannot reach each other. Tries again if a busy machine lost
-    /// its leader meanwhile. Returns the leader and the other one.
+    /// Appends a value on whichever of two mutually partitioned members is leader. Retries if leadership is lost
+    /// because the host is busy. Returns the leader and the other member.
     async fn append_on_either(&self, value: u64, [one, other, third]: [u64; 3]) -> (u64, u64) {
         loop {
             let leader = self.leader().await;
@@ -110,7 +110,7 @@ async fn a_follower_on_an_older_copy_is_given_what_it_lacks() {
     assert_eq!(values(&cluster, restored), acknowledged);
     cluster.kill(restored).await;
     assert_eq!(cluster.open_log(restored).standing(), Standing::Voter);
-    // The member votes again, and is not taken for an older copy a second time.
+    // The member votes again, and is not flagged as rolled back a second time.
     cluster.start_member(restored).await;
     cluster.converge(leader).await;
     cluster.kill(other).await;
@@ -121,14 +121,14 @@ async fn a_follower_on_an_older_copy_is_given_what_it_lacks() {
 async fn while_the_only_other_copy_is_away_nobody_is_elected_without_it() {
     let Copied { mut cluster, leader, restored, held, other, .. } = copied().await;
     cluster.converge(leader).await;
-    // One member hears what the two others store, without getting the entries.
+    // One member learns how far the other two logs reach, without receiving the entries.
     cluster.cut(leader, other);
     let (leader, behind) = cluster.append_on_either(100, [leader, other, restored]).await;
     cluster.wait_heard(behind, restored, held).await;
     cluster.kill(leader).await;
     cluster.kill(restored).await;
     cluster.restore(restored);
-    // The claim outlives the process that heard it.
+    // The peer still remembers the high-water mark after a restart.
     cluster.stop(behind).await;
     cluster.start_member(behind).await;
     cluster.mend(leader, behind);
@@ -163,7 +163,7 @@ async fn who_knows_better_is_believed_whenever_it_is_heard() {
     cluster.cut(leader, restored);
     cluster.mend(restored, other);
     cluster.start_member(restored).await;
-    // No connected peer knows better, so the member takes part.
+    // No connected peer knows of the rollback, so the member participates.
     let candidate = |status: &crate::ReplicaStatus| status.role == Role::Candidate;
     cluster.wait_status(restored, "an election", candidate).await;
     let mut status = cluster.handle(restored).status();
@@ -198,7 +198,7 @@ async fn an_honest_restart_is_not_taken_for_an_older_copy_whatever_the_power_too
         cluster.lose_power(victim, loss);
         let away = cluster.others(victim)[usize::from(round > 2)];
         cluster.kill(away).await;
-        // A member that counts as lost would wait for the stopped one.
+        // If the member were wrongly treated as rolled back, it would wait for the stopped peer.
         cluster.start_member(victim).await;
         cluster.leader().await;
         cluster.wait_whole(victim).await;

@@ -25,8 +25,8 @@ async fn load(cluster: &Cluster<HeldDisk>, leader: u64, value: &mut u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_on_a_slow_disk_lets_another_lead_and_does_not_ask_it_back() {
-    // Long, so that a handover has enough time. A busy follower counts as fast while it needs less than a
-    // quarter of the leader's 1.5 s.
+    // Use a long election timeout, so that a leadership transfer has enough time. A busy follower counts as fast while
+    // it needs less than a quarter of the leader's 1.5 s.
     let settings =
         Settings { election_timeout_ms: 20_000, slow_sync_ms: 100, ..Settings::default() };
     let mut cluster = Cluster::prepare_on(settings, |_| HeldDisk::default()).await;
@@ -45,7 +45,7 @@ async fn a_leader_on_a_slow_disk_lets_another_lead_and_does_not_ask_it_back() {
         status.peers.iter().any(|peer| peer.id == slow && !peer.may_lead)
     };
     cluster.wait_status(next, "to hear that it would rather not lead", reluctant).await;
-    // When the new leader stops, it passes over the member with the slow disk.
+    // When the new leader picks a successor, it skips the member with the slow disk.
     let third = (1..=3).find(|&id| id != slow && id != next).unwrap();
     assert_eq!(cluster.handle(next).transfer_leader(None).await, Ok(third));
 }
@@ -110,7 +110,7 @@ async fn a_deposed_leader_stops_serving_while_its_disk_stalls() {
     };
     cluster.wait_status(1, "an entry that only it has", is_alone).await;
 
-    // The successor's first entry replaces that one, so the new term has to be durable first.
+    // The successor's first entry overwrites the old leader's uncommitted one, so the new term must be durable first.
     cluster.disk(1).delay(STALL_MS);
     let (from, to, index) = (2, 1, committed.0);
     let mut append =

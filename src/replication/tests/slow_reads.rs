@@ -1,4 +1,4 @@
-//! Members whose disks do not finish reads. They still answer and store.
+//! Tests that members whose disk reads hang still respond and append.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,8 +25,8 @@ fn settings() -> Settings {
     }
 }
 
-/// For the time of several elections: the leader's heartbeats are answered, entries are stored, and no member stands
-/// for election.
+/// Asserts, over several election timeouts, that heartbeats are acknowledged, entries are stored and no member
+/// campaigns.
 async fn expect_calm(cluster: &Cluster<HeldDisk>, leader: u64, value: &mut u64) {
     let term = cluster.handle(leader).status().borrow().term;
     let (began, mut slowest) = (Instant::now(), Duration::ZERO);

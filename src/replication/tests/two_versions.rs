@@ -1,4 +1,4 @@
-//! Members whose programs know different feature levels.
+//! Tests of members that support different feature levels.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ fn knowing(level: u32) -> Shared {
     Arc::new(State { level, ..State::default() }.into())
 }
 
-/// Waits until a member has heard that a peer knows this level.
+/// Waits until member `id` has learned that `peer` supports this feature level.
 async fn hears(cluster: &Cluster, id: u64, peer: u64, level: u32) {
     let what = format!("member {id} to hear that {peer} knows level {level}");
     cluster
