@@ -52,10 +52,10 @@ pub enum RecordError {
         length: i64,
     },
     /// The topic's length does not fit into one byte.
-    #[error("a topic of {0} bytes does not fit a message record, which takes 127")]
+    #[error("a topic of {0} bytes does not fit a message record, which allows 127")]
     TopicTooLong(usize),
     /// The properties' length does not fit into two bytes.
-    #[error("properties of {0} bytes do not fit a message record, which takes 32767")]
+    #[error("properties of {0} bytes do not fit a message record, which allows 32767")]
     PropertiesTooLong(usize),
     /// The record's length would not fit into four bytes.
     #[error("a body of {0} bytes does not fit a message record")]

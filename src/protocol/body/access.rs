@@ -41,7 +41,7 @@ pub struct AclInfo {
 }
 
 impl JsonBody for AclInfo {
-    const WHAT: &'static str = "list of a user's rights";
+    const WHAT: &'static str = "user's ACL";
 }
 
 /// The ACL rules of one policy type.

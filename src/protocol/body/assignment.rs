@@ -28,7 +28,7 @@ pub struct QueryAssignmentBody {
 }
 
 impl JsonBody for QueryAssignmentBody {
-    const WHAT: &'static str = "question for a consumer's queues";
+    const WHAT: &'static str = "queue assignment request";
 }
 
 /// One of the consumer's queues.
@@ -72,5 +72,5 @@ pub struct RequestModeBody {
 }
 
 impl JsonBody for RequestModeBody {
-    const WHAT: &'static str = "way of getting messages";
+    const WHAT: &'static str = "consume mode request";
 }

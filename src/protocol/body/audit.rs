@@ -15,7 +15,7 @@ pub struct AuditLog {
 }
 
 impl JsonBody for AuditLog {
-    const WHAT: &'static str = "record of changes";
+    const WHAT: &'static str = "list of audit records";
 }
 
 /// One audit record.

@@ -76,7 +76,7 @@ pub struct ConsumeTimeSpanBody {
 }
 
 impl JsonBody for ConsumeTimeSpanBody {
-    const WHAT: &'static str = "list of times of queues";
+    const WHAT: &'static str = "list of queue time spans";
 }
 
 /// Response to request 345: a group's subscription to a topic.

@@ -38,7 +38,7 @@ pub struct QueryConsumeQueueBody {
 }
 
 impl JsonBody for QueryConsumeQueueBody {
-    const WHAT: &'static str = "stretch of a consume queue";
+    const WHAT: &'static str = "consume queue range";
 }
 
 /// The progress of one follower.
@@ -147,7 +147,7 @@ pub struct MessageRequestModeBody {
 }
 
 impl JsonBody for MessageRequestModeBody {
-    const WHAT: &'static str = "way of getting messages";
+    const WHAT: &'static str = "consume mode request";
 }
 
 #[cfg(test)]

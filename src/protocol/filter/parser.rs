@@ -349,7 +349,9 @@ impl Parser<'_> {
     /// Checks an operand of a relational operator. Only numbers are ordered, and a property may hold a number.
     fn check_ordered(&self, operand: &Expression, begin: usize) -> Result<(), FilterError> {
         if matches!(operand, Expression::Text(_)) || operand.is_condition() {
-            return Err(self.error_at(begin, "only numbers and properties can be more or less"));
+            return Err(
+                self.error_at(begin, "only numbers and properties can be compared by order")
+            );
         }
         Ok(())
     }

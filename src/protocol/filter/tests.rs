@@ -50,7 +50,7 @@ fn errors_say_what_is_wrong_and_where() {
         ("a between 5 and 1", 11, "the lower bound comes first"),
         ("a = null", 5, "nothing equals NULL; write IS NULL"),
         ("a in (5)", 7, "expected a text in quotes, found the number 5"),
-        ("b = 1 and a > 'x'", 15, "only numbers and properties can be more or less"),
+        ("b = 1 and a > 'x'", 15, "only numbers and properties can be compared by order"),
         ("a = 'x", 5, "this text has no closing quote"),
         ("a = 1 /* x", 7, "this comment has no end"),
     ] {
