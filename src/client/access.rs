@@ -88,7 +88,7 @@ impl Admin {
         let ask = Ask::new(request::AUTH_LIST_ACL)
             .with("subjectFilter", subject)
             .with("resourceFilter", resource);
-        let list = |body: &[u8]| fastjson::decode(body, "list of rights");
+        let list = |body: &[u8]| fastjson::decode(body, "list of ACLs");
         self.broker(address, &ask).await?.decode(list)
     }
 

@@ -271,7 +271,7 @@ impl Gateway {
                 tokio::spawn(async move {
                     let told = remote.ask_within(&address, &ask, ATTEMPT_TIMEOUT).await;
                     if let Err(error) = told {
-                        tracing::debug!(address, %error, "a member was not told");
+                        tracing::debug!(address, %error, "request to a follower failed");
                     }
                 });
             }

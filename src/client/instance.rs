@@ -123,7 +123,7 @@ impl Signals {
         let connection = Arc::clone(&request.connection);
         let question = Question { command: request.command.detached(), connection };
         if asked.is_none_or(|asked| asked.try_send(question).is_err()) {
-            tracing::debug!(group, "a question about a transaction is not answered now");
+            tracing::debug!(group, "transaction status check dropped");
         }
     }
 }
@@ -135,7 +135,7 @@ impl Signals {
         let loss = LiteLoss { client_id: field("clientId"), lite_topic: field("liteTopic") };
         let losses = self.lite_losses.lock();
         if losses.as_ref().is_none_or(|losses| losses.try_send(loss).is_err()) {
-            tracing::debug!("nobody is told now that a subscription was lost");
+            tracing::debug!("lost-subscription notification dropped");
         }
     }
 }
@@ -317,7 +317,7 @@ impl Client {
         let addresses = self.shared.routes.addresses(false);
         let told = addresses.iter().map(|address| self.shared.remote.ask(address, &ask));
         for refused in join_all(told).await.into_iter().filter_map(Result::err) {
-            tracing::debug!(error = %refused, "a broker was not told that the group left");
+            tracing::debug!(error = %refused, "failed to unregister from a broker");
         }
     }
 }

@@ -414,7 +414,7 @@ impl Inner {
             return Err(illegal("a batch cannot contain delayed messages"));
         }
         if messages.iter().any(Message::is_timed) {
-            return Err(illegal("a batch with a message that has a delivery time"));
+            return Err(illegal("a batch cannot contain a message that has a delivery time"));
         }
         let mut body = BytesMut::new();
         let mut unique_ids = Vec::with_capacity(messages.len());

@@ -209,7 +209,7 @@ impl TransactionProducer {
                 Ok(()) => true,
                 Err(error) => {
                     let id = &sent.message_id;
-                    tracing::warn!(id, %error, "the broker does not know an outcome yet: it will ask");
+                    tracing::warn!(id, %error, "failed to report a transaction's outcome: the broker will check back");
                     false
                 }
             },
@@ -278,7 +278,7 @@ async fn answer(
             if let Err(reason) = answer_one(&question, &group, &running, &*check, user).await {
                 tracing::warn!(
                     %group, reason,
-                    "a broker's question about a transaction is malformed"
+                    "malformed transaction status check from a broker"
                 );
             }
             drop(permit);

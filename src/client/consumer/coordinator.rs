@@ -133,7 +133,7 @@ async fn rebalance(shared: &Arc<Shared>, pullers: &mut Pullers) -> bool {
                 settled &= !shared.options.send_back;
             }
             Err(error) => {
-                tracing::debug!(topic, %error, "queues not shared out in this round");
+                tracing::debug!(topic, %error, "rebalance failed in this round");
                 settled = false;
             }
         }
@@ -174,7 +174,7 @@ async fn rebalance_topic(
     for queue in lost {
         let Some(puller) = pullers.remove(&queue) else { continue };
         puller.stop_pulling();
-        tracing::debug!(?queue, "queue given up");
+        tracing::debug!(?queue, "queue revoked");
         if shared.locks() {
             tokio::spawn(locks::give_back(shared.clone(), queue, puller));
             continue;
@@ -222,7 +222,7 @@ async fn take(
         let line = turn.map(|turn| Line::new(turn, locked_at));
         match Puller::start(shared, &queue, line).await {
             Ok(puller) => {
-                tracing::debug!(?queue, "queue taken");
+                tracing::debug!(?queue, "queue assigned");
                 shared.unused_locks.used(&queue);
                 pullers.insert(queue, puller);
             }
@@ -284,7 +284,7 @@ pub(super) async fn commit_one(shared: &Shared, queue: &MessageQueue, puller: &P
     match committed.await {
         Ok(_) => puller.committed(offset),
         Err(error) => {
-            tracing::debug!(?queue, offset, %error, "offset not committed, and is committed later");
+            tracing::debug!(?queue, offset, %error, "offset commit failed, will retry");
             if let Some(route) = client.routes.cached(&queue.topic) {
                 // If this fails, the next request that needs the route reports the error.
                 let _ = client.routes.refresh(&queue.topic, route.generation).await;

@@ -71,7 +71,7 @@ pub(super) async fn send_back(
             Ok(()) => taken.push(message.clone()),
             Err(error) => {
                 let offset = message.queue_offset;
-                tracing::warn!(queue = ?puller.queue, offset, %error, "not sent back: the message is offered again");
+                tracing::warn!(queue = ?puller.queue, offset, %error, "send-back failed: the message is redelivered locally");
                 left.push(message.clone());
             }
         }

@@ -57,7 +57,7 @@ pub(super) async fn lock(
                 locked.held.extend(held);
                 locked.refused.extend(wanted);
             }
-            Err(error) => tracing::debug!(?wanted, %error, "locks not answered, next time"),
+            Err(error) => tracing::debug!(?wanted, %error, "lock request failed, will retry"),
         }
     }
     locked
@@ -109,7 +109,7 @@ async fn unlock(shared: &Shared, queue: &MessageQueue, turn: OwnedMutexGuard<()>
     {
         let Unheard { sent, error } = unheard;
         if sent {
-            tracing::debug!(?queue, %error, "unlocking has an unknown outcome: the queue rests for a lease");
+            tracing::debug!(?queue, %error, "unlock outcome unknown: waiting for the lease to expire");
             // The request may arrive late, and would then release a lock that was granted in the meantime.
             sleep(LEASE).await;
             break;

@@ -154,7 +154,7 @@ impl Tracer {
 
     fn add(&self, record: Record) {
         if self.events.try_send(Event::Record(record)).is_err() {
-            tracing::debug!("a record of a trace is dropped: too many wait");
+            tracing::debug!("trace record dropped: the queue is full");
         }
     }
 }
@@ -197,7 +197,7 @@ impl Next {
         let keys = Vec::from_iter(keys).join(" ");
         let sent = producer.send(&Message::new(topic, text).with_key(&keys)).await;
         if let Err(error) = &sent {
-            tracing::warn!(topic, records, %error, "records of traces are lost");
+            tracing::warn!(topic, records, %error, "trace records lost");
         }
         sent.map(drop)
     }
