@@ -127,7 +127,7 @@ async fn refusal(
             }
             Err(error) => {
                 failed += 1;
-                tracing::debug!(leader, %error, "a broker could not be asked about a signature");
+                tracing::debug!(leader, %error, "signature check request to a broker failed");
             }
         }
         if failed == FAILURES_MAX {

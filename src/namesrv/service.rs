@@ -157,8 +157,10 @@ impl Service {
     pub fn is_cut_off(&mut self, now_ms: i64) -> bool {
         let is_cut_off = self.table.is_cut_off(now_ms, self.was_cut_off);
         match (std::mem::replace(&mut self.was_cut_off, is_cut_off), is_cut_off) {
-            (false, true) => warn!("no leader is heard; clients are sent to other name servers"),
-            (true, false) => info!("a leader is heard again"),
+            (false, true) => {
+                warn!("no heartbeats from any leader; clients are sent to other name servers")
+            }
+            (true, false) => info!("heartbeats from a leader have resumed"),
             _ => {}
         }
         is_cut_off
@@ -219,7 +221,9 @@ impl Service {
         let address = registration.broker_addr.clone();
         let (id, term) = (registration.broker_id, registration.raft_term);
         match self.histories.admit(now_ms, &mut self.table, &registration, &claimed(command)?) {
-            Ok(departures) => log_departures("its history was replaced or set back", &departures),
+            Ok(departures) => {
+                log_departures("its history was replaced or rolled back", &departures)
+            }
             Err(listed) => {
                 warn!(broker_name = name, address, %listed, "a broker of another history is refused");
                 let remark = format!("{name} is listed with another history, {listed}");
@@ -315,7 +319,7 @@ impl Service {
             exit_code: fields.get_i32("exitCode")?.unwrap_or(1),
             reason: named(command, "reason")?,
         };
-        warn!(broker_name = broker.0, address = broker.1, words.exit_code, "a broker ends");
+        warn!(broker_name = broker.0, address = broker.1, words.exit_code, "a broker is exiting");
         self.ended.note_last_words(now_ms, broker, words);
         Ok(success())
     }
