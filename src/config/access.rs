@@ -17,7 +17,7 @@ pub(super) fn complete(
         own.clone_from(first_user);
     }
     if authenticates && own.is_none() {
-        let fix = "say what brokers and name servers sign with, the same in all their files: \
+        let fix = "set the credentials of brokers and name servers, the same in all their files: \
                    innerClientAuthenticationCredentials={\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}";
         let key = "innerClientAuthenticationCredentials";
         return Err(Problem::Missing { key, fix: fix.to_owned() });
@@ -35,8 +35,8 @@ pub(super) fn check(
         return Err(contradiction(
             "aclEnable",
             true,
-            "this broker has the accounts of RocketMQ 5",
-            "set authenticationEnabled=true and authorizationEnabled=true instead, and take plain_acl.yml in with \
+            "this broker uses RocketMQ 5 accounts and ACLs",
+            "set authenticationEnabled=true and authorizationEnabled=true instead, and import plain_acl.yml with \
              raftmq admin importAcl",
         ));
     }
@@ -44,7 +44,7 @@ pub(super) fn check(
         return Err(contradiction(
             "authorizationEnabled",
             true,
-            "without signatures nobody knows whose rights count",
+            "authorization requires authentication",
             "set authenticationEnabled=true too",
         ));
     }

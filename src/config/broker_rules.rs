@@ -355,7 +355,7 @@ fn check_trace_topic(config: &BrokerConfig) -> Result<(), Problem> {
     let problem = match names::validate_topic(name) {
         Err(error) => error.to_string(),
         Ok(()) if name != names::TRACE_TOPIC && names::is_system_topic(name) => {
-            "it is a system topic for something else".to_owned()
+            "it is a system topic with another purpose".to_owned()
         }
         Ok(()) => return Ok(()),
     };
@@ -439,7 +439,7 @@ fn check_times(config: &BrokerConfig, properties: &Properties) -> Result<(), Pro
             "raftHeartbeatIntervalMs",
             config.raft_heartbeat_interval_ms,
             &format!(
-                "three of them do not fit into raftElectionTimeoutMs={}",
+                "three heartbeat intervals exceed raftElectionTimeoutMs={}",
                 config.raft_election_timeout_ms
             ),
             "lower it, or raise raftElectionTimeoutMs",

@@ -18,13 +18,13 @@ pub struct IgnoredKeys {
 }
 
 const TLS_ALWAYS_SO: IgnoredKeys = IgnoredKeys {
-    reason: "a certificate is made where none is configured, and those of clients are always checked",
+    reason: "a certificate is generated if none is configured, and client certificates are always verified",
     missed: false,
     keys: &["tls.test.mode.enable", "tls.server.authClient"],
 };
 
 const TLS_FILE: IgnoredKeys = IgnoredKeys {
-    reason: "the keys of TLS belong into this file",
+    reason: "TLS settings belong in this file",
     missed: true,
     keys: &["tls.config.file"],
 };
@@ -249,7 +249,7 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
         ],
     },
     IgnoredKeys {
-        reason: "pulls are limited the same way wherever the messages lie",
+        reason: "pulls are limited the same way from memory and from disk",
         missed: false,
         keys: &[
             "maxTransferBytesOnMessageInDisk",
@@ -273,7 +273,7 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
         ],
     },
     IgnoredKeys {
-        reason: "this is always so here",
+        reason: "this behaviour is fixed in raftmq",
         missed: false,
         keys: &[
             "clusterTopicEnable",
@@ -298,17 +298,17 @@ pub const BROKER_KEYS: &[IgnoredKeys] = &[
         keys: &["timerPrecisionMs"],
     },
     IgnoredKeys {
-        reason: "the end of a transaction is no message here",
+        reason: "raftmq does not store transaction outcomes as messages",
         missed: false,
         keys: &["transactionOpMsgMaxSize", "transactionOpBatchInterval"],
     },
     IgnoredKeys {
-        reason: "this time is fixed here",
+        reason: "this timeout is fixed in raftmq",
         missed: true,
         keys: &["channelExpiredTimeout", "subscriptionExpiredTimeout", "forwardTimeout"],
     },
     IgnoredKeys {
-        reason: "this broker does not have it",
+        reason: "this broker does not support it",
         missed: true,
         keys: &[
             "fetchNamesrvAddrByAddressServer",
@@ -391,12 +391,12 @@ pub const NAMESRV_KEYS: &[IgnoredKeys] = &[
         keys: &["supportActingMaster", "notifyMinBrokerIdChanged", "enableControllerInNamesrv"],
     },
     IgnoredKeys {
-        reason: "this name server does not have it",
+        reason: "this name server does not support it",
         missed: true,
         keys: &["clusterTest", "productEnvName"],
     },
     IgnoredKeys {
-        reason: "this is always so here",
+        reason: "this behaviour is fixed in raftmq",
         missed: false,
         keys: &["rocketmqHome", "configStorePath", "configBlackList"],
     },

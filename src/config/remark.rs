@@ -61,17 +61,14 @@ impl Remark {
                  and an empty storePathRootDir"
             ),
             Remark::CountsAs { key, value, counts_as } => {
-                warn!(
-                    origin,
-                    key,
-                    value,
-                    counts_as,
-                    "the value counts as another one, as it does for RocketMQ"
-                );
+                warn!(origin, key, value, counts_as, "invalid value replaced, as in RocketMQ");
             }
             Remark::TakenWhole { key, value } => {
                 let advice = more_than_the_value(value).trim_start_matches("; ");
-                warn!(origin, key, value, advice, "the value is taken whole, as RocketMQ takes it");
+                warn!(
+                    origin,
+                    key, value, advice, "quotes and comments are part of the value, as in RocketMQ"
+                );
             }
             Remark::MessageExceedsFrame { max_message_size } => warn!(
                 origin,

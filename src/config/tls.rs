@@ -123,7 +123,7 @@ pub(super) fn check_authority(
         return Ok(());
     }
     let fix = format!("set {} to the certificate of the authority that signed them", authority.0);
-    Err(contradiction(asking.0, asking.1, "no authority is known for these certificates", &fix))
+    Err(contradiction(asking.0, asking.1, "no CA is configured for these certificates", &fix))
 }
 
 /// Like `settings!`, but appends the TLS configuration keys as the last section.
