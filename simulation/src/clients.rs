@@ -1,4 +1,4 @@
-//! Makes the clients of a run. With accounts, all of them sign as one super user.
+//! Creates the clients of a run. With accounts enabled, all clients sign their requests as the same super user.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -7,19 +7,19 @@ use raftmq_client::{Client, ClientError, ClientOptions, ClientSecurity};
 use raftmq_net::remoting::{RemotingClient, Security};
 use raftmq_protocol::credentials::Credentials;
 
-/// The name of that user.
+/// The name of the super user that all clients use.
 pub const USER: &str = "application";
-/// The user as which brokers and proxies sign.
+/// The user that brokers and proxies authenticate as.
 pub const INNER_USER: &str = "members";
 /// The secret of every user.
 pub const SECRET: &str = "secret";
 
 thread_local! {
-    /// A simulation lives on one thread.
+    /// Whether clients sign requests. Thread-local, because a simulation runs on one thread.
     static SIGNS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Says whether clients sign from now on.
+/// Sets whether clients created from now on sign their requests.
 pub fn set_signing(signs: bool) {
     SIGNS.set(signs);
 }
@@ -28,13 +28,13 @@ fn credentials() -> Option<Credentials> {
     SIGNS.get().then(|| Credentials::new(USER, SECRET))
 }
 
-/// A client for single requests.
+/// Creates a low-level client for individual requests.
 pub fn remoting() -> RemotingClient {
     let security = Security { credentials: credentials().map(Arc::new), tls: None };
     RemotingClient::secured(Default::default(), security, None)
 }
 
-/// The shipped client.
+/// Starts the production Rust client.
 ///
 /// # Errors
 /// When the options name no name server.

@@ -1,12 +1,11 @@
-//! The nodes of a run and what can be done to them: the name server, the machines with their members, and the
-//! clients.
+//! The simulated cluster (name server, broker machines and clients) and the operations that faults use on it.
 //!
 //! As in production, one process on each machine runs a broker of every group. These brokers start and end
 //! together and share the machine's disk.
 //!
-//! Invariant: every operation can be called at any time, and does nothing if the member is not in the state for
-//! it, so faults may overlap. A process that reports a fatal error is killed before it does anything else. That
-//! is a finding, unless a fault explains the error.
+//! Invariant: every operation can be called at any time and is a no-op if the member is in the wrong state, so faults
+//! may overlap. A process that reports a fatal error is killed before it does anything else. The error fails the run,
+//! unless an injected fault explains it.
 
 mod feature_settings;
 mod processes;
@@ -47,7 +46,7 @@ use crate::trace::Trace;
 const CLUSTER: &str = "simulated";
 /// The names of the groups and of their brokers.
 const GROUPS: [&str; 3] = ["group-a", "group-b", "group-c"];
-/// Of the first group. The other groups have higher ports.
+/// The client port of the first group. The other groups have higher ports.
 const CLIENT_PORT: u16 = 10_911;
 const PEER_PORT: u16 = 40_911;
 const PORTS_APART: u16 = 10;
@@ -55,9 +54,9 @@ const PORTS_APART: u16 = 10;
 pub const REFUSAL_LIMIT: Duration = Duration::from_secs(3);
 /// The name server's address.
 pub const NAME_SERVER: &str = "10.0.1.1:9876";
-/// An orderly stop that takes longer ends with a kill.
+/// The timeout for a graceful shutdown, after which the process is killed.
 const STOP_LIMIT: Duration = Duration::from_secs(15);
-/// After this time a process that ended by itself is started again, as a service manager would.
+/// The delay before a process that exited on its own is restarted, as a service manager would do.
 const REVIVAL: Duration = Duration::from_secs(1);
 /// How often the simulation checks the processes.
 const WATCH: Duration = Duration::from_millis(5);
@@ -69,27 +68,27 @@ pub struct Live {
     pub status: watch::Receiver<ReplicaStatus>,
     /// The member's replicated state.
     pub view: GroupView,
-    /// The membership by which the member goes.
+    /// The membership configuration that the member currently uses.
     pub members: watch::Receiver<Arc<GroupMembers>>,
 }
 
 /// The state of a machine's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Running {
-    /// It runs.
+    /// The process is running.
     Up,
-    /// It is paused, as by SIGSTOP.
+    /// The process is paused, as by SIGSTOP.
     Paused,
     /// There is no process.
     Down,
 }
 
-/// Why a process ended by itself.
+/// Why a process exited on its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ending {
     /// The exit code.
     pub code: i32,
-    /// The error in words.
+    /// The error message.
     pub reason: String,
 }
 
@@ -133,9 +132,9 @@ pub struct Member {
     stop: watch::Sender<bool>,
     /// The machine will lose power during one of its next disk calls.
     doomed: AtomicBool,
-    /// The exit codes that faults explain.
+    /// The exit codes that are expected because of injected faults.
     excused: Mutex<BTreeSet<i32>>,
-    /// How the process ended when it last ended by itself.
+    /// The status with which the process last exited on its own.
     ended: Mutex<Option<Ending>>,
 }
 
@@ -153,12 +152,12 @@ impl Member {
         *self.running.lock().unwrap_or_else(PoisonError::into_inner) = running;
     }
 
-    /// From now on a fault explains it if the process ends by itself with one of these codes.
+    /// Marks these exit codes as expected from now on, because an injected fault can cause them.
     pub fn excuse(&self, codes: &[i32]) {
         self.excused.lock().unwrap_or_else(PoisonError::into_inner).extend(codes);
     }
 
-    /// How the process ended by itself, if it did so since the last call.
+    /// Returns the exit status if the process has exited on its own since the last call.
     pub fn take_ending(&self) -> Option<Ending> {
         self.ended.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
@@ -188,7 +187,7 @@ impl Member {
         self.slot().live.len() == self.log_dirs.len()
     }
 
-    /// Whether all members have started and no unreadable page is about to end their process.
+    /// Returns whether all members have started and no SIGBUS from an unreadable page is about to kill their process.
     pub fn is_there(&self) -> bool {
         self.has_started() && !self.machine.disk.has_bus_error()
     }
@@ -198,7 +197,7 @@ impl Member {
 pub struct Cluster {
     /// The machines.
     pub members: Vec<Member>,
-    /// Which of them are members of the groups.
+    /// Tracks which machines are members of the groups.
     pub memberships: Memberships,
     /// The name server's node.
     pub name_server: NodeId,
@@ -208,20 +207,20 @@ pub struct Cluster {
     pub network: Network,
     /// The events of the run.
     pub trace: Trace,
-    /// Takes the report when a process ends and no fault explains it.
+    /// Collects invariant violations, such as a process exit that no fault explains.
     pub findings: Findings,
-    /// The bits that flipped under running members.
+    /// The bit flips injected into the logs of running members.
     pub flips: Flips,
-    /// The store of the groups' archives.
+    /// The object store that holds the groups' archives.
     pub object_store: Arc<SimStore>,
-    /// The leaders of the first group and the faults, for the run's page.
+    /// The timeline of the first group's leaders and of the faults, for the HTML report.
     pub chronicle: parking_lot::Mutex<Chronicle>,
-    /// What the features did.
+    /// Coverage counters of the features.
     pub work: Work,
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     name_server_up: AtomicBool,
-    /// All machines are without power, so no process is started again by itself.
+    /// Set during a power outage of all machines, to disable automatic restarts.
     dark: AtomicBool,
     /// By group, the position below which retention has removed the log.
     given_up: Mutex<Vec<i64>>,
@@ -334,15 +333,15 @@ impl Cluster {
         member.machine.lose_power();
     }
 
-    /// Whether one more machine may lose power. With `ASYNC_FLUSH` that loses what was only in its page cache,
-    /// so a majority must still have everything.
+    /// Returns whether one more machine may lose power. With `ASYNC_FLUSH` a power loss drops unsynced writes, so a
+    /// majority must still have all data.
     pub fn may_lose_power(&self) -> bool {
         let forgot = self.members.iter().filter(|member| !member.machine.remembers_all()).count();
         !self.parameters.flush_async || forgot < (self.members.len() - 1) / 2
     }
 
-    /// The error of a process that read an unreadable page through a memory map. The next process must know the
-    /// page and not end by it again.
+    /// Returns the exit status of a process that accessed an unreadable page through a memory map. The next process
+    /// must remember the page and not crash on it again.
     fn met_lost_page(&self, member: &Member) -> Option<Ending> {
         let BusError { file, offset, again } = member.machine.disk.take_bus_error()?;
         let what = format!("byte {offset} of {}", file.display());
@@ -368,7 +367,7 @@ impl Cluster {
         let _ = member.machine.take_fatal();
     }
 
-    /// The machine will lose power during its `calls`th disk call from now on.
+    /// Schedules a power loss during the machine's `calls`th disk call from now.
     pub fn doom(&self, number: usize, calls: u64) {
         let member = &self.members[number];
         if member.running() == Running::Up {
@@ -379,12 +378,12 @@ impl Cluster {
         }
     }
 
-    /// While `dark` is true, no process is started again by itself.
+    /// Disables automatic restarts while `dark` is true.
     pub fn keep_dark(&self, dark: bool) {
         self.dark.store(dark, Ordering::Relaxed);
     }
 
-    /// Starts the process of a machine on which none runs.
+    /// Restarts a machine's process if it is down.
     pub fn start_again(&self, number: usize) {
         let member = &self.members[number];
         if member.running() != Running::Down {
@@ -397,7 +396,7 @@ impl Cluster {
         Handle::current().restart(member.node);
     }
 
-    /// Changes which members a machine's files name. The next process reads them.
+    /// Changes the peer list in a machine's configuration files. Takes effect at the next restart.
     pub fn rewrite_file(&self, number: usize, listing: &Listing) {
         self.trace.tell(format_args!("n{number}'s file has {listing:?}"));
         self.members[number].files.send_replace(settings::configs(
@@ -407,7 +406,7 @@ impl Cluster {
         ));
     }
 
-    /// Changes the files of all machines. The next processes read them.
+    /// Edits the configuration files of all machines. Takes effect at the next restart.
     pub fn edit_files(&self, edit: fn(&mut BrokerConfig)) {
         for member in &self.members {
             member.files.send_modify(|configs| configs.iter_mut().for_each(edit));
@@ -434,7 +433,7 @@ impl Cluster {
         }
     }
 
-    /// Stops the process in order, and kills it if that takes too long.
+    /// Shuts the process down gracefully, and kills it on timeout.
     pub async fn stop(&self, number: usize) {
         let member = &self.members[number];
         if member.running() != Running::Up || !member.has_started() {
@@ -484,8 +483,8 @@ impl Cluster {
         }
     }
 
-    /// Starts a machine with a copy of another machine's disk, which its members must refuse. In a copy of its own
-    /// disk, each group has the log of the next group.
+    /// Starts a machine with a copy of another machine's disk, which its members must reject. If `other` is the same
+    /// machine, each group gets the next group's log instead.
     pub async fn start_with_disk_of(&self, number: usize, other: usize) {
         let (member, owner) = (&self.members[number], &self.members[other]);
         if member.machine.has_foreign_disk() {
@@ -554,8 +553,8 @@ impl Cluster {
     }
 }
 
-/// Ends processes that reported a fatal error or lost power, and starts them again after a while, as a service
-/// manager would.
+/// Kills processes that reported a fatal error or lost power, and restarts them after a delay, as a service manager
+/// would.
 async fn watch_processes(cluster: Arc<Cluster>) {
     loop {
         sleep(WATCH).await;
@@ -575,7 +574,7 @@ async fn watch_processes(cluster: Arc<Cluster>) {
             let Some(ending) = fatal.or(failed).or(met) else { continue };
             let Ending { code, reason } = &ending;
             cluster.trace.tell(format_args!("{name} ended with code {code}: {reason}"));
-            // Retention may remove the last right copy of an entry while a start waits for its repair.
+            // Retention may remove the last intact copy of an entry while a starting member waits to repair it.
             let is_hopeless = *code == Fatal::LogCorrupt.exit_code()
                 && !member.has_started()
                 && cluster.has_hopeless_flip(number);
@@ -591,7 +590,8 @@ async fn watch_processes(cluster: Arc<Cluster>) {
     }
 }
 
-/// Enters who leads. The faults of a file are entered by their names, and others as the states of processes.
+/// Records the current leader in the timeline. A scenario file's faults are recorded by name, other faults as process
+/// states.
 fn keep_chronicle(cluster: &Cluster) {
     let (mut chronicle, at) = (cluster.chronicle.lock(), cluster.trace.elapsed());
     chronicle.set_leader(
@@ -624,7 +624,7 @@ pub fn client_address(group: usize, number: usize) -> String {
     format!("{}:{}", member_ip(number), port(CLIENT_PORT, group))
 }
 
-/// A machine's member of a group, as `dLegerPeers` names it.
+/// Returns the `dLegerPeers` item for a machine's member of a group.
 pub fn peer(group: usize, number: usize) -> String {
     format!("n{number}-{}:{}", member_ip(number), port(PEER_PORT, group))
 }

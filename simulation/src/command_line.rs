@@ -21,59 +21,59 @@ use simulation::scenarios;
 use simulation::sweep::{FIGURES, FOUND, Sweep};
 use simulation::trace::Telling;
 
-/// Plays clusters from seeds, with faults, and checks them.
+/// Simulates and checks clusters with seeded faults.
 #[derive(Debug, Parser)]
 #[command(name = "cargo sim --")]
 struct Arguments {
-    /// Play this seed.
+    /// Run this seed.
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Play the seeds from A to B - 1, each in its own process.
+    /// Run the seeds from A to B - 1, each in its own process.
     #[arg(long, value_name = "A..B", value_parser = range)]
     seeds: Option<Range<u64>>,
-    /// Play the model's sequences from A to B - 1, with faults.
+    /// Run the model's sequences from A to B - 1, with faults.
     #[arg(long, value_name = "A..B", value_parser = range, conflicts_with = "seeds")]
     sequences: Option<Range<u64>>,
     /// Number of processes that run at the same time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Fail if a kind of fault, a command, an origin or a feature occurs fewer times than this in all --seeds.
+    /// Fail if any fault kind, log command, write origin or feature occurs fewer times than this across --seeds.
     #[arg(long, value_name = "TIMES", default_value_t = 0)]
     at_least: u64,
-    /// Fail if two features that can meet do work together in fewer of the --seeds than this.
+    /// Fail if two compatible features are exercised together in fewer of the --seeds than this.
     #[arg(long, value_name = "SEEDS", default_value_t = 0)]
     pairs: u64,
-    /// Use these features in place of those that the seed draws: names with commas between, or `none`.
+    /// Use these features instead of the seed's random choice: comma-separated names, or `none`.
     #[arg(long, value_name = "NAMES", conflicts_with_all = ["scenario", "sequences", "flaws"])]
     features: Option<Features>,
     /// Start no further seed after this many minutes.
     #[arg(long)]
     minutes: Option<f64>,
-    /// Play this scenario and print its story; without a name, list the scenarios.
+    /// Run this scenario and print its timeline; without a name, list scenarios.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "")]
     scenario: Option<String>,
-    /// Play this scenario file and print its story.
+    /// Run this scenario file and print a timeline.
     #[arg(long, conflicts_with_all = ["scenario", "seeds", "sequences", "flaws", "features"])]
     file: Option<PathBuf>,
-    /// Write the run's page to this file: a lane for each machine, with leaders, faults and sends.
+    /// Write an HTML report to this file: a lane for each machine, with leaders, faults and sends.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "sequences", "flaws"])]
     report: Option<PathBuf>,
-    /// Make this deliberate mistake; without a name, list the mistakes.
+    /// Inject this bug; without a name, list the injectable bugs.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "")]
     flaw: Option<String>,
-    /// For each deliberate mistake, or for the one of --flaw, play up to this many seeds until one finds it.
+    /// For each injectable bug, or only that of --flaw, run up to this many seeds until one catches it.
     #[arg(long, value_name = "SEEDS")]
     flaws: Option<u64>,
-    /// Print the story of the run while it is played.
+    /// Print a timeline of the main events as they occur.
     #[arg(long)]
     story: bool,
     /// Print the brokers' own log to standard error, filtered as by RUST_LOG.
     #[arg(long, value_name = "FILTER")]
     log: Option<String>,
-    /// When a check fails, print the whole story and the last events.
+    /// If a check fails, print the timeline and the last events.
     #[arg(long)]
     record: bool,
-    /// Write the record of each failed seed of --seeds to this folder.
+    /// Write a report for each failed seed of --seeds to this folder.
     #[arg(long, value_name = "FOLDER", default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/target/failed"))]
     keep: PathBuf,
     /// Print every event.
@@ -142,13 +142,14 @@ pub fn main() -> ExitCode {
 /// A single run.
 struct Chosen {
     title: String,
-    /// The arguments that name its scenario, and a space.
+    /// The command-line arguments that select the scenario, with a trailing space.
     named: String,
     parameters: Parameters,
     plan: Plan,
 }
 
-/// The run that the arguments name. The error is the exit code, which is 0 if the list of scenarios was asked for.
+/// Returns the run that the arguments select. The error is the exit code, which is 0 if the list of scenarios was
+/// requested.
 fn choose(arguments: &Arguments) -> Result<Chosen, ExitCode> {
     let seed = arguments.seed;
     if let Some(path) = &arguments.file {
@@ -205,7 +206,7 @@ fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io:
     chronicle.story = record.story();
     let (findings, mut figures) =
         (&Vec::from_iter(findings.iter().map(ToString::to_string)), chronicle.figures());
-    // A finding may have ended the run before the messages were counted.
+    // A failed check may have aborted the run before lost messages were counted.
     figures.extend(findings.is_empty().then(|| ("lost", "0".to_owned())));
     let again = &record::again(again);
     let page =
@@ -214,8 +215,8 @@ fn write_page(path: &Path, title: &str, report: Report, again: &str) -> std::io:
     std::fs::write(path, page.html())
 }
 
-/// The mistake that --flaw names. With an unknown name or none, the mistakes are listed. The error is the exit
-/// code, which is 0 if the list was asked for.
+/// Returns the injected bug that --flaw names. If the name is unknown or empty, lists the bugs. The error is the exit
+/// code, which is 0 if the list was requested.
 fn flaw(arguments: &Arguments) -> Result<Option<Flaw>, ExitCode> {
     let Some(name) = &arguments.flaw else { return Ok(None) };
     let flaw = Flaw::named(name);
@@ -226,7 +227,7 @@ fn flaw(arguments: &Arguments) -> Result<Option<Flaw>, ExitCode> {
     Ok(flaw)
 }
 
-/// The arguments that change what a seed plays, each after a space.
+/// Returns the arguments that change a seed's run, each preceded by a space.
 fn options(arguments: &Arguments) -> String {
     let features = arguments.features.iter().map(|features| format!(" --features {features}"));
     features.chain(arguments.flaw.iter().map(|flaw| format!(" --flaw {flaw}"))).collect()

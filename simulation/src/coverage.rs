@@ -1,7 +1,7 @@
-//! What the runs really did: the work of each feature, the commands in the log, and the origins of writes.
+//! Coverage counters: how often the runs exercised each feature, log command and write origin.
 //!
-//! Invariant: a new command or origin does not compile until it is named here. A sweep then fails until a run has it,
-//! or a reason says why none does.
+//! Invariant: a new command or origin does not compile until it is listed here. A seed sweep then fails until a run
+//! covers it, or it is exempted with a reason.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
@@ -14,11 +14,12 @@ use raftmq_server::broker::observe::{Origin, take_admitted};
 use crate::features::Feature;
 use crate::parameters::Parameters;
 
-/// Features that none of so many seeds draws together exclude each other.
+/// The number of seeds sampled for feature pairs. Features that none of them enables together count as mutually
+/// exclusive.
 const SEEDS_FOR_PAIRS: u64 = 5_000;
 const OF_MIRRORS: &str = "the mirror is a tool between two clusters, and has process tests";
 
-/// A figure of a run, and perhaps the reason why no run has it.
+/// The name of a coverage counter and, if it is exempt, the reason why no run covers it.
 type Expected = (&'static str, Option<&'static str>);
 
 macro_rules! figures {
@@ -55,14 +56,14 @@ fn work_name(feature: Feature) -> String {
     format!("work:{}", feature.name())
 }
 
-/// The figures that a sweep must have.
+/// Returns the names of the counters that a seed sweep must cover.
 pub fn expected() -> impl Iterator<Item = String> {
     let drawn = COMMANDS.iter().chain(ORIGINS).filter(|(_, reason)| reason.is_none());
     let work = Feature::ALL.iter().copied().map(work_name);
     drawn.map(|(name, _)| (*name).to_owned()).chain(work)
 }
 
-/// What one run did.
+/// The coverage counters of one run.
 #[derive(Default)]
 pub struct Work(Mutex<BTreeMap<String, u64>>);
 
@@ -81,7 +82,7 @@ impl Work {
         take_admitted().iter().for_each(|origin| self.count(origin_name(origin).to_owned()));
     }
 
-    /// Counts the commands of a committed entry, and the work that they show.
+    /// Counts the commands of a committed entry, and the features that they exercise.
     pub fn count_entry(&self, entry: &LogEntry, parameters: &Parameters) {
         let did = |feature| {
             if parameters.has(feature) {
@@ -89,7 +90,7 @@ impl Work {
             }
         };
         let Ok(parsed) = payload::parse(&entry.payload) else {
-            // Settings count once for each leader that ran with them.
+            // Features that are only settings count once per leader that ran with them.
             use Feature::{AsyncFlush, DifferingFiles, GroupAddress, Tuning};
             return [AsyncFlush, DifferingFiles, GroupAddress, Tuning].into_iter().for_each(did);
         };
@@ -122,7 +123,7 @@ impl fmt::Display for Work {
     }
 }
 
-/// For each pair of features, the number of seeds in which both did work. A feature pairs with itself too.
+/// For each pair of features, the number of seeds that exercised both. A feature also pairs with itself.
 #[derive(Default)]
 pub struct Pairs(BTreeMap<(Feature, Feature), u64>);
 
@@ -133,14 +134,14 @@ fn pairs_of(has: impl Fn(Feature) -> bool) -> Vec<(Feature, Feature)> {
 }
 
 impl Pairs {
-    /// Takes the line of figures of a run.
+    /// Counts the feature pairs in a run's statistics line.
     pub fn take(&mut self, figures: &str) {
         for pair in pairs_of(|it| figures.contains(&format!(" {}=", work_name(it)))) {
             *self.0.entry(pair).or_default() += 1;
         }
     }
 
-    /// The pairs that can meet, with their counts, the rarest first.
+    /// Returns the pairs of compatible features with their counts, rarest first.
     pub fn by_rarity(&self) -> Vec<(u64, (Feature, Feature))> {
         let runs = (0..SEEDS_FOR_PAIRS).map(Parameters::of);
         let possible: BTreeSet<_> = runs.flat_map(|run| pairs_of(|it| run.has(it))).collect();
@@ -154,7 +155,8 @@ impl Pairs {
         self.0.get(&pair).copied().unwrap_or(0)
     }
 
-    /// A row for each feature: its work, and the seeds in which it met each feature above it, and itself.
+    /// Formats a row per feature: how often it was exercised, and in how many seeds, both together with each earlier
+    /// feature and in total.
     pub fn table(&self, figure: impl Fn(&str) -> u64) -> String {
         let mut text =
             format!("{:<16}{:>9}  seeds with each feature above, and in all", "feature", "work");

@@ -1,10 +1,10 @@
-//! Makes the random numbers of `rand` 0.8 follow the seed as well.
+//! Makes `rand` 0.8 deterministic, by deriving its entropy from the seed too.
 //!
 //! raft draws its election timeouts from `rand` 0.8, which asks the kernel through libc's function `syscall`.
 //! The simulator intercepts only `getrandom`. The `syscall` below replaces libc's in the simulation's binaries.
 //! It passes this one request to `getrandom` and all others to the kernel.
 //!
-//! Invariant: no random byte of a run comes from the machine.
+//! Invariant: a run uses no entropy from the host.
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 compile_error!("the simulation closes the kernel's randomness on x86_64 Linux only");
@@ -52,7 +52,7 @@ pub unsafe extern "C" fn syscall(
         );
     }
     if (-ERRNO_MAX..0).contains(&result) {
-        // SAFETY: libc gives each thread a valid place for its error number.
+        // SAFETY: libc gives each thread a valid `errno` location.
         unsafe { *__errno_location() = -result as c_int };
         return -1;
     }

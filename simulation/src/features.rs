@@ -1,6 +1,6 @@
 //! The features that a seed switches on and off. With everything on, features would crowd each other out.
 //!
-//! Invariant: each feature has its own stream of choices, so a new feature changes only the runs that draw it.
+//! Invariant: each feature has its own random stream, so a new feature changes only the runs that enable it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +12,7 @@ use crate::parameters::Parameters;
 
 macro_rules! features {
     ($($(#[$what:meta])* $feature:ident = $name:literal, $switch:expr;)*) => {
-        /// A setting, a workload or an act of an operator.
+        /// An optional part of a run: a setting, a workload or an operator action.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Feature {
             $($(#[$what])* $feature,)*
@@ -42,11 +42,11 @@ macro_rules! features {
 
 /// What decides whether a run has a feature.
 enum Switch {
-    /// One seed in so many draws it.
+    /// Enabled at random in one of this many seeds.
     Drawn(u64),
-    /// The same, among the runs that meet a condition.
+    /// Enabled at random in one of this many runs that meet the condition.
     Needs(u64, fn(&Parameters) -> bool),
-    /// Other parameters decide.
+    /// Derived from other parameters.
     Follows(fn(&Parameters) -> bool),
 }
 
@@ -62,41 +62,41 @@ features! {
     GroupAddress = "group-address", Follows(|it| it.more_settings.contains("groupAddress"));
     Members = "members", Follows(Parameters::changes_members);
     Recovery = "recovery", Follows(|it| it.epilogue == Some(Kind::Recovery));
-    /// An hour of retention takes [`HOUR_MS`], so that the log turns over by age.
+    /// Shortens an hour of retention to [`HOUR_MS`], so that segments expire during the run.
     Turnover = "turnover", Needs(2, Parameters::may_lose_the_beginning);
     Encryption = "encryption", Drawn(2);
     KeyChange = "key-change", Needs(2, |it| it.has(Encryption));
-    /// Its object store is slow, fails, and loses answers.
+    /// Archives the log to an object store that is slow, fails, and loses responses.
     Archive = "archive", Drawn(2);
-    /// The store also loses, damages and hides objects, and is unmounted.
+    /// The object store also loses, corrupts and hides objects, and gets unmounted.
     LostObjects = "lost-objects", Needs(1, |it| it.has(Archive));
     Tiers = "tiers", Needs(2, |it| it.has(Archive) && it.may_lose_the_beginning());
-    /// An operator prunes the archive, and with [`Feature::Turnover`] the leader too.
+    /// An operator prunes the archive. With [`Feature::Turnover`] the leader prunes it too.
     Pruning = "pruning", Needs(1, |it| it.has(Archive) && (it.has(Turnover) || it.has(Tiers) || it.lean));
-    /// Segments lie in several directories, and one of them may be lost.
+    /// Segments are spread over several directories, one of which may be lost.
     Disks = "disks", Drawn(3);
-    /// All clients sign, and users are created and deleted.
+    /// All clients authenticate, and users are created and deleted.
     Accounts = "accounts", Drawn(3);
     Aliases = "aliases", Needs(2, |it| !it.has(GroupAddress));
-    /// A member that is stopped serves its clients for a while.
+    /// A member that is shutting down keeps serving its clients for a while.
     Drain = "drain", Needs(2, |it| it.faults.contains(&Kind::Stop));
     /// Limits and intervals on which no guarantee depends have unusual values.
     Tuning = "tuning", Drawn(2);
     DifferingFiles = "differing-files", Drawn(3);
     /// An operator changes settings of the running group.
     GroupSettings = "group-settings", Drawn(3);
-    /// The groups begin at [`FOUNDING_LEVEL`], and rise while faults strike.
+    /// The groups start at feature level [`FOUNDING_LEVEL`], and raise it during the faults.
     RaisedLevel = "raised-level", Drawn(4);
-    /// An operator retires the first group, and takes that back.
+    /// An operator retires the first broker group, and later undoes the retirement.
     Retirement = "retirement", Drawn(3);
-    /// An operator gives the shared topics to the last group.
+    /// An operator adds the shared topics to the last broker group.
     AddedGroup = "added-group", Needs(2, |it| it.groups > 1);
     Compaction = "compaction", Drawn(2);
-    /// A topic's `reserve.time` is shorter than the log's time.
+    /// A topic's `reserve.time` is shorter than the log's retention time.
     ShortTime = "short-time", Drawn(3);
-    /// A topic's `reserve.time` is longer than the log's time.
+    /// A topic's `reserve.time` is longer than the log's retention time.
     LongTime = "long-time", Drawn(2);
-    /// Its logical queue moves, if there are several groups.
+    /// A static topic, whose logical queue moves between broker groups if there are several.
     StaticTopic = "static-topic", Drawn(3);
     DedupKeys = "dedup-keys", Drawn(3);
     Outputs = "outputs", Drawn(3);
@@ -105,31 +105,31 @@ features! {
     Mqtt = "mqtt", Drawn(3);
     Amqp = "amqp", Drawn(3);
     Grpc = "grpc", Drawn(3);
-    /// A quiet client with its own topic.
+    /// A low-traffic client with its own topic.
     Bystander = "bystander", Drawn(1);
-    /// The epilogue loses all machines, and restores the group, up to three times.
+    /// The run's final phase loses all machines and restores the group, up to three times.
     Restore = "restore", Needs(3, |it| it.has(Archive) && it.epilogue.is_some());
-    /// The epilogue deletes everything.
+    /// The run's final phase deletes all topics, consumer groups and other resources.
     Cleanup = "cleanup", Needs(4, |it| !it.has(Restore) && it.epilogue.is_some());
-    /// The operator who changes members also adds standbys, and switches to them.
+    /// Membership changes also add standbys and switch over to them.
     Standbys = "standbys", Needs(2, Parameters::changes_members);
-    /// The epilogue makes some machines standbys, loses all voters, and recovers a standby.
+    /// The run's final phase makes some machines standbys, loses all voters, and force-recovers a standby.
     LostSite = "lost-site", Needs(3, |it| {
         it.epilogue.is_some() && !(it.flush_async || it.has(Restore) || it.has(Cleanup))
     });
 }
 
-/// See [`Feature::Turnover`].
+/// The simulated length of an hour of retention with [`Feature::Turnover`].
 pub const HOUR_MS: usize = 8_000;
-/// The last level without encryption, archive, topic rules and gateways.
+/// The last feature level without encryption, archive, topic rules and gateways.
 pub const FOUNDING_LEVEL: usize = 9;
 
-/// Some of the features that a seed draws.
+/// A set of randomly selectable features.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Features(BTreeSet<Feature>);
 
 impl Features {
-    /// What a seed wants. A run gets those whose conditions it meets.
+    /// Returns the features that a seed selects. A run enables only those whose conditions it meets.
     pub fn of(seed: u64) -> Features {
         let is_drawn = |feature: &Feature| match feature.switch() {
             Switch::Drawn(odds) | Switch::Needs(odds, _) => {
@@ -140,12 +140,12 @@ impl Features {
         Feature::ALL.iter().copied().filter(is_drawn).collect()
     }
 
-    /// Those of them that a run lacks.
+    /// Returns the features of this set that a run does not have.
     pub fn missing_in(&self, parameters: &Parameters) -> Features {
         self.0.iter().copied().filter(|feature| !parameters.has(*feature)).collect()
     }
 
-    /// Whether there are none.
+    /// Returns whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -187,7 +187,7 @@ impl Parameters {
         }
     }
 
-    /// The same run, with those of the wanted features whose conditions it meets.
+    /// Enables each wanted feature whose condition the run meets.
     pub fn with(mut self, wanted: &Features) -> Parameters {
         use raftmq_base::hooks::threshold::Threshold::{FoundingLevel, HourMs};
         for feature in &wanted.0 {

@@ -1,6 +1,6 @@
-//! Shows that the checks work: for each deliberate mistake it finds a seed and a check that notice it.
+//! Mutation testing for the checks: for each injected bug, finds a seed and a check that catch it.
 //!
-//! Invariant: this fails if no seed finds a mistake, because then the simulation misses something.
+//! Invariant: the search fails if no seed catches a bug, because then the simulation has a blind spot.
 
 use std::io;
 use std::path::Path;
@@ -14,15 +14,15 @@ use crate::machine::Flaw;
 use crate::print;
 use crate::sweep::{FOUND, play_apart};
 
-/// On each line a mistake, a seed that finds it, and further arguments. Trying that first saves most of the search.
-/// It is not compiled in, so that noting a seed costs no build.
+/// The file of known seeds. Each line has an injected bug, a seed that catches it, and extra arguments. Trying that
+/// seed first saves most of the search. The file is read at run time, so adding a seed needs no rebuild.
 const NOTED_SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/flaw_seeds.txt");
 
-/// For each mistake, or only the one with this name, plays the noted seed and then up to `seeds` seeds until one
-/// finds it. Each run has its own process, so the seed alone repeats it.
+/// For each injected bug, or only the named one, runs the known seed and then up to `seeds` seeds until one catches it.
+/// Each run has its own process, so the seed alone reproduces it.
 ///
 /// # Errors
-/// When the simulation's own program cannot be started again, or the noted seeds cannot be read.
+/// When the simulation's executable cannot be spawned, or the file of known seeds cannot be read.
 pub fn find_flaws(seeds: u64, jobs: usize, only: Option<&str>) -> io::Result<ExitCode> {
     let program = std::env::current_exe()?;
     let noted = noted_seeds()?;
@@ -61,7 +61,7 @@ fn noted_seeds() -> io::Result<String> {
     std::fs::read_to_string(NOTED_SEEDS_FILE).map_err(named)
 }
 
-/// The seed that found this mistake when `flaw_seeds.txt` was written.
+/// Returns the seed that `flaw_seeds.txt` lists for this injected bug.
 fn noted_seed<'a>(noted: &'a str, name: &str) -> Option<&'a str> {
     let mut pairs = noted.lines().filter_map(|line| line.split_once(' '));
     pairs.find_map(|(noted, seed)| (noted == name).then_some(seed))
@@ -82,7 +82,7 @@ fn is_found(program: &Path, flaw: Flaw, noted: Option<&str>, seeds: u64) -> io::
     Ok(false)
 }
 
-/// The check that noticed the mistake first with this seed.
+/// Runs a seed with an injected bug, and returns the first check that caught it.
 fn finding(program: &Path, flaw: Flaw, seed: &str) -> io::Result<Option<String>> {
     let output = play_apart(program, &format!("{seed} --flaw {}", flaw.name()))?;
     if output.status.success() {

@@ -1,8 +1,8 @@
-//! What clients asked for, and what they were told.
+//! The history of client operations and their results.
 //!
-//! A send has one of three outcomes. It was stored, and its place is known; a delayed message has a place where
-//! it waits. It failed, and is certainly stored nowhere. Or its outcome is unknown, and it may be stored once,
-//! several times or not at all. The message's number is in its body.
+//! A send has one of three outcomes. Stored: its location is known (for a delayed message, the location where it
+//! waits). Failed: it is definitely not stored. Unknown: it may be stored once, several times or not at all. Each
+//! message carries its number in its body.
 //!
 //! Invariant: the history holds only what a client can know. Times are those of the call and the return, in
 //! virtual time.
@@ -40,7 +40,7 @@ pub enum Outcome {
         offset: i64,
         /// The position in the group's log.
         position: i64,
-        /// The number of attempts. Only the last one's answer is known.
+        /// The number of attempts. Only the last attempt's response is known.
         attempts: u32,
     },
     /// Acknowledged, and delayed until it is due.
@@ -52,7 +52,7 @@ pub enum Outcome {
     },
     /// Refused before the client sent anything.
     Failed,
-    /// No answer, or one that leaves the outcome open.
+    /// No response, or a response that leaves the outcome indeterminate.
     Unknown,
 }
 
@@ -93,14 +93,14 @@ pub struct Delivery {
     pub position: i64,
 }
 
-/// How often listeners gave each answer for one record.
+/// How often listeners returned each consume result for one record.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Answers {
     /// The message was consumed.
     pub consumed: u32,
-    /// The message shall come again later.
+    /// The listener requested redelivery.
     pub later: u32,
-    /// The message shall not come again.
+    /// The listener gave up on the message, without redelivery.
     pub given_up: u32,
 }
 
@@ -113,9 +113,9 @@ struct Inner {
     delivered: BTreeSet<u64>,
     /// The numbers of messages that were acknowledged and not delivered yet.
     owed: BTreeSet<u64>,
-    /// By group and position in its log.
+    /// Consume results, by broker group and log position.
     answers: BTreeMap<(usize, i64), Answers>,
-    /// Listeners answer every message with success.
+    /// Whether listeners return success for every message.
     is_calm: bool,
     /// Acknowledged messages, by group.
     acknowledged: Vec<u64>,
@@ -140,7 +140,7 @@ impl History {
         inner.sends.len() as u64 - 1
     }
 
-    /// Enters the outcome of a send.
+    /// Records the outcome of a send.
     pub fn returned(&self, send: Send) {
         let mut inner = self.inner();
         if let Some((group, _)) = send.acknowledged() {
@@ -157,7 +157,7 @@ impl History {
         inner.sends[at] = Some(send);
     }
 
-    /// Enters a delivery to a listener.
+    /// Records a delivery to a listener.
     pub fn delivered(&self, delivery: Delivery) {
         let mut inner = self.inner();
         inner.delivered.insert(delivery.message);
@@ -165,7 +165,7 @@ impl History {
         inner.deliveries.push(delivery);
     }
 
-    /// Enters a listener's answer for the record at a position of a group's log.
+    /// Records a listener's consume result for the record at a position of a group's log.
     pub fn answered(&self, group: usize, position: i64, answer: ConsumeResult) {
         let mut inner = self.inner();
         let answers = inner.answers.entry((group, position)).or_default();
@@ -176,17 +176,17 @@ impl History {
         }
     }
 
-    /// The listeners' answers for each record.
+    /// Returns the listeners' consume results for each record.
     pub fn answers(&self) -> BTreeMap<(usize, i64), Answers> {
         self.inner().answers.clone()
     }
 
-    /// From now on listeners answer every message with success.
+    /// Makes listeners return success for every message from now on.
     pub fn calm_down(&self) {
         self.inner().is_calm = true;
     }
 
-    /// Whether listeners answer every message with success.
+    /// Returns whether listeners return success for every message.
     pub fn is_calm(&self) -> bool {
         self.inner().is_calm
     }
@@ -201,7 +201,7 @@ impl History {
         self.inner().acknowledged.get(group).copied().unwrap_or(0)
     }
 
-    /// The latest call of an acknowledged send.
+    /// Returns the latest start time of any acknowledged send.
     pub fn last_acknowledged_call(&self) -> Option<Duration> {
         self.inner().last_acknowledged_call
     }

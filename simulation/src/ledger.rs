@@ -1,9 +1,9 @@
-//! One ledger for the messages of all protocols in the topics that they share.
+//! Tracks and checks every message in the topics that clients of all protocols share.
 //!
-//! Clients enter what they were told, and the committed log says where each message is. An acknowledged message must
-//! reach each of its readers and stay readable on every member, unless a [`Rule`] has removed it.
+//! Clients record their acks and deliveries, and the committed log gives each message's location. An acknowledged
+//! message must reach each of its readers and stay readable on every member, unless a [`Rule`] has removed it.
 //!
-//! Invariant: the rules follow from the log's commands and from what the operator asked for, never from a member's
+//! Invariant: the removal rules are derived from the log's commands and the operator's requests, never from a member's
 //! state.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ const GIVEN_ONCE: &str = "a gateway marks what it delivers again";
 const IN_TIME: &str = "a topic's messages do not expire before their time";
 /// The `reserve.time` of [`Keeps::Briefly`].
 pub const BRIEF_MS: i64 = 4_000;
-/// The property of a tombstone.
+/// The message property that marks a tombstone.
 pub const DELETED: &str = "RAFTMQ_DELETED";
 
 /// How long a topic keeps its messages.
@@ -39,13 +39,13 @@ pub enum Keeps {
     NewestOfEachKey,
 }
 
-/// A consumer to which messages are owed.
+/// A consumer that must receive messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reader {
     Puller,
     Grpc,
     Subscriber,
-    /// The consumers of this queue of AMQP, and of its dead letters.
+    /// The consumers of this AMQP queue and of its dead letters.
     Queue(&'static str),
 }
 
@@ -53,10 +53,10 @@ pub enum Reader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Copies {
     PerAttempt,
-    /// Once, while the members' disks have the original.
+    /// Stored once, as long as the original is still on the members' disks.
     Deduplicated,
     One,
-    /// Its transaction is rolled back.
+    /// Never stored, because the message's transaction is rolled back.
     None,
 }
 
@@ -77,7 +77,7 @@ struct Message {
     copies: Copies,
     is_acknowledged: bool,
     owed_to: BTreeSet<Reader>,
-    /// The deliveries that claimed to be the first.
+    /// The number of deliveries that were not flagged as redeliveries, by reader.
     first_deliveries: BTreeMap<Reader, usize>,
     places: Vec<(QueueId, i64)>,
 }
@@ -108,14 +108,14 @@ struct Log {
     configured: BTreeMap<&'static str, Configured>,
 }
 
-/// Where a log stood when a topic got its rules.
+/// The log position and retention position at which a topic's rules were set.
 #[derive(Clone, Copy)]
 struct Configured {
     position: u64,
     retained: u64,
 }
 
-/// See the module.
+/// The expected state of every message in the shared topics.
 #[derive(Default)]
 pub struct Ledger {
     topics: BTreeMap<&'static str, Keeps>,
@@ -143,7 +143,7 @@ impl Ledger {
         self.topics[topic]
     }
 
-    /// Enters a message that is about to be sent, and returns its number.
+    /// Records a message that is about to be sent, and returns its number.
     pub fn enter(&mut self, topic: &'static str, copies: Copies, owed_to: BTreeSet<Reader>) -> u64 {
         let (is_acknowledged, first_deliveries, places) = Default::default();
         self.messages.push(Message {
@@ -157,7 +157,7 @@ impl Ledger {
         self.messages.len() as u64 - 1
     }
 
-    /// The message's producer was told of success.
+    /// Records that the send was acknowledged.
     pub fn acknowledged(&mut self, number: u64) {
         self.messages[number as usize].is_acknowledged = true;
     }
@@ -167,12 +167,12 @@ impl Ledger {
         self.messages[number as usize].owed_to.remove(&reader);
     }
 
-    /// A reader got the message without a sign that it may have had it before.
+    /// Records a delivery that was not flagged as a redelivery.
     pub fn given_as_new(&mut self, number: u64, reader: Reader) {
         *self.messages[number as usize].first_deliveries.entry(reader).or_default() += 1;
     }
 
-    /// Takes the committed entries of a group, from the first one on.
+    /// Processes a group's newly committed entries. `entries` is the whole committed log.
     pub fn follow(&mut self, group: usize, entries: &[LogEntry]) {
         let followed =
             std::mem::replace(&mut self.logs.entry(group).or_default().followed, entries.len());
@@ -248,7 +248,7 @@ impl Ledger {
         let message = &mut self.messages[number as usize];
         let is_surplus = match message.copies {
             Copies::PerAttempt => false,
-            // A dedup key holds within one broker group.
+            // Deduplication applies only within one broker group.
             Copies::Deduplicated => {
                 let earlier = message.places.iter().rfind(|(earlier, _)| earlier.0 == id.0);
                 earlier.zip(log.configured.get(id.1)).is_some_and(|((id, offset), configured)| {
@@ -271,7 +271,7 @@ impl Ledger {
         queue.records.insert(offset, record);
     }
 
-    /// The rule by which a reader may miss a record.
+    /// Returns the removal rule that allows a reader to miss a record, if any.
     fn removed_by(&self, (id, offset): (QueueId, i64), reader: Reader) -> Option<Rule> {
         let (queue, keeps) = (&self.queues[&id], self.topics[id.1]);
         let (record, log) = (&queue.records[&offset], &self.logs[&id.0]);
@@ -282,7 +282,7 @@ impl Ledger {
             (Reader::Queue(_), ..) => None,
             _ if offset < queue.expired_below => Some(Rule::TopicTime),
             _ if record.position < retained_without_rules => Some(Rule::Retention),
-            // Light queues and retry topics have the log's time.
+            // Light queues and retry topics use the log's retention time.
             (Reader::Subscriber | Reader::Grpc, ..) if has_left_log => Some(Rule::Retention),
             (_, Keeps::ForEver, _) => None,
             (_, Keeps::NewestOfEachKey, key) => {
@@ -307,7 +307,7 @@ impl Ledger {
         Some(format!("{number} is {message:?}"))
     }
 
-    /// Checks that no reader got a message as new more often than it is stored.
+    /// Checks that no reader received more first deliveries of a message than it has stored copies.
     pub fn judge_deliveries(&self) {
         for (number, message) in self.messages.iter().enumerate() {
             if message.first_deliveries.values().any(|count| *count > message.places.len()) {
@@ -321,23 +321,23 @@ impl Ledger {
         self.queues.keys().copied().collect()
     }
 
-    /// The offset behind a queue's last record.
+    /// Returns the offset after a queue's last record.
     pub fn end_of(&self, id: QueueId) -> i64 {
         self.queues[&id].records.last_key_value().map_or(0, |(offset, _)| offset + 1)
     }
 
-    /// Whether messages of a queue were carried.
+    /// Returns whether any messages of a queue were rewritten to the end of the log.
     pub fn was_carried(&self, id: QueueId) -> bool {
         self.queues[&id].carried_below > 0
     }
 
-    /// The position of the last message of a queue that has expired below an offset.
+    /// Returns the log position of a queue's last expired message below an offset.
     pub fn last_expired(&self, id: QueueId, below: i64) -> Option<u64> {
         let queue = &self.queues[&id];
         Some(queue.records.range(..queue.expired_below.min(below)).next_back()?.1.position)
     }
 
-    /// Checks what a member gave of a queue below the offset `end`: the number at each offset.
+    /// Checks a queue as read from a member, up to offset `end`. `read` maps offsets to message numbers.
     pub fn judge_read(
         &self,
         member: &str,
@@ -373,7 +373,7 @@ mod tests {
 
     const ID: QueueId = (0, "plant", 0);
 
-    /// Two acknowledged messages with one key, which retention has passed.
+    /// Builds a ledger with two acknowledged messages that share a key and lie below the retention position.
     fn retained(keeps: Keeps, reader: Reader) -> Ledger {
         let mut ledger = Ledger::new([(ID.1, keeps)].into(), 0, false, Findings::default());
         for offset in 0..2 {

@@ -1,14 +1,13 @@
-//! A whole cluster in one process, decided by one seed. Name server, brokers, replication, log and clients are
-//! those that are shipped; disks, network and clocks are simulated.
+//! Deterministic simulation of a whole cluster in one process, driven by one seed. Name server, brokers, replication,
+//! log and clients are the production code; disks, network and clocks are simulated.
 //!
-//! The seed gives the [`parameters`] of a run and everything that happens in it. [`run`] plays it, first with
-//! [`faults`] and then without, when the cluster has to recover within fixed times. [`history`] holds what
-//! clients were told, and the [`oracle`] judges it. Each file in [`invariants`] checks one thing that must
-//! always hold. [`sweep`] plays many seeds, one process each, and keeps the [`record`] of those that fail.
-//! [`scenarios`] are single stories.
+//! The seed determines the [`parameters`] of a run and all its events. [`run`] executes it, first with [`faults`] and
+//! then without, when the cluster must recover within fixed deadlines. [`history`] records the clients' results, and
+//! the [`oracle`] checks them. Each file in [`invariants`] checks one invariant. [`sweep`] runs many seeds, one process
+//! each, and saves the [`record`] of each failure. [`scenarios`] are scripted runs.
 //!
-//! Invariant: a run is a function of its seed. No code in a run takes time, randomness or order from the
-//! machine. [`entropy`] closes the one gap, and the hash of the [`trace`] would show another.
+//! Invariant: a run is a function of its seed. No code in a run takes time, randomness or ordering from the host.
+//! [`entropy`] closes the one known leak, and the [`trace`] hash would reveal any other.
 
 #![deny(
     clippy::print_stdout,

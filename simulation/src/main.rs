@@ -1,7 +1,7 @@
-//! The simulation's command line: it plays one seed, many seeds, or one scenario.
+//! The simulation's command line, which runs one seed, many seeds, or one scenario.
 //!
-//! Invariant: the exit code says whether every check held. The last line of a run is the hash of its trace or,
-//! after a finding, the command that repeats the run.
+//! Invariant: the exit code shows whether every check passed. A run's last output line is its trace hash or, after a
+//! failure, the command that reproduces the run.
 
 #![deny(
     clippy::print_stdout,

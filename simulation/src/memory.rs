@@ -1,4 +1,4 @@
-//! The allocator of the simulation. A run allocates and frees many small pieces on one thread.
+//! The simulation's allocator. A run makes many small allocations on one thread.
 //!
 //! Invariant: the allocator does not change what a run does.
 

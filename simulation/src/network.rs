@@ -1,6 +1,6 @@
 //! The simulated network between the nodes.
 //!
-//! Invariant: `heal` opens every link, whatever was cut and in which order.
+//! Invariant: `heal` restores every link, regardless of which links were cut and in what order.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -86,7 +86,7 @@ impl Network {
         self.split(&[node], &others);
     }
 
-    /// Opens all links, without losses.
+    /// Restores all links and disables packet loss.
     pub fn heal(&self) {
         self.set_loss_permille(0);
         for ended in self.troubles().values_mut() {

@@ -1,4 +1,4 @@
-//! The object store of the archive.
+//! The archive's simulated object store, with fault injection.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,21 +12,21 @@ use tokio::time::sleep;
 
 use crate::dice::Dice;
 
-/// A call whose answer was lost may take effect so much later.
+/// The delay after which a call whose response was lost may still take effect.
 const LATE: Duration = Duration::from_secs(2);
 
-/// How a store answers.
+/// The object store's failure mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Health {
-    /// After some milliseconds.
+    /// Every call succeeds after a few milliseconds.
     Well,
     /// Some calls are slow. Others fail, and may take effect all the same, at once or later.
     Flaky,
     /// Every call fails.
     Down,
-    /// It confirms some new objects and loses or damages them, and now and then denies having a block.
+    /// The store acknowledges some new objects but loses or corrupts them, and occasionally reports a block as missing.
     Lossy,
-    /// An empty directory stands in its place.
+    /// The store is unmounted, so callers see an empty directory.
     Unmounted,
 }
 
@@ -34,18 +34,19 @@ pub enum Health {
 pub struct SimStore {
     /// The objects, for the checks.
     pub objects: Arc<MemoryStore>,
-    /// The objects that it has lost or damaged. None is hit twice, so one that was read back intact stays so.
+    /// The objects that the store has lost or corrupted. No object is hit twice, so one that was read back intact stays
+    /// intact.
     pub spoiled: Mutex<BTreeSet<String>>,
     mount_point: Arc<MemoryStore>,
-    /// The names of all objects that it has ever had intact.
+    /// The names of all objects that were ever stored intact.
     pub names: Arc<Mutex<BTreeSet<String>>>,
-    /// How it answers now.
+    /// The current failure mode.
     pub health: Mutex<Health>,
     dice: Mutex<Dice>,
 }
 
 impl SimStore {
-    /// Makes an empty store the one that all members use.
+    /// Creates an empty store and installs it for all members.
     pub fn attach(seed: u64) -> Arc<SimStore> {
         let (health, dice) = (Mutex::new(Health::Well), Mutex::new(Dice::of(seed, "store")));
         let (objects, names, spoiled, mount_point) = Default::default();
@@ -86,7 +87,7 @@ impl SimStore {
     }
 }
 
-/// An object with one wrong bit.
+/// Returns a copy of an object with one random bit flipped.
 pub fn flipped(object: &[u8], dice: &mut Dice) -> Bytes {
     let mut bytes = object.to_vec();
     bytes[dice.below(object.len())] ^= 1 << dice.below(8);

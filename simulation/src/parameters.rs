@@ -17,14 +17,15 @@ use crate::machine::{Flaw, Pace};
 
 /// At this disk use groups remove old segments whatever their age, but refuse no sends yet.
 pub const LEAN_USED_PERCENT: u8 = 87;
-/// The seeds of `tests/found.rs`, apart from the first. They found something without what was added since, and play the
-/// same as then.
+/// The frozen range of the regression seeds in `tests/found.rs`, except the first. These seeds exclude later additions,
+/// so that they keep the runs that found their bugs.
 const KEPT: RangeInclusive<u64> = 10_000..=999_999;
-/// Where a search for new bugs begins. Lower seeds lack some draws, so that regression seeds play as they did.
+/// The first seed to use when searching for new bugs. Lower seeds omit some random choices, so that regression seeds
+/// stay unchanged.
 const FIRST_FRESH: u64 = 3_000_000;
 
-/// The period of registrations, and the time after which a silent broker is dropped. The shipped times are longer than
-/// a run, so runs with changing topics have them in the same proportion, but shorter.
+/// The registration interval and broker expiry for runs with frequent topic changes. The production values exceed a
+/// run's length, so these are scaled down in proportion.
 pub const RESTLESS_REGISTRATION_MS: (u64, u64) = (1_000, 4_000);
 const USUAL_REGISTRATION_MS: (u64, u64) = (10_000, 120_000);
 
@@ -51,7 +52,7 @@ pub struct Parameters {
     pub segment_bytes: u64,
     /// The size of an extent.
     pub extent_bytes: u64,
-    /// The size at which an entry is complete.
+    /// The size at which the leader stops batching proposals into an entry.
     pub entry_bytes_max: u64,
     /// The memory budget of a broker.
     pub memory_budget_bytes: usize,
@@ -59,12 +60,12 @@ pub struct Parameters {
     pub checkpoint_interval_bytes: u64,
     /// The longest time for which a committed entry may wait to be applied.
     pub apply_lag_ms: u64,
-    /// The broker makes unusual choices that are allowed at any time.
+    /// Whether the broker randomly takes rare but legal code paths.
     pub buggify: bool,
     /// `ASYNC_FLUSH`: sends are acknowledged before they are on disks. They can be lost only if a majority
     /// loses power at once. That happens at the end of a run at most; see `ends_dark`.
     pub flush_async: bool,
-    /// At the end all machines lose power at once, with the content of their page caches.
+    /// Whether the run ends with all machines losing power, and their page caches, at once.
     pub ends_dark: bool,
     /// Messages are removed when they are an hour old by the group's clock.
     pub retention: bool,
@@ -73,16 +74,15 @@ pub struct Parameters {
     pub lean: bool,
     /// The size of the largest message body.
     pub body_bytes_max: u64,
-    /// The delays of the brokers' levels.
+    /// The delay of each delay level.
     pub delay_levels_s: [u64; 3],
     /// One send in this many is delayed. With 0 none is.
     pub delayed_one_in: u64,
-    /// How often consumers send a message back before it becomes a dead letter. With `None` consumers repeat it
-    /// locally.
+    /// How often consumers send a message back before it is dead-lettered. With `None`, consumers retry locally.
     pub attempts_max: Option<i32>,
-    /// The number of clients of each group that lock its queues.
+    /// The number of queue-locking clients per broker group.
     pub lockers: usize,
-    /// The number of consumers in order, all in one group.
+    /// The number of orderly consumers, all in one consumer group.
     pub in_order: usize,
     /// The number of consumers that poll, all in one group.
     pub polled: usize,
@@ -92,25 +92,25 @@ pub struct Parameters {
     pub transactions: bool,
     /// Whether one producer's messages have a delivery time.
     pub timers: bool,
-    /// Whether messages of one producer enter light queues.
+    /// Whether one producer sends to light queues.
     pub light_queues: bool,
-    /// The number of consumers that acknowledge each message by itself.
+    /// The number of POP consumers, which ack each message individually.
     pub couriers: usize,
     /// The number of consumers of lite topics.
     pub listeners: usize,
-    /// Whether a client sends each message several times, to a topic that stores it once.
+    /// Whether a client sends each message several times to a deduplicating topic.
     pub copies: bool,
     /// Whether a client deletes its topics and its group, and creates them again.
     pub tenants: bool,
     /// Whether a topic changes several times a second.
     pub restless: bool,
-    /// The thresholds that are lower than in the shipped program.
+    /// The thresholds that are lowered from their production values.
     pub thresholds: Vec<(Threshold, usize)>,
     /// How often brokers register when nothing changes.
     pub register_period_ms: u64,
     /// After this time the name server drops a silent broker.
     pub broker_expiry_ms: u64,
-    /// Whether bits flip under running members, beside the other faults.
+    /// Whether bits flip in running members' logs, concurrently with the other faults.
     pub flips: bool,
     /// The longest pause of a producer between two sends.
     pub send_pause_ms: u64,
@@ -118,23 +118,23 @@ pub struct Parameters {
     pub network_ms: (u64, u64),
     /// The speed of the disks.
     pub disk: Pace,
-    /// The kinds of faults that may strike.
+    /// The kinds of faults that may be injected.
     pub faults: Vec<Kind>,
     /// The longest pause between two faults.
     pub fault_pause_ms: u64,
-    /// How long faults strike.
+    /// The duration of the fault injection phase.
     pub safety_seconds: u64,
-    /// What an operator does after the run has passed its checks.
+    /// The operator scenario of the final phase, which runs after all checks have passed.
     pub epilogue: Option<Kind>,
-    /// Further lines of each broker's file. They replace those with the same key.
+    /// Extra lines for each broker's configuration file. They override lines with the same key.
     pub more_settings: &'static str,
-    /// Further lines after those, by machine.
+    /// Per-machine configuration lines, appended after `more_settings`.
     pub member_settings: Vec<String>,
     /// In a scenario from a file, each producer sends single messages at this period.
     pub send_period: Option<Duration>,
-    /// The features that no other parameter decides.
+    /// The enabled features, except those derived from other parameters.
     pub features: Features,
-    /// A deliberate mistake.
+    /// The bug to inject, if any.
     pub flaw: Option<Flaw>,
 }
 
@@ -150,7 +150,7 @@ impl Parameters {
         let heartbeat_interval_ms = dice.pick(&[20, 50, 100]);
         let segment_bytes = dice.pick(&[64 << 10, 64 << 10, 128 << 10, 256 << 10]);
         let least_us = dice.pick(&[100, 500, 1_000]);
-        // Each of these has its own stream of choices, so it does not change the other parameters of the seed.
+        // Each of these faults has its own random stream, so it does not change the seed's other parameters.
         let apart = [
             Kind::OlderCopy,
             Kind::Unreadable,
@@ -196,7 +196,7 @@ impl Parameters {
             faults.push(Kind::OlderCopy);
         }
         if Dice::of(seed, "wrong hours").one_in(3) {
-            // Most clocks are right.
+            // A majority of the clocks must stay correct.
             faults.retain(|kind| *kind != Kind::ClockJump);
             faults.push(Kind::WrongHour);
         }
@@ -208,11 +208,13 @@ impl Parameters {
         let groups = Dice::of(seed, "groups").pick(&[1, 1, 1, 2, 3]);
         let fewer_members = |members: usize| if groups > 1 { 3 } else { members };
         let shorter = |seconds: u64| seconds * 2 / (groups as u64 + 1);
-        // Bits flip only in runs in which every member keeps its whole log. Few seeds draw that by themselves.
+        // Bits flip only in runs in which every member keeps its whole log. Force that sometimes, because few seeds
+        // would choose it by chance.
         let keeps_all = (faults.contains(&Kind::BitRot) && Dice::of(seed, "rot").one_in(4))
             || (faults.contains(&Kind::Unreadable) && Dice::of(seed, "pages kept").one_in(2));
         let of_all = |kind: &Kind| matches!(kind, Kind::PowerAll | Kind::PowerAtCall);
-        // A run that ends dark has no epilogue. Without the second draw, ASYNC_FLUSH would hardly ever meet one.
+        // A run that ends in a total power loss skips the final operator phase. Without the second random choice,
+        // ASYNC_FLUSH would hardly ever be tested in that phase.
         let may_meet_epilogue = seed >= FIRST_FRESH && groups == 1 && !faults.iter().any(of_all);
         let flush_async = Dice::of(seed, "flush").one_in(8)
             || may_meet_epilogue && Dice::of(seed, "flush before an epilogue").one_in(3);
@@ -305,11 +307,12 @@ impl Parameters {
             parameters.faults.push(Kind::Members);
         }
         if Dice::of(seed, "group address").one_in(4) {
-            // The members act as behind a balancer. The clients of a run get their own addresses nevertheless.
+            // The members behave as if behind a load balancer, but the run's clients still get the members' own
+            // addresses.
             parameters.more_settings = "groupAddress=10.0.9.1:10911\n";
         }
         parameters.flips = !is_kept && parameters.damages_logs();
-        // A survivor's wrong state could not be found out.
+        // Not with diverged states, which could not be detected on a sole survivor.
         if groups == 1 && !ends_dark && !is_kept && !parameters.faults.contains(&Kind::FalseState) {
             use Kind::{LateFounder, Recovery, WrongFiles};
             let kinds = [WrongFiles, WrongFiles, WrongFiles, Recovery, Recovery, LateFounder];
@@ -323,7 +326,7 @@ impl Parameters {
         self.faults.iter().any(|kind| kind.damages_log())
     }
 
-    /// The kinds of faults that may strike, in turns, beside the others, or in the end.
+    /// Returns all fault kinds of the run: sequential faults, concurrent bit flips, and the final phase's scenario.
     pub fn kinds(&self) -> impl Iterator<Item = Kind> {
         self.faults.iter().copied().chain(self.flips.then_some(Kind::BitFlip)).chain(self.epilogue)
     }
@@ -338,7 +341,7 @@ impl Parameters {
         self.faults.contains(&Kind::Members)
     }
 
-    /// The number of machines that found the groups. The others wait to be added.
+    /// Returns the number of machines that bootstrap the groups. The others wait to be added.
     pub fn founders(&self) -> usize {
         if self.changes_members() { 3 } else { self.members }
     }
@@ -366,7 +369,7 @@ impl Parameters {
         self.faults.iter().any(|kind| matches!(kind, Kind::ClockJump | Kind::WrongHour))
     }
 
-    /// The number of faults that may strike at the same time.
+    /// Returns the number of concurrent fault injectors.
     pub fn tormentors(&self) -> u64 {
         1 + self.seed % 2
     }
@@ -421,7 +424,7 @@ impl Parameters {
     }
 }
 
-/// Each threshold is lowered in half of the seeds, to a value that a run crosses or stays beyond.
+/// Lowers each threshold in half of the seeds, to a value that a run crosses or always exceeds.
 fn lowered_thresholds(seed: u64, segment_bytes: usize) -> Vec<(Threshold, usize)> {
     let choices: [(Threshold, &[usize]); 5] = [
         (Threshold::ListedTopics, &[1, 1, 12, 16]),

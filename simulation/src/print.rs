@@ -1,14 +1,14 @@
-//! Writes to the user of the command line.
+//! Command-line output.
 //!
-//! Invariant: the process never panics because a reader is gone, as `| head` is after some lines. It ends quietly,
-//! with an exit code that does not claim that every check held.
+//! Invariant: the process never panics on a broken pipe, as with `| head`. It exits quietly with a nonzero code, so it
+//! does not claim that every check passed.
 
 use std::fmt::Display;
 use std::process::{self, ExitCode};
 
 use raftmq_base::output;
 
-/// The exit code of a process whose output nobody takes.
+/// The exit code when standard output cannot be written.
 const UNREAD: i32 = 1;
 
 /// Writes a line to standard output.
@@ -26,7 +26,7 @@ pub fn text(text: impl Display) {
     }
 }
 
-/// Says why a command cannot do its work.
+/// Prints an error message and returns the failure exit code.
 pub fn failure(why: impl Display) -> ExitCode {
     output::remark(why);
     ExitCode::FAILURE

@@ -1,6 +1,6 @@
-//! What a failed run leaves to read: its whole story, and its last events in full.
+//! The diagnostic record of a failed run: the timeline of main events (the story), and the last events in full.
 //!
-//! Invariant: the record exists however the run ended, also after a panic. Keeping it does not change the run.
+//! Invariant: the record is available however the run ended, even after a panic. Recording does not affect the run.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -10,9 +10,9 @@ use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// The first line of a record.
+/// The first line of a run's diagnostic record.
 pub const STORY: &str = "the story:";
-/// The line after a record.
+/// The line printed after a run's diagnostic record.
 pub const END: &str = "what it came to:";
 /// The number of last events that are kept in full.
 const LAST_EVENTS: usize = 2_000;
@@ -23,19 +23,19 @@ struct Inner {
     last: VecDeque<(Duration, String)>,
 }
 
-/// The record of one run. Clones share it.
+/// The diagnostic record of one run. Clones share it.
 #[derive(Clone, Default)]
 pub struct Record {
     inner: Arc<Mutex<Inner>>,
 }
 
 impl Record {
-    /// The lines of the story, each with its time.
+    /// Returns the main events, each with its time.
     pub fn story(&self) -> Vec<(Duration, String)> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).story.clone()
     }
 
-    /// Adds an event. `story` says whether it belongs to the story.
+    /// Adds an event. `story` marks it as a main event, to be kept in the timeline.
     pub fn add(&self, at: Duration, text: String, story: bool) {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         if story {
@@ -69,7 +69,7 @@ impl fmt::Display for Record {
     }
 }
 
-/// Writes a text as the record of a seed, in place of an earlier one.
+/// Writes a seed's diagnostic record to a file, replacing any earlier one.
 ///
 /// # Errors
 /// When the folder cannot be written to.

@@ -1,7 +1,6 @@
 //! One run: a cluster under load, first with faults, then without, and then the checks.
 //!
-//! Invariant: every run ends. Either the cluster did everything within the fixed times, or a finding says what
-//! it did not do.
+//! Invariant: every run terminates. Either the cluster meets all deadlines, or a violation reports which one it missed.
 
 mod dark;
 mod epilogue;
@@ -52,7 +51,7 @@ pub use liveness::Took;
 const VIRTUAL_LIMIT: Duration = Duration::from_secs(3_600);
 /// The longest time for a producer to stop.
 const PRODUCERS_STOP: Duration = Duration::from_secs(30);
-/// By then the network has delivered what was sent during the faults.
+/// The time by which the network has delivered all requests sent during the faults.
 const REQUESTS_ARRIVE: Duration = Duration::from_secs(13);
 /// How often the run checks the state of its members.
 const LOOK: Duration = Duration::from_millis(25);
@@ -68,8 +67,8 @@ pub struct Report {
     pub simulated: Duration,
     /// The faults as `kind=count`, separated by spaces.
     pub faults: String,
-    /// The unusual choices of brokers as `choice:point=count`, and the figures of [`crate::coverage`], separated
-    /// by spaces.
+    /// The rare code paths that brokers took, as `choice:point=count`, and the counters of [`crate::coverage`],
+    /// separated by spaces.
     pub choices: String,
     /// The numbers of sends that were acknowledged, that failed, and whose outcome is unknown.
     pub sends: [usize; 3],
@@ -83,7 +82,7 @@ pub struct Report {
     pub took: Took,
     /// What the checks found.
     pub findings: Vec<Finding>,
-    /// The story and the last events.
+    /// The timeline of main events, and the last events in full.
     pub record: Record,
     /// Leaders, faults and sends over time.
     pub chronicle: Chronicle,
@@ -95,11 +94,11 @@ pub enum Plan {
     Swarm,
     /// The events of a scenario.
     Scenario(&'static Scenario),
-    /// The timeline of a file.
+    /// The timeline of a scenario file.
     File(raftmq_scenario::Scenario),
 }
 
-/// Plays a run on its own thread. A panic in it becomes a finding.
+/// Executes a run on its own thread. A panic is reported as a violation.
 pub fn play(parameters: Parameters, plan: Plan, telling: Telling) -> Report {
     let seed = parameters.seed;
     let record = Record::default();
@@ -120,8 +119,8 @@ pub fn play(parameters: Parameters, plan: Plan, telling: Telling) -> Report {
     })
 }
 
-/// Gives a test a cluster without load and faults, for bounds on times that random faults would blur. The test runs on
-/// a client's node, and fails after `limit` of virtual time.
+/// Runs a test against a cluster without load or faults, to check time bounds that random faults would obscure. The
+/// test runs on a client node, and fails after `limit` of virtual time.
 pub fn with_cluster<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     parameters: Parameters,
     limit: Duration,
@@ -142,7 +141,7 @@ pub fn with_cluster<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     ended.unwrap_or_else(|_| panic!("seed {seed}"))
 }
 
-/// Runs a simulation. The error is that of a panic.
+/// Runs a simulation on a new thread. Returns an error if it panics.
 pub(crate) fn on_own_thread<T: Send + 'static>(
     seed: u64,
     run: impl AsyncFnOnce() -> T + Send + 'static,
@@ -250,14 +249,14 @@ async fn whole(
     report
 }
 
-/// What a scenario can use.
+/// The context available to a scenario.
 #[derive(Clone)]
 pub struct Stage {
     /// The cluster.
     pub cluster: Arc<Cluster>,
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
-    /// What clients were told.
+    /// The history of client operations.
     pub history: History,
     /// The counts of faults.
     pub counts: Counts,
@@ -497,7 +496,7 @@ impl World {
         )
     }
 
-    /// Faults strike for a while, the leader included.
+    /// Runs the fault injection phase. Faults hit the leader too.
     async fn safety_phase(&self) {
         let stop = watch::Sender::new(false);
         let mut torments: Vec<_> = (0..self.parameters.tormentors())
@@ -529,7 +528,7 @@ impl World {
         }
     }
 
-    /// Faults end and a majority runs. The other members start later.
+    /// Runs the recovery phase: faults end and a majority is up. The other members start later.
     async fn liveness_phase(&mut self, inspector: &Inspector, took: &mut Took) {
         self.history.calm_down();
         faults::heal(&self.cluster, &self.consumers, &self.parameters);
@@ -559,7 +558,7 @@ impl World {
         }
         (0..members).for_each(|number| self.cluster.start_again(number));
         if self.stop_producers().await.is_some() {
-            // `settles` has already reported what was missing.
+            // `settles` has already reported any failure.
             let _ = liveness::settles(self, inspector, took).await;
         }
     }

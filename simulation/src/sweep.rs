@@ -1,4 +1,4 @@
-//! Plays many seeds, each in its own process.
+//! A seed sweep: runs many seeds, each in its own process.
 //!
 //! Invariant: every failed seed is reported, and its record is kept in its own file, which ends with the
 //! command that repeats the run. The exit code says whether a seed failed.
@@ -18,17 +18,17 @@ use crate::faults::Kind;
 use crate::print;
 use crate::record;
 
-/// The beginning of a run's line of figures. After it come `key=number`, separated by spaces. For keys that
-/// begin with `slowest_` a sweep keeps the largest number, for all others the sum.
+/// The prefix of a run's statistics line, followed by space-separated `key=number` pairs. A sweep keeps the maximum for
+/// keys that start with `slowest_`, and the sum for all others.
 pub const FIGURES: &str = "figures: ";
-/// The prefix of figures that count unusual choices of brokers.
+/// The prefix of the counters for rare code paths that brokers took.
 pub const CHOICE: &str = "choice:";
-/// The beginning of a line with a finding. After it come the check's name, `: `, and what the check saw.
+/// The prefix of a line that reports a violation, followed by the check's name, `: `, and the details.
 pub const FOUND: &str = "FOUND ";
 /// How often the sweep prints its progress.
 const PROGRESS: Duration = Duration::from_secs(10);
 const RAREST_SHOWN: usize = 5;
-/// The figures that do not count faults.
+/// The statistics keys that are not fault counters.
 const OWN: &[&str] = &[
     "simulated_ms",
     "events",
@@ -52,13 +52,13 @@ pub struct Sweep {
     pub at_least: u64,
     /// The folder for the records of failed seeds.
     pub keep: PathBuf,
-    /// In how many seeds each pair of features has to meet.
+    /// The minimum number of seeds that must exercise each pair of features together.
     pub pairs: u64,
-    /// Further arguments of all runs, each after a space.
+    /// Extra arguments for every run, each preceded by a space.
     pub options: String,
 }
 
-/// Plays a seed in its own process, and returns its output. `run` is the seed and further arguments.
+/// Runs a seed in a child process, and returns its output. `run` is the seed followed by extra arguments.
 pub(crate) fn play_apart(program: &Path, run: &str) -> std::io::Result<Output> {
     Command::new(program).args(["--record", "--seed"]).args(run.split(' ')).output()
 }
@@ -72,10 +72,10 @@ struct Totals {
 }
 
 impl Sweep {
-    /// Plays all seeds.
+    /// Runs all seeds.
     ///
     /// # Errors
-    /// When the simulation's own program cannot be started again.
+    /// When the simulation's executable cannot be spawned.
     pub fn run(self) -> std::io::Result<ExitCode> {
         let program = std::env::current_exe()?;
         let (next, stop) = (AtomicU64::new(self.seeds.start), AtomicBool::new(false));
@@ -139,7 +139,7 @@ fn kept(output: &str, errors: &str, again: &str) -> String {
     text + "\n"
 }
 
-/// The record without its story and events, which are long.
+/// Returns a run's diagnostic record without the lengthy timeline and events.
 fn short(kept: &str) -> String {
     let end = kept.find(record::END);
     let story = kept.find(record::STORY).filter(|story| end.is_some_and(|end| *story < end));
@@ -182,7 +182,7 @@ impl Totals {
         }
     }
 
-    /// Prints which features met. Returns whether each pair did so often enough.
+    /// Prints the feature pair coverage. Returns whether each pair was exercised often enough.
     fn all_pairs_met(&self, seeds: u64) -> bool {
         print::line(self.pairs.table(|key| self.figure(key)));
         let pairs = self.pairs.by_rarity();
@@ -195,7 +195,7 @@ impl Totals {
         too_rare == 0
     }
 
-    /// Whether everything occurred often enough. Prints the names of the rest.
+    /// Returns whether every fault kind and coverage counter occurred often enough. Prints those that did not.
     fn all_kinds_struck(&self, at_least: u64) -> bool {
         let all = Kind::ALL.iter().map(|kind| kind.name().to_owned()).chain(coverage::expected());
         let names = Vec::from_iter(all.filter(|name| self.figure(name) < at_least));

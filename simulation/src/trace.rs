@@ -14,12 +14,12 @@ use tokio::time::Instant;
 use crate::print;
 use crate::record::Record;
 
-/// How much of a run is printed while it is played.
+/// The verbosity of a run's live output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Telling {
-    /// Nothing.
+    /// No output.
     Silent,
-    /// The story.
+    /// Only the main events.
     Story,
     /// Every event that goes into the hash.
     Everything,
@@ -41,7 +41,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Begins at the present virtual time. `record` outlives the run.
+    /// Starts a trace at the current virtual time. `record` outlives the run.
     pub fn begin(telling: Telling, record: Record) -> Trace {
         let (hash, began) = (DefaultHasher::new(), Instant::now());
         let inner = Inner { hash, events: 0, began, telling, record };
@@ -58,12 +58,12 @@ impl Trace {
         began.elapsed()
     }
 
-    /// Adds an event to the hash, but not to the story.
+    /// Records a detail event, which is hashed but omitted from the timeline of main events.
     pub fn note(&self, event: fmt::Arguments<'_>) {
         self.put(event, Telling::Everything);
     }
 
-    /// Adds an event to the story.
+    /// Records a main event, which appears in the timeline.
     pub fn tell(&self, event: fmt::Arguments<'_>) {
         self.put(event, Telling::Story);
     }

@@ -1,4 +1,4 @@
-//! Without a reader of its output the simulation ends quietly, and does not claim that every check held.
+//! On a broken output pipe the simulation exits quietly, and does not report success.
 
 #![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
 

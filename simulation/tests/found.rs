@@ -1,14 +1,14 @@
 //! Seeds that once found a bug of the product or of the simulation. They must pass now.
 //!
-//! A seed plays something else when its run draws more choices. So each bug of the product also has a test
-//! beside the code, unless only a whole cluster shows it.
+//! A seed's run changes when random choices are added. So each product bug also has a test next to its code, unless
+//! only a whole cluster can reproduce it.
 
 use std::num::NonZero;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// (seed, what it found), without features.
+/// Regression seeds without features, as (seed, bug found).
 const FOUND: [(u64, &str); 62] = [
     (204, "a check of a transaction that was proposed twice counted twice"),
     (212, "the only voter of a group led before its term was durable"),
@@ -95,7 +95,7 @@ const FOUND: [(u64, &str); 62] = [
     (1_001_056, "a send had no answer, because a follower filled up while it was catching up"),
 ];
 
-/// (seed, features, what it found)
+/// Regression seeds with features, as (seed, features, bug found).
 const FOUND_WITH_FEATURES: &[(u64, &str, &str)] = &[
     (0, "accounts", "the client did not sign its answer to the check of a transaction"),
     (42, "disks", "a member took directories into use on another member's disk"),

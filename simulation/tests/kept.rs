@@ -1,12 +1,12 @@
-//! A sweep keeps the record of each failed seed: parameters, story, findings, and at the end the command that
-//! repeats the run.
+//! A seed sweep saves a record of each failed seed: parameters, timeline, violations, and finally the command that
+//! reproduces the run.
 
 #![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
 
 use std::path::Path;
 use std::process::Command;
 
-/// A mistake that the first seed finds.
+/// An injected bug that the first seed catches.
 const FLAW: &str = "entries-not-synced";
 
 #[test]

@@ -1,5 +1,5 @@
-//! One group, and a producer that goes by its route as RocketMQ's Java client does. No send may fail when members
-//! stop or die, and a retired group stays closed whoever leads.
+//! One group, and a producer that follows routes like RocketMQ's Java client. No send may fail when members shut down
+//! or crash, and a retired group keeps rejecting sends across leader changes.
 
 #![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
 
@@ -135,7 +135,7 @@ fn with_group<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     )
 }
 
-/// The failed sends of four rounds, of which every other one hits the leader.
+/// Counts the failed sends over four rounds of faults. Every second round targets the leader.
 fn failed_sends(seed: u64, settings: &'static str, fault: Fault) -> usize {
     with_group(seed, settings, move |cluster, mut producer| async move {
         let (mut dice, mut failed) = (Dice::of(seed, "victims"), 0);
@@ -223,7 +223,7 @@ fn a_split_vote_costs_no_election_timeout() {
     const SLOW_ELECTIONS: &str = "raftElectionTimeoutMs=5000\n";
     for seed in 0..4 {
         with_group(seed, SLOW_ELECTIONS, move |cluster, _| async move {
-            // Both followers then stand before either has the other's request.
+            // With this latency both followers become candidates before either receives the other's vote request.
             cluster.network.set_latency_ms((40, 41));
             let (dead, began) = (cluster.leader(0).unwrap(), Instant::now());
             let term = cluster.members[dead].status(0).unwrap().term;

@@ -1,5 +1,5 @@
-//! A user is deleted while a member cannot learn of it. That member must stop serving the user within the time that
-//! docs/security.md says, and must not begin again by a restart.
+//! A user is deleted while one member cannot learn of the deletion. That member must stop serving the user within the
+//! time documented in docs/security.md, and must not resume after a restart.
 
 #![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
 
@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 enum Fault {
     CutOff,
     CutOffAndRestarted,
-    /// It wakes up, cut off, after the time is over.
+    /// The member is paused, and resumes still partitioned after the revocation deadline.
     Frozen,
 }
 
@@ -59,10 +59,10 @@ async fn revoke(cluster: &Cluster, client: &RemotingClient, victim: usize, fault
     let create = about_user(request::AUTH_CREATE_USER)
         .with_body(r#"{"password":"secret","userType":"Super"}"#);
     until_it_succeeds(client, other, "members", &create).await;
-    // Each member answers this from its own state.
+    // Each member serves this request from its local state.
     let look = RemotingCommand::request(request::GET_ALL_TOPIC_CONFIG);
     until_it_succeeds(client, victim, user, &look).await;
-    // By then it has confirmed its accounts.
+    // Wait until the member has confirmed that its accounts are current.
     sleep(TRUSTED_FOR).await;
 
     let mut others = Vec::from_iter(cluster.members.iter().map(|member| member.node));

@@ -1,4 +1,4 @@
-//! Every scenario ends without findings, and members notice an older copy of their disk.
+//! Every scenario passes all checks, and members detect a rolled-back disk.
 
 #![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
 

@@ -1,4 +1,4 @@
-//! The model's sequences hold while faults strike, and play the same each time.
+//! The model's call sequences pass under faults, and are deterministic.
 
 #![allow(clippy::unwrap_used, reason = "a test may end where it stands")]
 

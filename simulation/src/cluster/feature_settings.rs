@@ -1,4 +1,4 @@
-//! The lines that features add to a broker's file.
+//! The lines that each feature adds to a broker's configuration file.
 
 use super::GROUPS;
 use crate::clients::{INNER_USER, SECRET, USER};
@@ -19,7 +19,7 @@ pub const TIERED_HOURS: i64 = 3;
 /// `archiveReservedTime`.
 pub const ARCHIVED_HOURS: i64 = 2;
 
-/// Keys on which no guarantee depends, each with unusual values.
+/// Configuration keys that affect no guarantee, each with unusual values to try.
 const TUNING: &[(&str, &[&str])] = &[
     ("registerBrokerTimeoutMills", &["3000", "60000"]),
     ("serverChannelMaxIdleTimeSeconds", &["40", "3600"]),
@@ -43,7 +43,7 @@ const TUNING: &[(&str, &[&str])] = &[
     ("mqttKeepAliveMax", &["5"]),
 ];
 
-/// The lines for a machine's member of a group.
+/// Returns the configuration lines for a machine's member of a group.
 pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> String {
     let differs = parameters.has(Feature::DifferingFiles);
     let features = Feature::ALL.iter().filter(|feature| parameters.has(**feature));
@@ -54,7 +54,7 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
         match feature {
             Feature::Turnover if is_forgotten => "fileReservedTime=2".to_owned(),
             Feature::Encryption => {
-                // SM4 takes much longer.
+                // SM4 is much slower, so it is chosen rarely.
                 let cipher = if dice.one_in(8) { "SM4" } else { "AES-256" };
                 format!("encryptionKeyFile={KEY_FILE}\nencryptionCipher={cipher}-GCM")
             }
@@ -104,7 +104,7 @@ mod tests {
     use super::super::settings::{Listing, broker_settings};
     use super::*;
 
-    /// Why no run sets these keys. A name that ends with `*` stands for all that begin so.
+    /// Configuration keys that no run sets, with the reason. A trailing `*` matches any suffix.
     const NOT_DRAWN: &[(&str, &str)] = &[
         (
             "the simulation has no TLS and no HTTP",

@@ -7,12 +7,12 @@ use raftmq_server::config::{BrokerConfig, ConfigError, Configuration};
 use super::{CLIENT_PORT, CLUSTER, GROUPS, NAME_SERVER, member_ip, peer, port};
 use crate::parameters::Parameters;
 
-/// A client that loses its connection keeps its locks for as long as it relies on them.
+/// How long a disconnected client keeps its queue locks. Covers the client-side lease.
 const LOCK_RETURN_MS: u64 = 33_000;
-/// Longer than wall clocks jump.
+/// The deduplication window, longer than any injected wall clock jump.
 const DEDUP_WINDOW_MS: i64 = 2_592_000_000;
 
-/// A smaller memory budget than a configuration allows, so that a run fills it.
+/// Sets a memory budget below the configurable minimum, so that a run can exhaust it.
 fn with_memory(mut config: BrokerConfig, parameters: &Parameters) -> BrokerConfig {
     config.memory_budget_bytes = parameters.memory_budget_bytes;
     config.send_queue_bytes_max = parameters.memory_budget_bytes / 4;
@@ -29,7 +29,7 @@ pub(super) fn name_server_settings(parameters: &Parameters) -> String {
     )
 }
 
-/// What a machine's files say of the group's members.
+/// The membership settings in a machine's configuration files.
 #[derive(Debug)]
 pub struct Listing {
     /// The machines in `dLegerPeers`.
@@ -39,7 +39,7 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// The files with which a machine begins: those of a founder, or of a machine that waits to be added.
+    /// Returns a machine's initial settings: those of a bootstrap member, or of a machine that waits to be added.
     pub(super) fn first(parameters: &Parameters, number: usize) -> Listing {
         let peers = (0..parameters.founders()).chain([number]).collect();
         Listing { peers, joins: number >= parameters.founders() }
@@ -58,10 +58,10 @@ pub(super) fn configs(
     configs.map(|config| with_memory(config, parameters)).collect()
 }
 
-/// The configurations with which the members of the first group begin.
+/// Returns the initial configurations of the first group's members.
 ///
 /// # Errors
-/// When a user's settings do not fit the others.
+/// When user-supplied settings conflict with the other settings.
 pub fn first_configs(parameters: &Parameters) -> Result<Vec<BrokerConfig>, ConfigError> {
     let text = |number| broker_settings(parameters, 0, number, &Listing::first(parameters, number));
     (0..parameters.members).map(|number| BrokerConfig::from_text(&text(number))).collect()

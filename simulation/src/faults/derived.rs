@@ -1,9 +1,9 @@
 //! Faults in data that is derived from the log: indexes of extents, the checkpoint, and the snapshot at which a
 //! log begins.
 //!
-//! Invariant: every fault can be survived. Indexes and checkpoints are rebuilt from the log, so any of them may
-//! be hit at any time. A log without its first snapshot is useless if no peer has that snapshot any more. So
-//! this snapshot is hit only while all other members have everything, as when a disk is lost.
+//! Invariant: every fault is survivable. Indexes and checkpoints are rebuilt from the log, so they may be corrupted at
+//! any time. A log without its first snapshot is useless if no peer still has that snapshot. So, like a disk loss, that
+//! fault is injected only while all other members have all their data.
 
 use std::path::{Path, PathBuf};
 
@@ -53,8 +53,8 @@ impl Cluster {
         true
     }
 
-    /// Makes a page of the snapshot unreadable at which a member's log begins. Returns false if a member lacks
-    /// something that it promised, or if the log has no such snapshot.
+    /// Makes a page of the first snapshot of a member's log unreadable. Returns false if any member is still recovering
+    /// from data loss, or if the log does not begin at a snapshot.
     pub fn lose_head(&self, number: usize, group: usize, dice: &mut Dice) -> bool {
         if !self.members.iter().all(|member| member.machine.remembers_all()) {
             return false;
@@ -120,8 +120,8 @@ impl Cluster {
         machine.disk.flip_bit(&path, offset, dice.below(8) as u32)
     }
 
-    /// Makes a member's state wrong at its next start. Only one member's state is wrong at a time, because a
-    /// majority decides which state is right.
+    /// Makes a member's state diverge at its next startup. Only one member diverges at a time, because a majority
+    /// decides which state is correct.
     pub fn falsify(&self, number: usize, group: usize, dice: &mut Dice) -> bool {
         if self.members.iter().any(|member| member.machine.has_false_state(group, u64::MAX)) {
             return false;
@@ -138,7 +138,7 @@ impl Cluster {
 }
 
 impl Nemesis {
-    /// Hits the files of a running or of a stopped process.
+    /// Corrupts an index or the checkpoint, while the process is either running or down.
     pub(super) async fn damage_derived(&mut self, dice: &mut Dice, long_ms: u64) {
         let (victim, group) = (self.any(dice), self.any_group(dice));
         let at_rest = dice.one_in(2);
@@ -154,7 +154,7 @@ impl Nemesis {
         }
     }
 
-    /// Lets a member start with a wrong state.
+    /// Restarts a member with a diverged state.
     pub(super) async fn falsify(&mut self, dice: &mut Dice, long_ms: u64) {
         let (victim, group) = (self.any(dice), self.any_group(dice));
         self.cluster.kill(victim);
@@ -165,8 +165,8 @@ impl Nemesis {
         self.cluster.start_again(victim);
     }
 
-    /// Hits the files of a running or of a stopped process. While the process is down, other members may remove
-    /// log that it will need.
+    /// Makes a derived file unreadable, while the process is either running or down. While it is down, other members
+    /// may remove entries that it will need.
     pub(super) async fn lose_derived(&mut self, kind: Kind, dice: &mut Dice, long_ms: u64) {
         let (victim, group) = (self.any(dice), self.any_group(dice));
         let at_rest = dice.one_in(2);

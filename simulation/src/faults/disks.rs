@@ -1,8 +1,7 @@
-//! Faults of disks: slow, stalled, full, failing, in the wrong machine. A machine that lends no more open files
-//! belongs here too.
+//! Disk faults: slow, stalled, full, failing, or mounted in the wrong machine. Also file descriptor exhaustion.
 //!
-//! Invariant: every fault can be survived. A member may end only with the exit code that the disk's failure
-//! explains, and no acknowledged message is lost.
+//! Invariant: every fault is survivable. A member may exit only with the code that matches the disk failure, and no
+//! acknowledged message is lost.
 
 use raft_log::Fatal;
 
@@ -76,8 +75,8 @@ impl Nemesis {
         member.machine.disk.set_capacity_bytes(None);
     }
 
-    /// The process may open no more files. It refuses new clients and members, and waits until it may create files.
-    /// Other files open after some attempts.
+    /// Simulates file descriptor exhaustion. The process rejects new client and peer connections, and file creation
+    /// blocks. Opening other files succeeds after a few retries.
     async fn lend_no_files(&mut self, dice: &mut Dice, long_ms: u64) {
         let victim = self.leader_or_any(dice);
         let cluster = self.cluster.clone();
@@ -88,7 +87,7 @@ impl Nemesis {
         member.machine.pace.set(|pace| pace.short = true);
         let attempts = dice.between(1, 6) as u32;
         if dice.one_in(3) {
-            // A start opens most files.
+            // Restart, because most files are opened at startup.
             cluster.kill(victim);
             member.machine.disk.refuse_opens(attempts);
             cluster.start_again(victim);
@@ -126,7 +125,7 @@ impl Nemesis {
         cluster.start_again(victim);
     }
 
-    /// Lets one disk call fail. The process ends and is started again.
+    /// Fails one disk call. The process exits and is restarted.
     async fn fail_once(&mut self, kind: Kind, dice: &mut Dice, long_ms: u64) {
         let victim = self.leader_or_any(dice);
         let cluster = self.cluster.clone();

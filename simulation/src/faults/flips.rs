@@ -1,9 +1,9 @@
-//! Bits flip in any segment under a running member, beside all other faults. Often a client asks that member for the
-//! damaged message at once.
+//! Flips bits in any segment of a running member, concurrently with all other faults. Often a client then immediately
+//! requests the corrupt message from that member.
 //!
-//! Invariant: every flip can be survived. It hits a committed entry that a quorum of other members holds, on the one
-//! member on which other faults may damage that entry too. Before a process starts, a bit flips back if no repair is
-//! possible: no other member has the entry any more, or recovery cannot tell the damage from a torn write.
+//! Invariant: every flip is survivable. It hits a committed entry that a quorum of other members holds, on the only
+//! member where other faults may corrupt that entry too. Before a process starts, a flip is reverted if repair is
+//! impossible: no other member still has the entry, or recovery cannot distinguish it from a torn write.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -34,13 +34,13 @@ struct Flip {
     group: usize,
     /// The index of the entry.
     index: u64,
-    /// The position of its segment.
+    /// The start position of the entry's segment.
     start: u64,
-    /// Its place in the segment.
+    /// The entry's byte range in the segment.
     range: Range<u64>,
-    /// Its right bytes.
+    /// The entry's original bytes.
     entry: Bytes,
-    /// The byte of the entry, and the bit of that byte.
+    /// The offset of the corrupted byte in the entry. `bit` is the flipped bit of that byte.
     byte: usize,
     bit: u32,
 }
@@ -52,7 +52,7 @@ impl Flip {
         damaged
     }
 
-    /// The right bytes of the record that was hit, if one was.
+    /// Returns the original bytes of the corrupted record, if the flip hit a record.
     fn record(&self) -> Option<Bytes> {
         let payload = self.entry.slice(ENTRY_HEADER_BYTES as usize..);
         let parsed = payload::parse(&payload).ok()?;
@@ -67,7 +67,7 @@ impl Flip {
     }
 }
 
-/// All flips of a run. Repaired ones stay, because a loss of power or an older copy may bring them back.
+/// All bit flips of a run. Repaired flips are kept, because a power loss or a disk rollback may bring them back.
 #[derive(Default)]
 pub struct Flips(Mutex<Vec<Flip>>);
 
@@ -83,13 +83,13 @@ impl Cluster {
         segments::path(&member.machine.disk, &member.log_dirs[flip.group], flip.start)
     }
 
-    /// Whether a machine's disk durably has these bytes in the place of the entry.
+    /// Returns whether a machine's disk durably holds these bytes at the entry's location.
     fn has(&self, number: usize, flip: &Flip, bytes: &[u8]) -> bool {
         let (disk, file) = (&self.members[number].machine.disk, self.file_of(flip, number));
         disk.durable(&file, flip.range.clone(), |held| held == bytes) == Some(true)
     }
 
-    /// Whether a reader of the file would get these bytes in the place of the entry.
+    /// Returns whether a read of the entry's location would return these bytes.
     fn shows(&self, flip: &Flip, bytes: &[u8]) -> bool {
         let disk = &self.members[flip.member].machine.disk;
         let content = disk.content(&self.file_of(flip, flip.member)).unwrap_or_default();
@@ -119,7 +119,7 @@ impl Cluster {
         self.flips.all().iter().filter(is_there).cloned().collect()
     }
 
-    /// Chooses a bit of the log that a machine has, in half of the cases in its newest segment.
+    /// Chooses a random bit in the log of machine `model`, half of the time in its newest segment.
     fn any_bit(&self, model: usize, group: usize, dice: &mut Dice) -> Option<Flip> {
         let committed = self.members[model].status(group)?.commit.0;
         let (disk, dir) = (&self.members[model].machine.disk, &self.members[model].log_dirs[group]);
@@ -145,7 +145,7 @@ impl Cluster {
         Some(Flip { member, group, index, start, range: offset..offset + bytes, entry, byte, bit })
     }
 
-    /// Flips a bit under a running member. Returns false if the chosen bit may not be hit.
+    /// Flips a bit in a running member's log. Returns false if the chosen bit is not safe to corrupt.
     pub fn flip(self: &Arc<Cluster>, model: usize, group: usize, dice: &mut Dice) -> bool {
         let Some(flip) = self.any_bit(model, group, dice) else { return false };
         let (member, holders) = (&self.members[flip.member], self.holders(&flip));
@@ -173,7 +173,7 @@ impl Cluster {
         true
     }
 
-    /// Flips those bits back whose damage the process that starts now could not repair.
+    /// Reverts the bit flips that the starting process would be unable to repair.
     pub fn before_start(&self, number: usize) {
         let machine = &self.members[number].machine;
         for flip in self.unrepaired().iter().filter(|flip| flip.member == number) {
@@ -220,12 +220,12 @@ impl Cluster {
         self.unrepaired().iter().any(|flip| flip.member == number && self.holders(flip).is_empty())
     }
 
-    /// Flips all bits back that are still wrong.
+    /// Reverts all unrepaired bit flips.
     pub fn flip_back_all(&self) {
         self.unrepaired().iter().for_each(|flip| self.flip_back(flip));
     }
 
-    /// Flips the bits back that no member can repair, before the checks read the disks.
+    /// Reverts the bit flips that no member can repair, before the checks read the disks.
     pub fn flip_back_hopeless(&self) {
         for flip in self.unrepaired().iter().filter(|flip| self.holders(flip).is_empty()) {
             self.flip_back(flip);
@@ -240,7 +240,7 @@ impl Nemesis {
         }
     }
 
-    /// Flips bits again and again, until it is told to stop.
+    /// Flips bits repeatedly until stopped.
     pub(super) async fn keep_flipping(mut self, mut dice: Dice) {
         while !self.is_stopped() {
             self.flip(&mut dice);

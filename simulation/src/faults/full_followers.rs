@@ -1,7 +1,6 @@
-//! The disks of followers have no room while their leader's has.
+//! Fills the followers' disks while the leader still has free space.
 //!
-//! Invariant: the leader is not among the members whose disks are filled, so only what the followers say can make it
-//! refuse sends.
+//! Invariant: the leader's disk is not filled, so only the followers' reports can make it reject sends.
 
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ struct Lead {
 }
 
 impl Cluster {
-    /// The followers of a group's leader: the first `count` after it.
+    /// Returns the first `count` followers after the leader, in machine order.
     pub fn followers(&self, leader: usize, count: usize) -> Vec<usize> {
         let (machines, group) = (self.members.len(), self.memberships.newest());
         let others = (1..machines).map(|next| (leader + next) % machines);
@@ -38,12 +37,12 @@ impl Cluster {
         others.filter(|number| follows(*number as u64 + 1)).take(count).collect()
     }
 
-    /// So many followers without room leave no majority that can store a message.
+    /// Returns how many followers must have full disks so that no majority can store a message.
     pub fn too_many_full(&self) -> usize {
         self.memberships.newest().voters.len().div_ceil(2)
     }
 
-    /// Leaves a member's disk room for so many bytes more, or for any number.
+    /// Limits the free space of a member's disk to `room_bytes`. `None` removes the limit.
     pub fn leave_room(&self, number: usize, room_bytes: Option<u64>) {
         let member = &self.members[number];
         let name = &member.machine.name;
@@ -71,8 +70,8 @@ impl Cluster {
         (all_run && are_connected && is_open).then_some(Lead { member, term: status.term.0 })
     }
 
-    /// Sends a large message to the leader of a group. Returns whether it was stored. `None` if the group was not
-    /// steady all the time.
+    /// Sends a large message to the leader of a group. Returns the response code, if a response arrived. The outer
+    /// `None` means that the group was not stable throughout.
     async fn try_store(&self, group: usize) -> Option<Option<i32>> {
         let lead = self.steady(group)?;
         let operator = Handle::current().get_node(self.operator).expect("it was made");
@@ -80,8 +79,8 @@ impl Cluster {
         (self.steady(group) == Some(lead)).then_some(code)
     }
 
-    /// Sends large messages until one is refused, for a limited time, and judges the answers. Returns whether one was
-    /// refused.
+    /// Sends large messages until one is rejected or time runs out, and checks the responses. Returns whether one was
+    /// rejected.
     pub async fn fill_up(&self, group: usize) -> bool {
         let began = Instant::now();
         while began.elapsed() < FILLING {
@@ -96,7 +95,7 @@ impl Cluster {
         false
     }
 
-    /// Waits until a group whose followers have room stores a message, and judges how long that takes.
+    /// Checks that a group stores a message in time once its followers have free space again.
     pub async fn stores_again(&self, group: usize) {
         let began = Instant::now();
         let lead = self.steady(group);
@@ -113,7 +112,8 @@ impl Cluster {
 }
 
 impl Nemesis {
-    /// Fills the disks of one follower, or of so many that no majority has room. Then one of them has room again.
+    /// Fills the disk of one follower, or of enough followers that no majority has free space. Then frees space on one
+    /// of them.
     pub(super) async fn fill_followers(&mut self, dice: &mut Dice, long_ms: u64) {
         let cluster = self.cluster.clone();
         let group = self.any_group(dice);
@@ -123,7 +123,7 @@ impl Nemesis {
         self.counts.struck(Kind::FullFollowers);
         let full = cluster.followers(leader, count);
         full.iter().for_each(|number| cluster.leave_room(*number, Some(room_bytes)));
-        // With another fault at the same time, a late answer would say nothing.
+        // With a concurrent fault, a late response would prove nothing.
         if self.is_alone() {
             cluster.fill_up(group).await;
             cluster.leave_room(full[0], None);

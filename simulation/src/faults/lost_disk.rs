@@ -1,7 +1,7 @@
 //! A machine loses its disk and gets an empty one.
 //!
-//! Invariant: no second disk is lost before the member on the first has everything again. With a majority of
-//! the disks the acknowledged messages would be gone.
+//! Invariant: no second disk is lost until the first victim has fully recovered. Losing a majority of the disks would
+//! lose acknowledged messages.
 
 use raft_log::PAGE_BYTES;
 use raftmq_replication::Role;
@@ -13,8 +13,8 @@ use crate::dice::Dice;
 use crate::features::Feature;
 
 impl Cluster {
-    /// Kills the process and empties the disk. Returns false, and does nothing, if a member lacks something
-    /// that it promised.
+    /// Kills the process and wipes the disk. Returns false, and does nothing, if any member is still recovering from
+    /// data loss.
     pub fn lose_disk(&self, number: usize) -> bool {
         if !self.members.iter().all(|member| member.machine.remembers_all()) {
             return false;
@@ -26,8 +26,8 @@ impl Cluster {
         true
     }
 
-    /// Makes a page of the file with a member's term and vote unreadable. Returns false if a member lacks
-    /// something that it promised, or if the file does not exist.
+    /// Makes a page of a member's hard state file (term and vote) unreadable, if that file exists. Returns false if any
+    /// member is still recovering from data loss.
     pub fn lose_votes(&self, number: usize, group: usize, slot: u64) -> bool {
         if !self.members.iter().all(|member| member.machine.remembers_all()) {
             return false;
@@ -46,21 +46,21 @@ impl Cluster {
         true
     }
 
-    /// Marks members that lost something as whole again, once they take part like any other. Only then may
-    /// another machine lose its disk.
+    /// Marks members that lost data as recovered, once they participate normally again. Only then may another machine
+    /// lose its disk.
     pub fn note_memories(&self) {
         let lacking = self.members.iter().enumerate();
         for (number, member) in lacking.filter(|(_, member)| !member.machine.remembers_all()) {
             let machine = &member.machine;
             for group in (0..self.groups()).filter(|group| !machine.remembers(*group)) {
-                // A machine outside of the group knows the leader too.
+                // Check membership, because a machine outside the group can know the leader too.
                 let is_member = member
                     .live(group)
                     .is_some_and(|live| live.members.borrow().is_member(number as u64 + 1));
                 let whole = is_member
                     && !self.lacks_head(number, group)
                     && member.status(group).is_some_and(|status| {
-                        // A new member's status follows its list of members, and has term 0 until then.
+                        // A new member's status is updated after its member list, and has term 0 until then.
                         status.role != Role::Recovering
                             && status.leader.is_some()
                             && status.term.0 > 0
@@ -89,7 +89,7 @@ impl Nemesis {
             return;
         }
         self.counts.struck(Kind::LostDisk);
-        // Often the member starts again at once, while others may still count on what it promised.
+        // Often the member restarts immediately, while peers may still rely on its earlier votes and acks.
         if dice.one_in(2) {
             self.wait_ms(long_ms).await;
         }

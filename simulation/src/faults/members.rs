@@ -1,4 +1,4 @@
-//! An operator changes members and switches to standbys while other faults strike. Such a run has one group.
+//! Membership changes and switchovers to standbys, concurrent with other faults. Such a run has one group.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::features::Feature;
 
 const GROUP: usize = 0;
 const ASK_AGAIN: Duration = Duration::from_millis(500);
-/// Enough for several new members to get the whole log of a run.
+/// The deadline for a membership change, long enough for several new members to replicate the whole log.
 const CHANGE_LIMIT: Duration = Duration::from_secs(300);
 
 /// The request that makes these machines the members of a group.
@@ -32,7 +32,7 @@ pub fn members_request(present: &GroupMembers, wanted: &BTreeSet<usize>) -> Remo
         .with_ext("remove", remove.join(";").as_str())
 }
 
-/// The next request on the way to these voters, with all other members as standbys.
+/// Returns the next request needed to make `wanted` the voters and all other members standbys.
 pub fn switch_request(present: &GroupMembers, wanted: &BTreeSet<usize>) -> RemotingCommand {
     let outside = wanted.iter().filter(|number| !present.is_member(**number as u64 + 1));
     let add = Vec::from_iter(outside.map(|number| cluster::peer(GROUP, *number))).join(";");
@@ -44,7 +44,8 @@ pub fn switch_request(present: &GroupMembers, wanted: &BTreeSet<usize>) -> Remot
 }
 
 impl Cluster {
-    /// Asks a machine to make these machines the group's members. The request may be refused or have no effect.
+    /// Sends machine `asked` a request to change the membership to `wanted`. The request may be rejected or have no
+    /// effect.
     pub fn ask_for_members(&self, asked: usize, wanted: &BTreeSet<usize>) {
         self.trace.tell(format_args!("n{asked} is asked for the members {wanted:?}"));
         self.ask(asked, members_request(&self.memberships.newest(), wanted));
@@ -58,7 +59,8 @@ impl Cluster {
         }));
     }
 
-    /// Asks until these machines are the group's members and know it. Reports it if that takes too long.
+    /// Retries a membership change until the `wanted` machines are the members and have all adopted it. Reports a
+    /// violation on timeout.
     pub async fn change_members(&self, wanted: &BTreeSet<usize>) {
         let goal: BTreeSet<u64> = wanted.iter().map(|number| *number as u64 + 1).collect();
         let began = Instant::now();
@@ -85,14 +87,14 @@ impl Cluster {
 impl Nemesis {
     pub(super) fn change_members(&self, dice: &mut Dice) {
         let machines = self.cluster.members.len();
-        // A smaller group does not survive the loss of a disk, or of a part of it.
+        // A group of fewer than three members does not survive full or partial loss of a disk.
         let loses =
             self.parameters.faults.contains(&Kind::LostDisk) || self.parameters.damages_logs();
         let least = if loses { 3 } else { 1 };
         let count = dice.pick(&[1, 2, 3, 3, 3, 4, machines]).max(least);
         let mut wanted = BTreeSet::new();
         if dice.one_in(5) {
-            // This takes back a change that has begun.
+            // Requesting the current voters cancels a change in progress.
             wanted
                 .extend(self.cluster.memberships.newest().voters.iter().map(|id| *id as usize - 1));
         } else {
@@ -108,7 +110,7 @@ impl Nemesis {
         self.cluster.ask_for_members(self.any(dice), &wanted);
     }
 
-    /// Asks for other members again and again, until it is told to stop.
+    /// Requests random membership changes until stopped.
     pub(super) async fn keep_changing_members(mut self, mut dice: Dice) {
         while !self.is_stopped() {
             self.counts.struck(Kind::Members);

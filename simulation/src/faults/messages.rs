@@ -1,6 +1,6 @@
-//! Faults of single messages between members.
+//! Faults that affect individual messages between members.
 //!
-//! Invariant: every fault ends after a while. Then no message is repeated, reordered or held back.
+//! Invariant: every fault is temporary. Afterwards no message is duplicated, reordered or delayed.
 
 use raftmq_replication::mischief::{self, Mischief};
 
@@ -45,7 +45,7 @@ impl Nemesis {
         trace.tell(format_args!("messages from n{from} to n{to} are as fast as before"));
     }
 
-    /// The victim may be back before its peers notice that it was gone.
+    /// Cuts a machine's power and leaves its connections half-open. It may be back before its peers notice.
     async fn half_open(&mut self, dice: &mut Dice, long_ms: u64) {
         let victim = self.leader_or_any(dice);
         mischief::hide_ends(true);

@@ -1,7 +1,7 @@
-//! The kinds of faults, and how often each struck.
+//! The kinds of faults, and how often each was injected.
 //!
-//! Invariant: the command line prints and counts every kind by its name. A fault is counted when it strikes,
-//! not when it is planned.
+//! Invariant: the command line prints and counts every kind by name. A fault is counted when it takes effect, not when
+//! it is scheduled.
 
 mod derived;
 mod disks;
@@ -39,13 +39,13 @@ pub enum Kind {
     PowerAll,
     /// A machine loses power in the middle of a disk call.
     PowerAtCall,
-    /// A disk completes nothing for a while, and then the machine loses power.
+    /// A disk stalls for a while, and then the machine loses power.
     PowerWhileStalled,
     /// A machine loses power, and its peers' connections to it seem open for a while.
     HalfOpen,
     /// A process is paused for a while.
     Pause,
-    /// A member is stopped in order and started again.
+    /// A member is shut down gracefully and restarted.
     Stop,
     /// A member is asked to transfer the leadership, to a given member or to any.
     Transfer,
@@ -63,15 +63,15 @@ pub enum Kind {
     Flap,
     /// Messages between members arrive more than once.
     Repeated,
-    /// Messages between members arrive in another order.
+    /// Messages between members arrive out of order.
     Reordered,
     /// Single messages between members are lost.
     Dropped,
-    /// Messages from one member to another take long.
+    /// Messages from one member to another are delayed.
     SlowLink,
     /// A machine's disk becomes slow.
     SlowDisk,
-    /// A machine's disk completes nothing for a while.
+    /// A machine's disk stalls for a while.
     StalledDisk,
     /// A disk fills up: the group removes its oldest messages, or refuses sends.
     FullDisk,
@@ -79,13 +79,13 @@ pub enum Kind {
     LostDisk,
     /// A machine's disk is replaced by an older copy.
     OlderCopy,
-    /// A disk has no room left for a while.
+    /// A disk has no free space for a while.
     NoSpace,
-    /// The disks of followers have no room left for a while, and their leader's has.
+    /// Followers' disks have no free space for a while, but the leader's disk does.
     FullFollowers,
-    /// A machine gives its processes no more open files, memory maps or memory for a while.
+    /// A machine runs out of file descriptors, memory maps or memory for a while.
     ShortOfFiles,
-    /// A sync fails. The data counts as clean, but is not durable.
+    /// An fsync fails. The pages are marked clean, but are not durable.
     SyncError,
     /// A write fails after a part of it was written.
     WriteError,
@@ -115,17 +115,17 @@ pub enum Kind {
     Rebalance,
     /// Members are added, removed and replaced.
     Members,
-    /// A bit flips in any segment under a running member.
+    /// A bit flips in any segment of a running member.
     BitFlip,
-    /// In the epilogue, machines with empty disks have files that name wrong peers.
+    /// In the run's final phase, machines with empty disks are configured with the wrong peers.
     WrongFiles,
-    /// In the epilogue, a majority is lost and a survivor is recovered by force.
+    /// In the run's final phase, a majority is lost and a survivor is force-recovered.
     Recovery,
-    /// In the epilogue, a new group is restarted before all of its members have come.
+    /// In the run's final phase, a new group is restarted before all of its initial members have joined.
     LateFounder,
-    /// In the epilogue, all machines are lost and the group is restored.
+    /// In the run's final phase, all machines are lost and the group is restored from the archive.
     Restore,
-    /// In the epilogue, everything is deleted.
+    /// In the run's final phase, all topics, consumer groups and other resources are deleted.
     Cleanup,
 }
 
@@ -183,7 +183,7 @@ impl Kind {
         Kind::Cleanup,
     ];
 
-    /// Whether a machine loses what it had not synced.
+    /// Returns whether this fault cuts power, so that a machine loses its unsynced writes.
     pub fn takes_power(self) -> bool {
         use Kind::{HalfOpen, PowerAll, PowerAtCall, PowerOne, PowerWhileStalled};
         matches!(self, PowerOne | PowerAll | PowerAtCall | PowerWhileStalled | HalfOpen)
@@ -195,7 +195,7 @@ impl Kind {
         matches!(self, BitFlip | BitRot | Unreadable | UnreadableSnapshot | UnreadableTail)
     }
 
-    /// Whether this fault counts on every machine being a member.
+    /// Returns whether this fault assumes that every machine is a member.
     pub fn needs_fixed_members(self) -> bool {
         matches!(self, Kind::OlderCopy | Kind::FalseState | Kind::WrongHour)
     }
@@ -256,7 +256,7 @@ impl Kind {
     }
 }
 
-/// How often each kind of fault struck. Clones share the counts.
+/// How often each kind of fault was injected. Clones share the counts.
 #[derive(Clone, Default)]
 pub struct Counts {
     inner: Arc<Mutex<BTreeMap<Kind, u64>>>,
@@ -268,7 +268,7 @@ impl Counts {
         *self.inner.lock().unwrap_or_else(PoisonError::into_inner).entry(kind).or_default() += 1;
     }
 
-    /// Whether a fault of this kind has struck.
+    /// Returns whether a fault of this kind has been injected.
     pub fn has_struck(&self, kind: Kind) -> bool {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).contains_key(&kind)
     }

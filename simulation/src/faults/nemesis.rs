@@ -19,7 +19,7 @@ use crate::parameters::Parameters;
 use crate::workload::Consumers;
 
 const HOUR_MS: i64 = 3_600_000;
-/// A cut of this length stands for one so long that TCP's back-off outlasts the run.
+/// A partition of at least this length models one so long that TCP's backoff outlasts the run.
 const BACK_OFF_AFTER_MS: u64 = 3_000;
 
 /// Injects faults until it is told to stop.
@@ -33,11 +33,11 @@ pub async fn torment(
 ) {
     let mut nemesis = Nemesis { cluster, consumers, parameters, counts, stop };
     if nemesis.parameters.changes_members() {
-        // Other faults are to strike in the middle of changes.
+        // A separate task, so that other faults can occur in the middle of membership changes.
         tokio::spawn(nemesis.clone().keep_changing_members(Dice::of(dice.roll(), "members")));
     }
     if nemesis.parameters.flips {
-        // The dice are copied, so that the other faults of a seed are the same with flips and without.
+        // Clone the RNG, so that a seed's other faults are the same with and without bit flips.
         tokio::spawn(nemesis.clone().keep_flipping(Dice::of(dice.clone().roll(), "flips")));
     }
     loop {
@@ -54,7 +54,7 @@ pub async fn torment(
     }
 }
 
-/// Has the object store fail and the master key replaced, until it is told to stop.
+/// Injects object store failures and rotates the master key until stopped.
 pub async fn trouble_storage(
     cluster: Arc<Cluster>,
     consumers: Consumers,
@@ -108,7 +108,7 @@ impl Nemesis {
         }
     }
 
-    /// Whether no other fault strikes at the same time.
+    /// Returns whether no other fault can be active concurrently.
     pub(super) fn is_alone(&self) -> bool {
         self.parameters.tormentors() == 1 && !self.parameters.changes_members()
     }
@@ -148,7 +148,7 @@ impl Nemesis {
         {
             return;
         }
-        // These faults may find nothing that they can hit.
+        // These faults may find no eligible target.
         let may_miss = matches!(
             kind,
             Kind::LostDisk
@@ -279,9 +279,8 @@ impl Nemesis {
         [Kind::BitRot, Kind::Unreadable].iter().any(|kind| self.counts.has_struck(*kind))
     }
 
-    /// Makes pages of a log unreadable, or a page that may hold the newest vote. The process may be running or
-    /// stopped. A member without its votes counts as one that lost its disk, so only one may lack them at a
-    /// time.
+    /// Makes log pages unreadable, or a page that may hold the latest vote. The process may be running or down. Losing
+    /// the vote counts as losing the disk, so it may happen to only one member at a time.
     async fn lose_pages(&mut self, dice: &mut Dice, long_ms: u64) {
         let (victim, group) = (self.any(dice), self.any_group(dice));
         let at_rest = dice.one_in(2);
@@ -402,7 +401,8 @@ impl Nemesis {
         self.set_clock(victim, offset_ms);
     }
 
-    /// A run has one minority whose clocks may be wrong: what members know of each other's is some seconds old.
+    /// Skews a clock by an hour, or resets it. Only one fixed minority per run is skewed, because members' knowledge of
+    /// each other's clocks is several seconds stale.
     fn jump_by_an_hour(&self, dice: &mut Dice) {
         let members = self.cluster.members.len();
         let first = Dice::of(self.parameters.seed, "wrong clocks").below(members);

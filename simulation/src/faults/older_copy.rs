@@ -1,8 +1,7 @@
-//! A machine's disk is replaced by a copy that was made earlier, while its process ran.
+//! Rolls a machine's disk back to a copy that was taken while its process was running.
 //!
-//! Invariant: the copy can be noticed. At that moment no other member lacks anything, and all other members
-//! have durably noted that the original went further. An older copy of which no member knows cannot be noticed,
-//! and so not be survived.
+//! Invariant: the rollback is detectable. At that moment no other member has lost data, and all others have durably
+//! recorded that the victim had progressed beyond the copy. A rollback that no member can detect is not survivable.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,16 +17,16 @@ use crate::dice::Dice;
 use crate::machine::Backup;
 
 const HEARD_FILE: &str = "heard";
-/// The longest wait until the other members have durably noted that the member went further. They write that at
-/// least every ten seconds.
+/// The longest wait for the peers to persist that the member has progressed beyond the copy. They do so at least every
+/// ten seconds.
 const HEARD_WITHIN: Duration = Duration::from_secs(12);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// A member must notice the older copy within this time, if the members that know better are running.
+/// A member must detect the rollback within this time, if the peers that recorded its progress are running.
 const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 
 impl Cluster {
-    /// A copy of the member's disk, and how far its logs reach. `None` unless all members run, have everything
-    /// they promised, and know a leader.
+    /// Returns a copy of the member's disk, and the term and last index of each of its logs. `None` unless all members
+    /// are running, have all their data, and know a leader.
     pub fn back_up(&self, number: usize) -> Option<(Backup, Vec<Claim>)> {
         let reach = self.reach(number)?;
         let machine = &self.members[number].machine;
@@ -35,7 +34,7 @@ impl Cluster {
         Some((machine.back_up(), reach))
     }
 
-    /// How far the member of each group reaches. `None` as for [`Cluster::back_up`].
+    /// Returns the member's term and last index in each group. `None` as for [`Cluster::back_up`].
     pub fn reach(&self, number: usize) -> Option<Vec<Claim>> {
         let well = |member: &crate::cluster::Member| {
             member.machine.remembers_all()
@@ -57,7 +56,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Whether the disks of all other members show that the member went further than this, in every group.
+    /// Returns whether all peers' disks record that the member progressed beyond `than`, in every group.
     pub fn is_known_to_have_more(&self, number: usize, than: &[Claim]) -> bool {
         let others = self.members.iter().enumerate().filter(|(other, _)| *other != number);
         let mut files = others.flat_map(|(_, member)| {
@@ -79,7 +78,7 @@ impl Cluster {
         machine.restore(backup);
     }
 
-    /// Whether a restored member has noticed the older copy in every group, or has already caught up.
+    /// Returns whether a rolled-back member has detected the rollback in every group, or has already caught up.
     pub fn has_noticed(&self, number: usize) -> bool {
         let member = &self.members[number];
         (0..self.groups()).all(|group| {

@@ -1,4 +1,4 @@
-//! Consumers start and end, so that their group rebalances.
+//! Stops and restarts consumers, so that their group rebalances.
 //!
 //! Invariant: a consumer that was ended or paused comes back. All acknowledged messages are still delivered,
 //! and no committed offset covers a message that no consumer got.

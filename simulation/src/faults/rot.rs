@@ -1,9 +1,9 @@
 //! Flipped bits and unreadable pages in logs.
 //!
-//! Invariant: a majority's entries always keep one whole copy, so every fault can be survived. Bits of an entry
-//! flip on one member only, which the entry's index selects. Pages of a segment become unreadable on one member
-//! only, which the segment's number selects. No run has both kinds of fault. Only full segments are hit that
-//! another full segment follows, because that proves that they were durable.
+//! Invariant: an entry stored on a majority always keeps one intact copy, so every fault is survivable. An entry's bits
+//! flip on only one member, chosen by the entry's index. A segment's pages become unreadable on only one member, chosen
+//! by the segment's number. No run has both kinds of fault. Only a sealed segment followed by another sealed segment is
+//! corrupted, because the successor proves that it was durable.
 
 use std::path::{Path, PathBuf};
 
@@ -40,7 +40,7 @@ pub fn rot(
     let member = &cluster.members[number];
     let (disk, dir) = (&member.machine.disk, &member.log_dirs[group]);
     let mut sealed = sealed_segments(disk, dir);
-    // The last one stays whole, because its index proves that those before it were durable.
+    // The last sealed segment stays intact, because its index proves that the earlier ones were durable.
     sealed.pop()?;
     if sealed.is_empty() {
         return None;
@@ -83,7 +83,7 @@ pub fn lose_pages(
     let member = &cluster.members[number];
     let (disk, dir) = (&member.machine.disk, &member.log_dirs[group]);
     let mut sealed = sealed_segments(disk, dir);
-    // The last one stays whole, because its index proves that those before it were durable.
+    // The last sealed segment stays intact, because its index proves that the earlier ones were durable.
     sealed.pop();
     let members = cluster.members.len() as u64;
     let segment = |start: u64| segments::path(disk, dir, start);

@@ -1,6 +1,6 @@
-//! What happens to archive, keys and directories beside the other faults.
+//! Archive failures, key rotation and lost log directories, concurrent with the other faults.
 //!
-//! Invariant: the operator does as the manual says, but an outdated key file may come back for a while.
+//! Invariant: the simulated operator follows the manual, except that a stale key file may reappear for a while.
 
 use raft_log::Disk as _;
 use raftmq_archive::Archive;
@@ -21,7 +21,8 @@ impl Cluster {
         config.archive_at(&config.archive_location().expect("the run has an archive"))
     }
 
-    /// The time before which the operator gives moments up. In half of the runs with turnover it is the leader's.
+    /// Returns the cutoff time for the operator's archive pruning. In half of the runs with `Turnover` it equals the
+    /// leader's cutoff.
     pub fn prunes_before_ms(&self) -> i64 {
         let parameters = &self.parameters;
         match parameters.has(Feature::Turnover) && Dice::of(parameters.seed, "pruning").one_in(2) {
@@ -30,7 +31,7 @@ impl Cluster {
         }
     }
 
-    /// Gives up the moments of a group's archive before a time. That may end at any call.
+    /// Prunes the restore points before `before_ms` from a group's archive. Pruning may fail at any object store call.
     pub async fn prune(&self, group: usize, before_ms: i64) {
         let pruned = self.archive(group).prune(before_ms).await;
         if pruned.is_ok_and(|runs| runs.iter().any(|run| run.segments > 0)) {
@@ -38,7 +39,7 @@ impl Cluster {
         }
     }
 
-    /// As [`Cluster::lose_disk`], for one further disk of a member. The operator declares it replaced.
+    /// Like [`Cluster::lose_disk`], but for one of a member's additional disks. The operator declares it replaced.
     pub(super) fn lose_directory(&self, number: usize, group: usize, dice: &mut Dice) -> bool {
         let (member, config) = (&self.members[number], self.members[number].config(group));
         let (machine, directories) = (&member.machine, config.directories());
@@ -68,7 +69,8 @@ impl Cluster {
         self.members.iter().all(|member| (0..self.groups()).all(|group| holds(member, group)))
     }
 
-    /// Whether every group has noted where its archive is. Before, an empty directory is a new archive.
+    /// Returns whether every group has recorded its archive's location. Until then, an empty directory is treated as a
+    /// new archive.
     fn knows_archive(&self) -> bool {
         let knows = |member: &Member, group| {
             member.live(group).is_some_and(|live| {
@@ -80,7 +82,7 @@ impl Cluster {
 }
 
 impl Member {
-    /// The wrapped keys on its disk.
+    /// Returns the wrapped former master keys on the member's disk.
     pub fn former_keys(&self, group: usize) -> Vec<u8> {
         self.machine
             .disk
@@ -88,7 +90,8 @@ impl Member {
             .unwrap_or_default()
     }
 
-    /// Whether it encrypts with a key and has stored the replaced ones. `raftmq key retire` waits for that.
+    /// Returns whether `key` is the member's active key and the replaced keys are stored. `raftmq key retire` waits for
+    /// this condition.
     pub fn has_changed_to(&self, group: usize, key: u64) -> bool {
         let Some(live) = self.live(group) else { return false };
         if live.view.with_state(|state| state.seal()).map(|it| it.key) != Some(keys::id(key)) {
@@ -101,7 +104,7 @@ impl Member {
 }
 
 impl Nemesis {
-    /// Lets the object store fail now and then, and prunes the archive, until it is told to stop.
+    /// Injects intermittent object store failures and prunes the archive until stopped.
     pub(super) async fn trouble_archive(mut self) {
         let mut dice = Dice::of(self.parameters.seed, "archive");
         while self.parameters.has(Feature::Archive) && !self.is_stopped() {
@@ -121,7 +124,7 @@ impl Nemesis {
         }
     }
 
-    /// Replaces the master key a few times. When this returns, all machines have the same file.
+    /// Rotates the master key a few times. On return, all machines have the same key file.
     pub(super) async fn change_keys(mut self) {
         let (cluster, mut oldest) = (self.cluster.clone(), 1);
         let mut dice = Dice::of(self.parameters.seed, "keys");
@@ -131,7 +134,7 @@ impl Nemesis {
             for member in cluster.members.iter().cycle().skip(first).take(cluster.members.len()) {
                 cluster.trace.tell(format_args!("{} gets key {key}", member.machine.name));
                 member.machine.write_keys(oldest..=key);
-                // A leader asks only the members, and any machine may become one.
+                // No delay if the membership changes: a leader checks only its members' keys, but any machine may join.
                 if !self.parameters.changes_members() {
                     self.wait_ms(dice.between(0, 2_000)).await;
                 }
@@ -154,7 +157,7 @@ impl Nemesis {
                 self.wait_ms(3_000).await;
                 machine.write_keys(oldest..=key);
             }
-            // An older copy of a disk needs the key of its time.
+            // A rolled-back disk needs the key that was active when it was copied.
             if !self.parameters.faults.contains(&Kind::OlderCopy) {
                 cluster.trace.tell(format_args!("the files keep only key {key}"));
                 cluster.members.iter().for_each(|member| member.machine.write_keys(key..=key));

@@ -1,9 +1,8 @@
-//! The end of a member's log becomes unreadable. It held what the member acknowledged last, and the member
-//! cannot tell how much that was.
+//! Makes the tail of a member's log unreadable. The member loses the entries that it acknowledged last, and cannot tell
+//! how many.
 //!
-//! Invariant: every fault can be survived. As when a disk is lost, no other member lacks anything at that
-//! moment. As for all unreadable pages, a segment is hit on one member only, which the segment's number
-//! selects.
+//! Invariant: every fault is survivable. As with a disk loss, all other members have all their data at that moment. As
+//! with all unreadable pages, a segment is corrupted on only one member, chosen by the segment's number.
 
 use std::path::Path;
 use std::time::Duration;
@@ -19,26 +18,26 @@ use crate::cluster::Cluster;
 use crate::dice::Dice;
 use crate::machine::segments;
 
-/// The fault hits one of this many last entries.
+/// The number of entries at the end of the log from which the fault picks its target.
 const LAST_ENTRIES: u64 = 6;
-/// The longest wait until a log ends in a segment that may be hit.
+/// The longest wait for a log to end in a segment that may be corrupted.
 const ENDS_WITHIN: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 impl Cluster {
-    /// Whether the segment at `start` may be hit on this machine.
+    /// Returns whether faults may corrupt the segment at `start` on this machine.
     pub(super) fn owns(&self, number: usize, start: u64) -> bool {
         start / self.segment_bytes() % self.members.len() as u64 == number as u64
     }
 
-    /// Whether the member's log ends, by its status, in a segment that may be hit.
+    /// Returns whether the member's status shows that its log ends in a segment that may be corrupted.
     fn ends_in_its_own(&self, number: usize, group: usize) -> bool {
         let status = self.members[number].status(group);
         status.is_some_and(|status| self.owns(number, status.last_position.0))
     }
 
-    /// Kills the process and makes pages at the end of a member's log unreadable. Returns false if a member
-    /// lacks something that it promised, or if the log does not end in a segment that may be hit.
+    /// Kills the process and makes pages at the end of a member's log unreadable. Returns false if any member is still
+    /// recovering from data loss, or if the last segment may not be corrupted.
     pub fn lose_tail(&self, number: usize, group: usize, dice: &mut Dice) -> bool {
         if !self.members.iter().all(|member| member.machine.remembers_all()) {
             return false;
@@ -82,8 +81,8 @@ fn last_segment(disk: &SimDisk, dir: &Path) -> Option<(u64, Entries)> {
 }
 
 impl Nemesis {
-    /// Often some members lag behind at that moment, and the others are down when the victim starts again. Then
-    /// only those others know what it had.
+    /// Makes a log's tail unreadable. Often some members are lagging, and the up-to-date members, which alone know what
+    /// the victim had, are down when it restarts.
     pub(super) async fn lose_tail(&mut self, dice: &mut Dice, long_ms: u64) {
         let (cluster, group) = (self.cluster.clone(), self.any_group(dice));
         let members = cluster.members.len();
@@ -122,7 +121,7 @@ impl Nemesis {
         }
     }
 
-    /// Waits until the log of one of these members ends in a segment that may be hit.
+    /// Waits until the log of one of these members ends in a segment that may be corrupted.
     async fn whose_end(&self, numbers: &[usize], group: usize) -> Option<usize> {
         let began = Instant::now();
         loop {

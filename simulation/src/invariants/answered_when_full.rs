@@ -1,7 +1,7 @@
-//! While followers have no room on their disks, the leader answers each send in time: with success, or with a code on
-//! which clients send again. When one of them has room, the group stores messages again.
+//! Checks that while followers' disks are full, the leader responds to each send in time, with success or a retriable
+//! error. Once one of these followers has free space, the group stores messages again.
 //!
-//! Only the answers of a steady group are judged. Another fault may delay them.
+//! Responses are checked only while the group is stable, because another fault may delay them.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use super::Findings;
 const ANSWERED: &str = "a group whose followers are full answers its producers";
 const GOES_ON: &str = "a group stores messages again when a majority has room";
 
-/// The longest time for an answer, the slowest disk and network included.
+/// The deadline for a response, allowing for the slowest disk and network.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(3);
-/// The longest time from room on a follower's disk to a stored message.
+/// The deadline for storing a message after a follower's disk has free space again.
 pub const ROOM_LIMIT: Duration = Duration::from_secs(10);
 
-/// Judges the answer to a send while followers are full. `code` is `None` if there was none in time.
+/// Checks the response to a send while followers' disks are full. `code` is `None` on timeout.
 pub fn judge(code: Option<i32>, findings: &Findings) {
     let what = match code {
         Some(response::SUCCESS | response::SERVICE_NOT_AVAILABLE) => return,
@@ -27,7 +27,7 @@ pub fn judge(code: Option<i32>, findings: &Findings) {
     findings.report(ANSWERED, what);
 }
 
-/// Judges whether a message was stored in time after a majority had room again.
+/// Checks that a message was stored in time after a majority had free space again.
 pub fn judge_room(is_stored: bool, findings: &Findings) {
     if !is_stored {
         let what = format!("no message was stored within {} s", ROOM_LIMIT.as_secs());

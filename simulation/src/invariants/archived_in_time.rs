@@ -1,5 +1,5 @@
-//! The archive has a segment intact before it leaves the disks, unless one is too full. Pruning keeps every moment that
-//! is younger than `archiveReservedTime`, unless the operator has asked for more.
+//! Checks that a segment is archived intact before it is deleted locally, unless a disk is too full, and that pruning
+//! keeps every restore point younger than `archiveReservedTime`, unless the operator pruned further.
 
 use futures_util::FutureExt as _;
 use raftmq_archive::Archive;
@@ -12,7 +12,7 @@ use crate::features::Feature;
 
 const WAITS: &str = "retention waits for the archive";
 const KEEPS: &str = "pruning keeps the moments of archiveReservedTime";
-/// Of a segment as small as those of a run.
+/// The number of archive blocks per segment, at the simulation's small segment sizes.
 const BLOCKS_IN_SEGMENT: usize = 4;
 
 /// Checks an entry that a group has just committed.
@@ -40,13 +40,13 @@ pub fn seen(cluster: &Cluster, group: &str, entry: &LogEntry) {
     }
 }
 
-/// Checks the earliest moment that pruning has left in each run of a group's archive.
+/// Checks the earliest restore point that pruning has left in each run of a group's archive.
 pub fn judge_pruning(cluster: &Cluster, group: usize) {
     let parameters = &cluster.parameters;
     if !parameters.has(Feature::Pruning) || parameters.has_wrong_clocks() {
         return;
     }
-    // The objects themselves answer at once, and never fail.
+    // Bypass fault injection: the underlying in-memory store responds immediately and never fails.
     let (objects, name) = (cluster.object_store.objects.clone(), group_name(group));
     let config = cluster.members[0].config(group);
     let heads = Archive::new(objects, &config.broker_cluster_name, name).survey().now_or_never();

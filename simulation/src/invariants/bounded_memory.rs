@@ -1,8 +1,8 @@
-//! A member's queues stay within the parts of its memory budget.
+//! Checks that each of a member's in-memory queues stays within its share of the memory budget.
 //!
-//! The simulation records the sizes at every tick, and compares the maximum of each part at the end. A queue
-//! within its limit accepts one more entry of any size, so that much is allowed on top. Entries that are in no
-//! file yet stay in the tail even if that exceeds its part.
+//! The simulation samples the sizes at every tick, and checks each peak at the end. A queue within its limit accepts
+//! one more entry of any size, so that much excess is allowed. Entries not yet written to a file stay in the in-memory
+//! tail even if it exceeds its share.
 
 use raftmq_replication::observe::Held;
 use raftmq_server::config::MemoryShares;
@@ -11,7 +11,7 @@ use super::Findings;
 
 const INVARIANT: &str = "what a member holds in memory is bounded";
 
-/// Compares the maxima of a member with the parts of its budget.
+/// Compares a member's peak memory usage with the shares of its budget.
 pub fn check(member: &str, held: &Held, shares: &MemoryShares, findings: &Findings) {
     let entry = shares.entry_bytes_max;
     let parts = [

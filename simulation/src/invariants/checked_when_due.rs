@@ -1,4 +1,4 @@
-//! Producers are asked about a transaction when its check is due, and not before, whatever leaders' clocks do.
+//! Checks that a transaction check is never sent to producers before it is due, regardless of leaders' clocks.
 
 use raftmq_engine::state::{CommandBatch, Kind, State};
 
@@ -6,7 +6,7 @@ use super::Findings;
 
 const INVARIANT: &str = "a transaction is checked when that is due";
 
-/// Looks at the commands of an entry that is about to be applied.
+/// Checks the commands of an entry that is about to be applied.
 pub fn judge(state: &State, batch: &CommandBatch, findings: &Findings) {
     for command in &batch.commands {
         let Some(Kind::CheckTransactions(checked)) = &command.kind else { continue };

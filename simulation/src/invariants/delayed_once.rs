@@ -1,13 +1,11 @@
-//! A delayed message reaches its queue once, and not before its time, whichever member leads and whatever the
-//! leaders' clocks do.
+//! Checks that a delayed message reaches its queue exactly once and never early, across leader changes and clock jumps.
 //!
-//! Checked at the end, in the log. A message waits in the queue of its level, and is delivered as another
-//! record. Records that wait at one level for one queue, with the same message and attempt, are delivered as
-//! often as they were stored, one after the other. Each has a store timestamp that is at least the level's
-//! delay later.
+//! Checked against the log at the end. A message waits in the queue of its delay level, and is delivered as a new
+//! record. Waiting records with the same level, target queue, message and attempt must be delivered in order, once per
+//! stored copy. Each delivered record's store timestamp is later by at least the level's delay.
 //!
-//! Messages that still wait need not be delivered: a send without an answer may be stored after all acknowledged
-//! messages were delivered. Retention excuses none.
+//! Messages that are still waiting need not be delivered: a send without a response may be stored after all
+//! acknowledged messages were delivered. Retention must not drop a delayed message.
 
 use std::collections::BTreeMap;
 
@@ -27,13 +25,13 @@ const MISSING: &str = "a delayed message comes";
 pub struct Delayed<'a> {
     /// The records, ordered by position.
     pub stored: &'a [Stored],
-    /// Topics that operators delete and shrink. Messages that wait for them need not come, or come to another queue.
+    /// Topics that operators delete and shrink. Delayed messages for them may be dropped or go to another queue.
     pub deleted: &'a [&'a str],
-    /// The delays of the levels.
+    /// The delay of each delay level.
     pub levels_ms: [i64; 3],
-    /// The cursors of the levels.
+    /// The delivery cursor of each delay level.
     pub schedule: &'a Schedule,
-    /// The number of the message with a body.
+    /// Extracts a message's number from its body.
     pub number_of: &'a dyn Fn(&[u8]) -> Option<u64>,
 }
 

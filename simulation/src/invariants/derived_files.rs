@@ -1,6 +1,6 @@
-//! Indexes of closed extents are, byte for byte, what the log gives.
+//! Checks that the indexes of closed extents are byte-identical to indexes rebuilt from the log.
 //!
-//! Checked when the members are at rest: each index is built again and compared.
+//! Checked when the members are idle: each index is rebuilt and compared.
 
 use raftmq_engine::store::StoreError;
 use raftmq_server::broker::group::GroupView;
@@ -9,8 +9,8 @@ use super::Findings;
 
 const INVARIANT: &str = "derived files follow from the log";
 
-/// Whether the log cannot be read as a whole because a part of it is being repaired. This check itself finds
-/// damage that no reader has met yet. A process that meets an unreadable page this way is about to end.
+/// Returns whether part of the log is unreadable pending repair. This call can itself detect corruption that no reader
+/// has hit yet. A process that hits an unreadable page this way is about to exit.
 pub fn is_being_mended(view: &GroupView) -> bool {
     matches!(view.derived_differences(), Err(StoreError::Damaged { .. }))
 }

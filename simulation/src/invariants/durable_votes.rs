@@ -18,7 +18,7 @@ use crate::machine::Machine;
 const INVARIANT: &str = "a leader's votes are durable on a majority";
 const FILE: &str = "hard-state";
 const FILE_BYTES: u64 = 8192;
-/// The stored vote of a member that lost its disk, in a term in which it may have voted.
+/// The placeholder vote that a member stores after a disk loss, for a term in which it may have voted.
 const NOBODY: u64 = u64::MAX;
 
 /// A leader is checked again after it was seen this many times.
@@ -32,8 +32,8 @@ pub struct DurableVotes {
 }
 
 impl DurableVotes {
-    /// Takes the status of a group's member. `disks` are the machines of all members with the directories of
-    /// their logs.
+    /// Observes a member's status, and checks its votes if it is the leader. `disks` are the machines of all members
+    /// with their log directories.
     pub fn seen<'a>(
         &mut self,
         status: &ReplicaStatus,
@@ -44,7 +44,7 @@ impl DurableVotes {
         if status.role != Role::Leader {
             return;
         }
-        // The only voter wins without a message. Nothing rests on its vote before it serves.
+        // A sole voter wins without sending a message. Nothing depends on its vote until it serves.
         if !status.serving && memberships.is_quorum(|number| number as u64 + 1 == status.member) {
             return;
         }
@@ -75,13 +75,13 @@ fn check<'a>(
     }
 }
 
-/// Terms and votes on a machine's disk, and on the disk's earlier content from before a loss.
+/// Returns the (term, vote) pairs on a machine's disk and on the disks that it has lost.
 fn promised(machine: &Machine, dir: &Path) -> Vec<(u64, u64)> {
     machine.disks().iter().filter_map(|disk| durable(disk, dir)).collect()
 }
 
-/// Whether a member with these stored votes voted for the leader of a term, or can no longer vote in that term.
-/// A vote that the member gave before it lost its disk counts before the one that it stored afterwards.
+/// Returns whether a member with these stored votes voted for the leader of a term, or can no longer vote in that term.
+/// A vote cast before a disk loss takes precedence over one stored afterwards.
 fn is_bound(promised: &[(u64, u64)], leader: u64, term: u64) -> bool {
     let mut given =
         promised.iter().filter(|(at, vote)| *at == term && *vote != 0 && *vote != NOBODY);

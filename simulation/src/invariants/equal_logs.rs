@@ -1,8 +1,8 @@
 //! Committed entries are byte for byte the same on all members, at any time, and the members' states follow
 //! from them.
 //!
-//! The first member that applies an entry defines it. Every other member's entry is compared with it when it is
-//! applied, and so are the logs on all disks at the end. Entries that retention removed stay known here.
+//! The first copy of an entry that any member applies is the reference. Every other member's copy is compared with it
+//! when applied, and so are the logs on all disks at the end. The checker keeps entries that retention has removed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -41,15 +41,15 @@ pub struct Stored {
     pub position: i64,
     /// The store timestamp.
     pub store_timestamp_ms: i64,
-    /// The number of failed attempts to consume it.
+    /// The number of failed attempts to consume the message.
     pub reconsume_times: i32,
     /// The delay level at which the message waits or waited.
     pub delay_level: Option<i32>,
-    /// The topic and the queue for which the message waits.
+    /// The target topic and queue of a delayed message.
     pub waits_for: Option<(String, i32)>,
-    /// The position of the original message, if this is a later attempt.
+    /// The position of the original message, if this is a retry.
     pub origin: Option<i64>,
-    /// The light queues that it entered, and its offset in each.
+    /// The light queues to which the message was added, and its offset in each.
     pub light_places: Vec<(String, i64)>,
     /// The message's body.
     pub body: Vec<u8>,
@@ -83,7 +83,7 @@ impl From<&RecordView<'_>> for Stored {
 pub struct EqualLogs {
     /// The entry with index n is at n - 1. Payloads are decrypted.
     entries: Vec<LogEntry>,
-    /// How each of them was encrypted.
+    /// The encryption parameters of each entry.
     seals: Vec<Option<Seal>>,
 }
 
@@ -117,7 +117,7 @@ impl EqualLogs {
         }
     }
 
-    /// Takes an entry that a member applies, or has on its disk.
+    /// Records or compares an entry that a member applies or has on its disk.
     pub fn seen(&mut self, member: &str, mut entry: LogEntry, findings: &Findings) {
         let (index, seal) = (entry.index.0, Envelope::of(&entry.payload).ok().map(|it| it.seal));
         let LogEntry { payload_position, payload, .. } = &mut entry;
@@ -237,7 +237,7 @@ fn apply(
     let parsed = payload::parse(&entry.payload).map_err(|error| error.to_string())?;
     let mut runs: Vec<QueueRun> = Vec::new();
     let first = stored.len();
-    // Carried records have their places already.
+    // Skip records rewritten from earlier in the log: they already have their queue offsets.
     let carried = payload::carried_at_ms(&entry.payload).map_err(|error| error.to_string())?;
     for record in records(&parsed.records).filter(|_| carried.is_none()) {
         take(&record.map_err(|error| error.to_string())?, &mut runs, stored);
@@ -251,7 +251,7 @@ fn apply(
     Ok(Some(parsed.batch.store_timestamp_ms))
 }
 
-/// Has a record of an entry enter the light queues that it names.
+/// Adds a record of an entry to the light queues listed in its properties.
 fn enter(
     entry_records: &Bytes,
     number: u32,

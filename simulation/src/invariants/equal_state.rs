@@ -13,7 +13,7 @@ pub struct EqualState {
 }
 
 impl EqualState {
-    /// Takes the digest of a member's state.
+    /// Records a member's state digest, and compares it with the first one seen at that index.
     pub fn seen(&mut self, member: &str, applied: u64, digest: u32, findings: &Findings) {
         let (first, known) =
             self.digests.entry(applied).or_insert_with(|| (member.to_owned(), digest));
@@ -25,7 +25,7 @@ impl EqualState {
         }
     }
 
-    /// Forgets the states after an index. Other entries may follow there.
+    /// Forgets the digests after an index, because different entries may be committed there.
     pub fn give_up_behind(&mut self, index: u64) {
         self.digests.retain(|applied, _| *applied <= index);
     }

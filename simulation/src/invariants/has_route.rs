@@ -1,7 +1,7 @@
 //! A group with a leader has a route: the name server names that leader and the group's queues.
 //!
-//! A client asks all through the run. An answer counts if the leader and the way to the name server have been
-//! undisturbed for long enough.
+//! A client polls the route throughout the run. A response is checked only if the leader and the network path to the
+//! name server have been stable for long enough.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,12 +19,13 @@ use crate::cluster::{self, Cluster, NAME_SERVER, Running};
 use crate::workload::TOPIC;
 
 const INVARIANT: &str = "a group with a leader has a route";
-/// A leader tries to register at least every three seconds, and one that was deposed notices that sooner.
+/// The grace period after a leader change. A leader tries to register at least every three seconds, and a deposed
+/// leader steps down sooner.
 const LEADER_SETTLES: Duration = Duration::from_secs(5);
-/// The simulated network sends a stuck message again after up to ten seconds. Then a registration may have to be
-/// repeated.
+/// The grace period after a network fault. The simulated network retransmits after up to ten seconds, and then a
+/// registration may need a retry.
 const NETWORK_SETTLES: Duration = Duration::from_secs(15);
-/// Shorter than every fault.
+/// The polling interval, shorter than any fault.
 const LOOK: Duration = Duration::from_millis(40);
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
@@ -64,7 +65,7 @@ pub async fn watch(cluster: Arc<Cluster>, group: usize) {
     }
 }
 
-/// Waits until the name server names a machine that has just begun to lead.
+/// Waits until the name server's route points to a newly elected leader.
 pub async fn comes(findings: Findings, group: usize, number: usize) {
     let (client, began) = (clients::remoting(), Instant::now());
     loop {
@@ -78,7 +79,7 @@ pub async fn comes(findings: Findings, group: usize, number: usize) {
     }
 }
 
-/// Asks whether the route of a topic leads to a machine. `None` without an answer.
+/// Queries a topic's route and checks that it points to a machine. Returns `None` if there is no response.
 async fn ask(
     client: &RemotingClient,
     topic: &str,
@@ -98,7 +99,7 @@ async fn ask(
     })
 }
 
-/// Whether a route has queues of a group, and this address as its leader's.
+/// Returns whether a route lists a group's queues, and this address as the group's leader.
 fn leads_to(route: &TopicRouteData, name: &str, address: &str) -> bool {
     let mut brokers = route.broker_datas.iter();
     brokers.any(|broker| broker.broker_name == name && broker.master() == Some(address))

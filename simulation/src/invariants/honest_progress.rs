@@ -1,7 +1,7 @@
-//! Committed offsets cover only messages that a listener got, however often queues changed hands.
+//! Checks that committed offsets cover only messages that a listener received, across any number of rebalances.
 //!
-//! Checked at the end, in the state that follows from the log. Messages that retention removed need not have
-//! been delivered.
+//! Checked at the end, against the state replayed from the log. Messages that retention removed need not have been
+//! delivered.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Retention removes no message before its time, unless a disk is too full. With tiers, a full disk is no excuse.
+//! Checks that retention removes no message early, unless a disk is too full. With tiered storage, not even then.
 
 use raftmq_engine::state::{Kind, payload};
 use raftmq_engine::store::log::LogEntry;
@@ -9,7 +9,7 @@ use crate::features::{Feature, HOUR_MS};
 use crate::parameters::Parameters;
 
 const INVARIANT: &str = "retention removes nothing before its time";
-/// A leader reads the group's clock once to decide, and again to stamp the entry.
+/// The allowed timing error. A leader reads the group's clock once to decide, and again to timestamp the entry.
 pub const TOLERANCE_MS: i64 = 500;
 
 /// Checks the committed entries of a group.

@@ -1,11 +1,10 @@
-//! A consumer group's offset never goes back after it was acknowledged or read, whichever member leads, except
-//! by an operator's reset. An acknowledged reset stands until the group pulls from there.
+//! Checks that a consumer group's offset never moves backwards once acknowledged or read, across leader changes, except
+//! by an operator's reset. An acknowledged reset stays pending until the group pulls from the new offset.
 //!
-//! One client is the only one that commits offsets for its group, and commits a higher one each time. It also
-//! resets the group, each time to another offset, and pulls from there. So an offset that it reads must be at
-//! least the one that was acknowledged or read last. It may also be one of a commit without an answer, which
-//! may still arrive. While a reset stands, the offset must be that of the reset, or of a reset without an
-//! answer.
+//! A single client commits increasing offsets for its group. It also resets the group, each time to a different offset,
+//! and pulls from there. So an offset that it reads must be at least the last one acknowledged or read, or come from an
+//! unacknowledged commit, which may still arrive. While a reset is pending, the offset must be that of the reset, or of
+//! an unacknowledged reset.
 
 use std::collections::BTreeSet;
 
@@ -17,29 +16,29 @@ const STANDS: &str = "a reset stands until the group pulls from there";
 /// The last reset by an operator.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Reset {
-    /// There is none, or the group has gone on from it.
+    /// There was no reset, or the group has consumed past it.
     #[default]
     None,
     /// The group has not pulled from the new offset yet.
     Stands(i64),
-    /// The group has pulled from the new offset, but the leader may not have noticed. If it has, the offset
-    /// that was acknowledged since counts.
+    /// The group has pulled from the new offset, but the leader may not have noticed. If it has, the commit
+    /// acknowledged since then applies.
     MaybeTaken { at: i64, since: Option<i64> },
 }
 
-/// The offsets that one queue may have.
+/// Tracks which consumer offsets are valid for one queue.
 #[derive(Debug, Default)]
 pub struct KeptProgress {
     /// The offset that was acknowledged or read last.
     known: i64,
     /// The highest offset that was committed, with any outcome.
     highest: i64,
-    /// Commits without an answer.
+    /// Offset commits with an unknown outcome.
     unknown: BTreeSet<i64>,
     reset: Reset,
     /// Offsets of earlier resets.
     resets: BTreeSet<i64>,
-    /// Resets without an answer.
+    /// Resets with an unknown outcome.
     unknown_resets: BTreeSet<i64>,
 }
 
@@ -61,7 +60,7 @@ impl KeptProgress {
         }
     }
 
-    /// An offset for a reset, unless the group was reset to it before.
+    /// Picks the target offset of a new reset. Returns `None` if the group was reset to it before.
     pub fn asks_reset(&mut self, wanted: i64) -> Option<i64> {
         if self.known < 2 {
             return None;
@@ -81,7 +80,7 @@ impl KeptProgress {
         self.known = to;
     }
 
-    /// The offset from which the group has to pull, because a reset stands there or may stand there.
+    /// Returns the offset of a reset that is or may be pending. The group has to pull from there.
     pub fn stands_at(&self) -> Option<i64> {
         match self.reset {
             Reset::None => None,
@@ -89,14 +88,14 @@ impl KeptProgress {
         }
     }
 
-    /// The group pulls from an offset.
+    /// Records that the group pulls from an offset.
     pub fn pulls(&mut self, from: i64) {
         if self.reset == Reset::Stands(from) {
             self.reset = Reset::MaybeTaken { at: from, since: None };
         }
     }
 
-    /// Takes an offset that was read.
+    /// Checks a consumer offset that was read from the broker.
     pub fn read(&mut self, progress: i64, findings: &Findings) {
         if self.unknown_resets.contains(&progress) {
             // No commit of this offset is in flight, and the group has not pulled from it, so the reset took
@@ -121,7 +120,7 @@ impl KeptProgress {
         }
     }
 
-    /// Whether this offset may be read, if no reset without an answer has taken effect.
+    /// Returns whether a read may return this offset, assuming that no unacknowledged reset has taken effect.
     fn may_be(&self, progress: i64) -> bool {
         let may_come = self.unknown.contains(&progress);
         match self.reset {

@@ -1,8 +1,7 @@
 //! An acknowledged change of a topic is kept, whichever member leads and whichever machines fail.
 //!
-//! One client changes these topics, one change after the other. So at the end each topic is as the last
-//! acknowledged change left it, or as a change without an answer would have left it, because that may have
-//! taken effect later.
+//! One client changes these topics sequentially. So at the end each topic must match the last acknowledged change, or a
+//! change with an unknown outcome, which may have taken effect later.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,7 +18,7 @@ type Queues = Option<i32>;
 #[derive(Default)]
 struct Topic {
     acknowledged: Queues,
-    /// One item for each change without an answer.
+    /// One item for each change with an unknown outcome.
     unknown: Vec<Queues>,
 }
 
@@ -49,7 +48,7 @@ impl KeptTopics {
         });
     }
 
-    /// Compares the topics with those that follow from the log.
+    /// Compares the expected topics with the state replayed from the log.
     pub fn judge(&self, state: &State, findings: &Findings) {
         for (name, topic) in &*self.topics.lock().unwrap_or_else(PoisonError::into_inner) {
             let known = state.topics().get(name);

@@ -1,7 +1,8 @@
-//! Each light queue holds exactly the messages that named it, in the log's order, each once, on every member.
+//! Checks that each light queue holds exactly the messages addressed to it, once each and in log order, on every
+//! member.
 //!
-//! What the members show when they are at rest, and what a reader got from any of them before, is compared with the
-//! log in the end.
+//! At the end, the log is compared with the queues on the idle members, and with everything that a reader received
+//! during the run.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,29 +24,29 @@ const ENTERED: &str = "an acknowledged message is in all light queues that it na
 /// A message of a light queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Given {
-    /// Its offset in the queue.
+    /// The message's offset in the queue.
     pub offset: i64,
-    /// Its number; none for one that nobody sent.
+    /// The message's number. `None` if no producer sent this message.
     pub number: Option<u64>,
 }
 
 /// A message that was sent.
 #[derive(Debug, Clone)]
 pub struct Sent {
-    /// To which group.
+    /// The target broker group.
     pub group: usize,
-    /// The light queues that it names.
+    /// The light queues to which the message is addressed.
     pub queues: Vec<&'static str>,
-    /// It was acknowledged.
+    /// Whether the send was acknowledged.
     pub is_stored: bool,
 }
 
-/// What one member shows of one light queue.
+/// The contents of one light queue on one member.
 struct Shown {
     member: String,
     group: usize,
     queue: &'static str,
-    /// The stretch of the log that it has.
+    /// The range of log positions that the member holds.
     positions: std::ops::Range<i64>,
     messages: Vec<Given>,
 }
@@ -58,7 +59,7 @@ struct Known {
     shown: Vec<Shown>,
 }
 
-/// What is known of the light queues of a run; clones share it.
+/// The observations of a run's light queues. Clones share them.
 #[derive(Clone, Default)]
 pub struct LightQueues {
     known: Arc<Mutex<Known>>,
@@ -69,7 +70,7 @@ impl LightQueues {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A message is about to be sent. Returns its number.
+    /// Records a message that is about to be sent. Returns its number.
     pub fn sends(&self, sent: Sent) -> u64 {
         let mut known = self.known();
         known.sent.push(sent);
@@ -82,7 +83,7 @@ impl LightQueues {
         self.known().sent[number].is_stored = true;
     }
 
-    /// A reader that asked for `from` got these messages.
+    /// Records the messages returned by a read from offset `from`, and checks that they have no gap.
     pub fn gives(
         &self,
         group: usize,
@@ -100,7 +101,7 @@ impl LightQueues {
         self.known().given.extend(messages);
     }
 
-    /// Notes what a member that is at rest shows.
+    /// Records the contents of an idle member's light queues.
     pub fn look(
         &self,
         member: &str,
@@ -136,8 +137,8 @@ impl LightQueues {
         }
     }
 
-    /// Compares all of that with the log of a group. `number_of` reads a message's number from its body, and retention
-    /// gave up what is below `given_up`.
+    /// Compares all observations with a group's log. `number_of` extracts a message's number from its body. Retention
+    /// has removed the log below `given_up`.
     pub fn judge(
         &self,
         group: usize,

@@ -1,4 +1,4 @@
-//! Everything that must always hold, one file for each check, and the findings.
+//! The invariant checks, one per file, and the violations (findings) that they report.
 //!
 //! Invariant: a check examines what a run left behind (disks, histories, states), never a member's report that
 //! something was done. It only adds findings.
@@ -42,10 +42,10 @@ pub mod timely;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The number of findings that are kept. The first ones say most.
+/// The maximum number of violations kept. The first ones are the most informative.
 const KEPT: usize = 20;
 
-/// Something that must not happen.
+/// An invariant violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The check that failed.
@@ -60,7 +60,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The findings of one run. Clones share them.
+/// The invariant violations of one run. Clones share them.
 #[derive(Clone, Default)]
 pub struct Findings {
     inner: Arc<Mutex<Vec<Finding>>>,
@@ -71,7 +71,7 @@ impl Findings {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a finding.
+    /// Reports a violation.
     pub fn report(&self, invariant: &'static str, what: String) {
         let mut findings = self.inner();
         if findings.len() < KEPT {
@@ -79,12 +79,12 @@ impl Findings {
         }
     }
 
-    /// Whether there are no findings.
+    /// Returns whether no violation was reported.
     pub fn is_empty(&self) -> bool {
         self.inner().is_empty()
     }
 
-    /// All findings that were kept.
+    /// Returns the recorded violations.
     pub fn all(&self) -> Vec<Finding> {
         self.inner().clone()
     }

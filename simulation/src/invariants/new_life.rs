@@ -1,32 +1,32 @@
-//! A topic that is deleted and created again serves none of its earlier messages, and its consumer group gets each new
-//! one, however often that group is deleted and created again.
+//! Checks that a deleted and recreated topic serves none of its earlier messages, and that its consumer group receives
+//! every new message, however often that group is deleted and recreated.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::Findings;
 
 const EARLIER: &str = "a deleted topic's messages are not served";
-/// The name of the check that all new messages come.
+/// The name of the check that all new messages are delivered.
 pub const SERVED: &str = "what is created again serves each new message";
 
 #[derive(Default)]
 struct Message {
-    /// Its position, if it was acknowledged.
+    /// The message's log position, if the send was acknowledged.
     position: Option<i64>,
-    /// The consumer has tried to acknowledge it.
+    /// Whether the consumer has tried to ack the message.
     is_consumed: bool,
-    /// Members that have applied this entry know that its topic was deleted.
+    /// A log index by which the message's topic was deleted.
     ended_at: Option<u64>,
 }
 
 #[derive(Default)]
 struct Known {
-    /// By number.
+    /// Indexed by message number.
     messages: Vec<Message>,
     has_sent_all: bool,
 }
 
-/// The messages of all lives of one topic in one broker group. Clones share them.
+/// The messages of all incarnations of one topic in one broker group. Clones share them.
 #[derive(Clone, Default)]
 pub struct Lives {
     known: Arc<Mutex<Known>>,
@@ -37,7 +37,7 @@ impl Lives {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A message is about to be sent. Returns its number.
+    /// Records a message that is about to be sent. Returns its number.
     pub fn sends(&self) -> u64 {
         let mut known = self.known();
         known.messages.push(Message::default());
@@ -54,7 +54,7 @@ impl Lives {
         self.known().messages[number as usize].is_consumed = true;
     }
 
-    /// A deletion was acknowledged. Its entry is at most the one with this index.
+    /// Records an acknowledged topic deletion, whose entry is at or before `index`.
     pub fn has_ended(&self, index: u64) {
         let mut known = self.known();
         for message in known.messages.iter_mut().filter(|message| message.position.is_some()) {
@@ -67,7 +67,7 @@ impl Lives {
         self.known().has_sent_all = true;
     }
 
-    /// A member gave a message after it had applied so many entries.
+    /// Checks a message that a member served at applied index `applied`.
     pub fn is_given(&self, number: u64, applied: u64, findings: &Findings) {
         let known = self.known();
         let ended_at = known.messages.get(number as usize).and_then(|message| message.ended_at);
@@ -76,7 +76,7 @@ impl Lives {
         }
     }
 
-    /// What the consumer still has to get of the messages from a position on.
+    /// Describes the messages at or after position `from` that the consumer has yet to receive.
     pub fn owed(&self, from: i64) -> Option<String> {
         let known = self.known();
         let is_owed = |message: &Message| !message.is_consumed && message.position >= Some(from);

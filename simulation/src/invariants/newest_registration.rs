@@ -15,18 +15,18 @@ const INVARIANT: &str = "a deposed leader's registration never replaces a newer 
 
 /// The newest registration since each start of a name server.
 pub struct NewestRegistration {
-    /// Each with the time at which it was seen.
+    /// The newest registrations, each with the time at which it was seen.
     newest: BTreeMap<(u64, String), (Mastery, Duration)>,
     expiry: Duration,
 }
 
 impl NewestRegistration {
-    /// The check of a name server that forgets a group after this time of silence.
+    /// Creates the checker for a name server that forgets a group after `expiry` of silence.
     pub fn new(expiry: Duration) -> NewestRegistration {
         NewestRegistration { newest: BTreeMap::new(), expiry }
     }
 
-    /// Takes a registration that the name server accepted at this time.
+    /// Checks a registration that the name server accepted at time `now`.
     pub fn seen(&mut self, mastery: Mastery, now: Duration, findings: &Findings) {
         let key = (mastery.life, mastery.broker_name.clone());
         if let Some((newest, _)) = self.newest.get(&key).filter(|(_, at)| now - *at < self.expiry) {

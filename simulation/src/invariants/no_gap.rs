@@ -1,10 +1,9 @@
-//! A group that consumes in order, or polls, gets the messages of a queue without a gap. A message is delivered
-//! only after all messages before it were consumed, by whichever consumer, and however often the queue changed
-//! hands.
+//! Checks that an orderly or polling consumer group receives each queue without gaps. A message is delivered only after
+//! all earlier messages were consumed, by any consumer and across any number of rebalances.
 //!
-//! Only messages that retention has removed may be skipped. The check notes how far retention had got when it
-//! sees a gap, and compares that with the log at the end. After an operator's reset to an earlier offset the
-//! group gets everything from there again, whatever its consumers were about to commit.
+//! Only messages that retention has removed may be skipped. On a gap, the check records the retention position, and
+//! compares it with the log at the end. After an operator's reset to an earlier offset, the group receives everything
+//! from there again, regardless of pending offset commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,13 +33,13 @@ struct Inner {
     gaps: Vec<Gap>,
     /// The offsets that a group got from a queue since a reset was last requested.
     given_since: BTreeMap<(&'static str, Queue), BTreeSet<i64>>,
-    /// The offset of an acknowledged reset from which the group has not got a message yet.
+    /// The target offsets of acknowledged resets whose message has not been redelivered yet.
     awaited: BTreeMap<(&'static str, Queue), i64>,
-    /// Queues with a reset that has no answer, and that may take effect at any time.
+    /// Queues with an unacknowledged reset, which may take effect at any time.
     unsettled: BTreeSet<(&'static str, Queue)>,
 }
 
-/// The progress of the groups. Clones share it.
+/// The progress of the consumer groups. Clones share it.
 #[derive(Clone, Default)]
 pub struct NoGap {
     inner: Arc<Mutex<Inner>>,
@@ -90,12 +89,12 @@ impl NoGap {
         }
     }
 
-    /// The reset has no answer.
+    /// Records that a reset's outcome is unknown.
     pub fn may_be_reset(&self, group: &'static str, queue: Queue) {
         self.inner().unsettled.insert((group, queue));
     }
 
-    /// The offset of an acknowledged reset from which the group has not got a message since.
+    /// Returns the target offset of an acknowledged reset, if its message has not been redelivered yet.
     pub fn awaited(&self, group: &'static str, queue: Queue) -> Option<i64> {
         self.inner().awaited.get(&(group, queue)).copied()
     }
@@ -160,7 +159,7 @@ mod tests {
         assert_eq!(check.awaited("group", queue), Some(3));
         check.given("group", queue, 3, 0);
         assert_eq!(check.awaited("group", queue), None);
-        // The group may get the message before the operator gets the answer.
+        // The group may receive the message before the operator receives the response.
         check.asks_reset("group", queue);
         check.given("group", queue, 2, 0);
         check.was_reset("group", queue, 2);

@@ -1,4 +1,4 @@
-//! No file and no archived object of an encrypted group shows a message or the state.
+//! Checks that no file or archived object of an encrypted group contains messages or state in plaintext.
 
 use std::path::Path;
 
@@ -7,10 +7,10 @@ use memchr::memmem;
 use crate::cluster::Cluster;
 
 const INVARIANT: &str = "an encrypted group stores nothing plain";
-/// Most records have the first, and every state has the second.
+/// Strings that reveal plaintext. Most records contain the first, and every serialized state the second.
 const TELLTALES: [&str; 2] = ["UNIQ_KEY", "readQueueNums"];
 
-/// Searches all disks and the object store.
+/// Searches all disks and the object store for plaintext.
 pub fn check(cluster: &Cluster) {
     let search = |name: &Path, bytes: &[u8]| {
         if let Some(text) = TELLTALES.iter().find(|it| memmem::find(bytes, it.as_bytes()).is_some())

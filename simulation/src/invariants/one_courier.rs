@@ -1,4 +1,4 @@
-//! A popped message is with one consumer at a time, and does not come again after it was acknowledged.
+//! Checks that a popped message is leased to one consumer at a time, and is not redelivered after its ack.
 //!
 //! All times are those of the broker group's clock.
 
@@ -13,9 +13,9 @@ const COMES: &str = "every message is popped";
 #[derive(Debug, Clone, Default)]
 struct Parcel {
     is_stored: bool,
-    /// When the consumer got it that acknowledged it in time.
+    /// The pop time of the delivery that was acked within its visibility timeout.
     acknowledged_ms: Option<i64>,
-    /// From when until when each consumer had it.
+    /// The start and end time of each lease.
     held_ms: Vec<(i64, i64)>,
 }
 
@@ -37,7 +37,7 @@ impl Parcels {
         }
     }
 
-    /// A message is about to be sent. Returns its number.
+    /// Records a message that is about to be sent. Returns its number.
     pub fn posts(&self) -> u64 {
         let mut inner = self.inner();
         inner.push(Parcel::default());
@@ -49,10 +49,10 @@ impl Parcels {
         self.change(number, |parcel| parcel.is_stored = true);
     }
 
-    /// A consumer was given a message, from when until when.
+    /// Records and checks a delivery, with the start and end time of its lease.
     pub fn is_given(&self, number: u64, (from_ms, until_ms): (i64, i64), findings: &Findings) {
         self.change(number, |parcel| {
-            // Consumers may hear of their messages late.
+            // Compare pop times, because a pop response may reach its consumer late.
             if parcel.acknowledged_ms.is_some_and(|acknowledged_ms| from_ms > acknowledged_ms) {
                 findings.report(DONE, format!("parcel {number} came at {from_ms}"));
             }
@@ -68,7 +68,7 @@ impl Parcels {
         });
     }
 
-    /// The consumer that got a message at a time has it until another time.
+    /// Changes the end of the lease that started at `from_ms`.
     pub fn is_held(&self, number: u64, from_ms: i64, until_ms: i64) {
         self.change(number, |parcel| {
             if let Some(held) = parcel.held_ms.iter_mut().find(|held| held.0 == from_ms) {
@@ -77,12 +77,12 @@ impl Parcels {
         });
     }
 
-    /// The consumer that got a message at a time acknowledged it in time.
+    /// Records that the delivery popped at `from_ms` was acked within its visibility timeout.
     pub fn is_acknowledged(&self, number: u64, from_ms: i64) {
         self.change(number, |parcel| parcel.acknowledged_ms = Some(from_ms));
     }
 
-    /// Looks for messages that never came. `is_whole` says that retention removed nothing.
+    /// Reports messages that were never delivered. `is_whole` means that retention removed nothing.
     pub fn judge(&self, is_whole: bool, findings: &Findings) {
         for (number, parcel) in self.inner().iter().enumerate() {
             if is_whole && parcel.is_stored && parcel.held_ms.is_empty() {

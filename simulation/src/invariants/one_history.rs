@@ -1,6 +1,7 @@
-//! No second group acknowledges a send, and a recovered group has every message that its survivor had.
+//! Checks for split brain: no second group acknowledges a send, and a force-recovered group has every message that its
+//! surviving member had.
 //!
-//! Whichever machine acknowledged a message, the group's log has it at the position that its producer was told.
+//! Whichever machine acknowledged a message, the group's log must hold it at the acknowledged position.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,11 +20,11 @@ pub const SPLICED: &str = "no two histories are spliced";
 /// An acknowledged message.
 #[derive(Debug, Clone, Copy)]
 pub struct Told {
-    /// Its number.
+    /// The message's number.
     pub number: u64,
-    /// The machine that answered.
+    /// The machine that acknowledged the send.
     pub machine: usize,
-    /// Its position.
+    /// The acknowledged log position.
     pub position: i64,
 }
 
@@ -31,11 +32,11 @@ pub struct Told {
 struct Known {
     sent: u64,
     told: Vec<Told>,
-    /// Machines that cannot know of the group.
+    /// Machines whose acks are ignored, because they cannot know that the group exists.
     distrusted: BTreeSet<usize>,
 }
 
-/// What a witness was told. Clones share it.
+/// The acks received by the witness, a client that sends to every machine. Clones share them.
 #[derive(Clone, Default)]
 pub struct Witnessed {
     known: Arc<Mutex<Known>>,
@@ -46,7 +47,7 @@ impl Witnessed {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The number for a message to a machine, and whether that machine's answer counts.
+    /// Returns the number for a new message to a machine, and whether that machine's ack will be checked.
     pub fn sends(&self, machine: usize) -> (u64, bool) {
         let mut known = self.known();
         known.sent += 1;
@@ -63,7 +64,7 @@ impl Witnessed {
         self.known().told.len()
     }
 
-    /// From now on the answers of these machines do not count.
+    /// Ignores acks from these machines from now on.
     pub fn distrust(&self, machines: &BTreeSet<usize>) {
         self.known().distrusted.clone_from(machines);
     }
@@ -73,7 +74,7 @@ impl Witnessed {
         self.known().told.retain(|told| told.position < position);
     }
 
-    /// Compares what was told with the committed entries of the group.
+    /// Compares the acknowledged sends with the group's committed entries.
     pub fn judge(&self, entries: &[LogEntry], body_bytes_max: u64, findings: &Findings) {
         let mut stored = BTreeMap::new();
         for parsed in entries.iter().filter_map(|entry| payload::parse(&entry.payload).ok()) {

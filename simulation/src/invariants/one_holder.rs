@@ -1,9 +1,8 @@
-//! A queue's lock has one holder at a time, according to the answers that clients got.
+//! Checks that a queue lock has one holder at a time, according to the responses that clients received.
 //!
-//! A client relies on an answer for 30 s after it came, or until it unlocks the queue or ends. It waits for an
-//! answer for less than the 3 s that brokers allow for it. Wall clocks that differ or jump change nothing. A
-//! client that lost its connection keeps its locks for the whole time only if `queueLockReturnMs` is set
-//! accordingly.
+//! A client relies on a granted lock for 30 s after the response, or until it unlocks the queue or exits. Its request
+//! timeout is shorter than the 3 s that brokers allow for. Wall clock skew and jumps have no effect. A disconnected
+//! client keeps its locks for the full lease only if `queueLockReturnMs` is set accordingly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,7 +29,7 @@ impl OneHolder {
         self.holders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A client gets an answer: it asked for these queues of a group, and holds those.
+    /// Checks a lock response: the client requested the queues `asked` and was granted `held`.
     pub fn told(
         &self,
         client: &str,

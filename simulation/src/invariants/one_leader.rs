@@ -15,7 +15,7 @@ pub struct OneLeader {
 }
 
 impl OneLeader {
-    /// Takes a member's status.
+    /// Checks a member's status against the known leader of its term.
     pub fn seen(&mut self, status: &ReplicaStatus, findings: &Findings) {
         if status.role != Role::Leader {
             return;

@@ -1,7 +1,7 @@
-//! A group has one history of memberships. The quorums of two that follow each other overlap, and a member goes only by
-//! a membership that its disk would keep.
+//! Checks that all members see the same sequence of memberships, that the quorums of consecutive memberships overlap,
+//! and that a member uses a membership only once it is durable.
 //!
-//! Other checks ask here which members are a quorum.
+//! Other checks use this module to decide which members form a quorum.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,13 +20,13 @@ const DURABLE: &str = "a membership is durable before it is used";
 #[derive(Clone)]
 pub struct Memberships {
     seen: Arc<Mutex<BTreeMap<u64, GroupMembers>>>,
-    /// Each machine with its file of members. Empty in a run whose members do not change.
+    /// Each machine with the path of its membership file. Empty in a run without membership changes.
     files: Arc<[(Machine, PathBuf)]>,
     findings: Findings,
 }
 
 impl Memberships {
-    /// The history of a group that the first `founders` machines begin.
+    /// Creates the tracker for a group bootstrapped by the first `founders` machines.
     pub fn new(founders: usize, files: Vec<(Machine, PathBuf)>, findings: Findings) -> Memberships {
         let first = GroupMembers::first((1..=founders as u64).collect(), BTreeMap::new());
         Memberships {
@@ -46,7 +46,8 @@ impl Memberships {
         self.look().values().any(|members| !members.outgoing.is_disjoint(&members.standbys))
     }
 
-    /// Whether these machines may hold all committed entries. The newest membership was committed by the one before.
+    /// Returns whether these machines are a quorum of the newest membership or of its predecessor, which committed the
+    /// newest.
     pub fn is_quorum(&self, counts: impl Fn(usize) -> bool) -> bool {
         self.look().values().rev().take(2).any(|members| is_quorum_of(members, &counts))
     }
@@ -56,7 +57,7 @@ impl Memberships {
         self.look().values().any(|members| is_quorum_of(members, &counts))
     }
 
-    /// Takes the membership by which a running member goes.
+    /// Checks that the membership that a running member uses is durable.
     pub fn is_used(&self, number: usize, used: &GroupMembers) {
         if used.version > 0 && self.on_disk(number).is_none_or(|kept| kept.version < used.version) {
             self.findings.report(DURABLE, format!("n{number} goes by {used:?}"));

@@ -44,7 +44,8 @@ impl Ledger {
         self.inner().ended.insert(id, (number, state));
     }
 
-    /// The outcome of a message's transaction. An unknown one was never executed.
+    /// Returns the outcome of a message's local transaction. An unknown transaction never ran, and counts as rolled
+    /// back.
     pub fn ended(&self, id: &str) -> TransactionState {
         self.inner().ended.get(id).map_or(TransactionState::Rollback, |(_, state)| *state)
     }

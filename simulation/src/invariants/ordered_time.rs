@@ -11,7 +11,7 @@ pub struct OrderedTime {
 }
 
 impl OrderedTime {
-    /// Takes the timestamp of the next entry.
+    /// Checks the timestamp of the next entry.
     pub fn seen(&mut self, index: u64, store_timestamp_ms: i64, findings: &Findings) {
         if store_timestamp_ms < self.newest_ms {
             let newest = self.newest_ms;

@@ -18,9 +18,9 @@ use crate::workload::message;
 
 /// A message is acknowledged long before the log has grown by this many segments.
 const LATER_SEGMENTS: u64 = 8;
-/// More than a record has besides its body.
+/// An upper bound on a record's size excluding its body.
 const AROUND_BYTES_MAX: u64 = 4 << 10;
-/// More than an entry has before one of its records.
+/// An upper bound on a record's offset within its entry.
 const ENTRY_BYTES_MAX: usize = 64 << 10;
 const ENTRY_ALIGNMENT_BYTES: usize = 8;
 const INVARIANT: &str = "durable on a majority before acknowledged";
@@ -53,7 +53,7 @@ impl QuorumDurable {
         QuorumDurable { inner: Arc::new(inner) }
     }
 
-    /// Messages were acknowledged with these positions.
+    /// Checks that these just-acknowledged messages are durable on a quorum, at these positions.
     pub fn acknowledged(&self, messages: &[u64], positions: &[i64]) {
         if messages.len() != positions.len() {
             let what = format!("messages {messages:?} have positions {positions:?}");

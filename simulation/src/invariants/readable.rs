@@ -1,8 +1,8 @@
-//! On every member each queue and light queue gives exactly the committed records of its present life, each at its
-//! offset and byte for byte.
+//! Checks that on every member each queue and light queue returns exactly the committed records of its current
+//! incarnation, byte for byte and at their offsets.
 //!
-//! What a queue has to give follows from the log alone. Other checks show that every acknowledged message is in the
-//! log, at the offset that its producer was told.
+//! A queue's expected contents are derived from the log alone. Other checks verify that every acknowledged message is
+//! in the log at its acknowledged offset.
 
 use std::collections::BTreeMap;
 
@@ -20,12 +20,12 @@ pub const READABLE: &str = "every acknowledged message can be read at its offset
 /// How much the checks read in one fetch.
 pub const AT_ONCE: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
 
-/// Why a member does not give what it has to.
+/// Why a member did not return the expected records.
 #[derive(Debug)]
 pub enum Unread {
-    /// It repairs its log.
+    /// The member is repairing its log.
     NotYet(String),
-    /// It gives something else, or fails.
+    /// The member returned wrong data or an error.
     Wrong(String),
 }
 
@@ -37,10 +37,10 @@ struct Record {
     bytes: Bytes,
 }
 
-/// By topic and queue id. The queues of a deleted topic stay, without records.
+/// Records by topic and queue id. The queues of a deleted topic stay, but are empty.
 type Queues = BTreeMap<String, BTreeMap<i32, Vec<Record>>>;
 
-/// Whether a command ends the life of a topic or light queue.
+/// Returns whether a command deletes the named topic or light queue.
 fn ends(command: &Kind, name: &str) -> bool {
     match command {
         Kind::DeleteTopic(delete) => {
@@ -51,7 +51,7 @@ fn ends(command: &Kind, name: &str) -> bool {
     }
 }
 
-/// The queues that follow from these entries.
+/// Replays these entries into the expected queue contents.
 fn queues_of(entries: &[LogEntry]) -> Queues {
     let mut queues = Queues::new();
     for entry in entries {
@@ -60,7 +60,7 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
             let ended = queues.iter_mut().filter(|(name, _)| ends(kind, name));
             ended.flat_map(|(_, topic)| topic.values_mut()).for_each(Vec::clear);
         }
-        // A gateway's carried records stay out of their topics.
+        // Records rewritten for a gateway's queues are not added to their topics again.
         if parsed.batch.commands.iter().any(|it| matches!(it.kind, Some(Kind::CarryQueued(_)))) {
             continue;
         }
@@ -72,7 +72,7 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
                 let bytes = parsed.records.slice_ref(record.bytes);
                 let queue =
                     queues.entry(topic.to_owned()).or_default().entry(queue_id).or_default();
-                // A carried record takes the place of its original.
+                // A rewritten record replaces its original.
                 match queue.binary_search_by_key(&offset, |known| known.offset) {
                     Ok(at) if is_carried => queue[at] = Record { offset, position, bytes },
                     _ => queue.push(Record { offset, position, bytes }),
@@ -88,7 +88,7 @@ fn queues_of(entries: &[LogEntry]) -> Queues {
     queues
 }
 
-/// Where each delay level stood when it was last carried. The delivered messages before that may be gone.
+/// Returns each delay level's cursor at its last rewrite. Delivered messages before that cursor may be gone.
 fn carried_from(entries: &[LogEntry]) -> BTreeMap<i32, i64> {
     let (mut cursors, mut carried) = (BTreeMap::new(), BTreeMap::new());
     let parsed = entries.iter().filter_map(|entry| payload::parse(&entry.payload).ok());
@@ -107,15 +107,15 @@ fn carried_from(entries: &[LogEntry]) -> BTreeMap<i32, i64> {
 /// Reads all queues of a member. `committed` are the entries of its group from the first one on.
 ///
 /// # Errors
-/// When the member does not give what it has to.
+/// When the member does not return the expected records.
 pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), Unread> {
     let applied = committed.len().min(view.applied().0 as usize);
     let carried = carried_from(&committed[..applied]);
-    // The ledger judges the queues that keep messages by rules of their own.
+    // Skip queues with their own retention rules: the `ledger` module checks them.
     let mut all = queues_of(&committed[..applied]);
     all.retain(|topic, _| view.rules(topic).is_none() && !gateway::is_queue(topic));
     for (topic, queues) in &all {
-        // No message waits in the archive.
+        // Pending messages are always in the local log, never only in the archive.
         let kept_from =
             if is_for_waiting(topic) { view.local_position() } else { view.min_position() }.0;
         for (queue_id, queue) in queues {
@@ -123,7 +123,7 @@ pub fn read(view: &GroupView, committed: &[LogEntry]) -> Result<(), Unread> {
                 carried.get(queue_id).copied().filter(|_| topic == SCHEDULE_TOPIC).unwrap_or(0);
             let gone = queue.iter().rposition(|it| it.position < kept_from || it.offset < first);
             let left = &queue[gone.map_or(0, |last| last + 1)..];
-            // The archive may still show delivered messages that were carried.
+            // The archive may still serve delivered messages that were rewritten.
             let first = match gone.filter(|_| kept_from > view.min_position().0) {
                 Some(last) => queue[last].offset + 1,
                 None => first,
@@ -163,7 +163,7 @@ fn read_queue(
     }
 }
 
-/// The records that are left when a member has given these bytes for an offset.
+/// Matches the bytes fetched from `offset` against the expected records. Returns the remaining records.
 fn behind<'a>(
     mut left: &'a [Record],
     offset: i64,

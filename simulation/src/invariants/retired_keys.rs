@@ -1,4 +1,4 @@
-//! A master key that was replaced encrypts nothing new, and opens no later key.
+//! Checks that a retired master key encrypts nothing new and unwraps no later key.
 
 use raftmq_encryption::KeyId;
 
@@ -7,7 +7,7 @@ use crate::machine::keys::{self, LAST_KEY, opened_by};
 
 const INVARIANT: &str = "a retired key opens no later data";
 
-/// Checks the wraps on a group's disks, and the keys of its entries in their order.
+/// Checks the wrapped keys on a group's disks, and the sequence of keys that its entries used.
 pub fn check(cluster: &Cluster, group: usize, used: &[KeyId]) {
     if (0..used.len()).any(|at| used[..at].contains(&used[at])) {
         cluster.findings.report(INVARIANT, format!("group {group} went back to a key: {used:?}"));

@@ -1,5 +1,5 @@
-//! While most machines' clocks are right, a message's store timestamp lies between its send and the answer. So nothing
-//! that is due after a while comes early, late or all at once when other clocks jump.
+//! Checks that while a majority of clocks is correct, a message's store timestamp lies between its send and the
+//! response. So scheduled work does not fire early, late or all at once when the other clocks jump.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use super::equal_logs::Stored;
 use crate::history::Send;
 
 const INVARIANT: &str = "store timestamps are right while most clocks are";
-/// Clocks are wrong by an hour. A leader may know of a right one only what the log says, which is as old as the last
-/// entry.
+/// The allowed error, well below the injected skew of an hour. A leader may know the correct time only from the last
+/// log entry, which can be stale.
 const TOLERANCE_MS: i64 = 60_000;
 
 /// Compares the timestamps in a group's log with the times of the sends. The run began at `began_ms`.

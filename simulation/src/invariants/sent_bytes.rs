@@ -1,7 +1,7 @@
 //! Every delivered byte was sent.
 //!
-//! Clients compare what they are given with what was sent or stored. This file checks the log: each record has a body
-//! that a client sent, and each record that a leader stored again has the fields of an earlier one.
+//! Clients compare what they receive with what was sent or stored. This module checks the log: each record has a body
+//! that a client sent, and each copy made by a leader has the fields of an earlier record.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,13 +14,13 @@ use raftmq_protocol::record::{RecordView, records};
 use super::Findings;
 use crate::workload::{ARCHIVE, message};
 
-/// The name of the check of what clients are given.
+/// The name of the check of delivered bytes.
 pub const DELIVERED: &str = "every delivered byte was sent";
 /// A dead letter of AMQP is published anew, with the same body.
 const AMQP_DEAD_LETTERS: &str = "%DLQ%AMQP_DEFAULT";
 const STORED: &str = "every stored byte was sent";
 
-/// What stays the same when a message is stored again: number, flag, time and place of birth, and unique key.
+/// The fields that a copy of a message preserves: number, flag, born timestamp, born host and unique key.
 type Sent = (u64, i32, i64, SocketAddr, Option<String>);
 
 /// Checks the committed entries of a group.

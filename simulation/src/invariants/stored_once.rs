@@ -1,6 +1,7 @@
-//! A topic that deduplicates stores each message once, and every answer to its senders names that place.
+//! Checks that a deduplicating topic stores each message once, and that every send response reports that copy's
+//! location.
 //!
-//! Looked at in the end, in the logs. A message that retention gave up may be stored again.
+//! Checked against the logs at the end. A message that retention has removed may be stored again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,33 +12,33 @@ use super::equal_logs::Stored;
 const ONCE: &str = "a topic that deduplicates stores each message once";
 const TOLD: &str = "every answer names the place of the message that is stored";
 
-/// Where a sender was told that its message is.
+/// A message's location, as reported in a send response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Place in the log.
+    /// The log position.
     pub position: i64,
-    /// The queue, and the place in it. Of the messages of a batch, an answer says it only for the first.
+    /// The queue id and offset. For a batch, the response has them only for the first message.
     pub in_queue: Option<(i32, i64)>,
 }
 
-/// By group and message.
+/// Locations by broker group and message number.
 type Places = BTreeMap<(usize, u64), BTreeSet<Place>>;
 
-/// What senders were told; clones share it.
+/// The locations reported to senders. Clones share them.
 #[derive(Clone, Default)]
 pub struct Told {
     places: Arc<Mutex<Places>>,
 }
 
 impl Told {
-    /// A sender was answered.
+    /// Records the location from a send response.
     pub fn acknowledged(&self, group: usize, message: u64, place: Place) {
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         places.entry((group, message)).or_default().insert(place);
     }
 
-    /// Compares what the senders of a group were told with what the topic holds. `number_of` reads a message's number
-    /// from its body, and retention gave up what is below `given_up`.
+    /// Compares the locations that a group reported with the topic's contents. `number_of` extracts a message's number
+    /// from its body. Retention has removed the log below `given_up`.
     pub fn judge<'a>(
         &self,
         group: usize,

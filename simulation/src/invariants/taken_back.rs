@@ -1,13 +1,12 @@
-//! A message that a consumer sent back comes again or goes to the dead letter topic. Committed offsets cover
+//! Checks that a message that a consumer sent back is redelivered or dead-lettered, and that committed offsets cover
 //! only messages that were consumed or sent back.
 //!
-//! Checked at the end, in the log, against the listeners' answers. An attempt is identified by the position of
-//! the original message and the number of failed attempts. Each answer other than success sends the message
-//! back, again and again until a broker accepts it.
+//! At the end, the log is compared with the listeners' consume results. An attempt is identified by the original
+//! message's position and the number of failed attempts. Each result other than success sends the message back, with
+//! retries until a broker accepts it.
 //!
-//! So an attempt is followed by at most as many records as there were such answers. And it is followed by at
-//! least as many as there are records of it that the committed offset covers and that no listener consumed.
-//! Messages that retention removed are not counted.
+//! So an attempt has at most one retry or dead-letter record per unsuccessful result, and at least one for each of its
+//! unconsumed records below the committed offset. Messages that retention removed are not counted.
 
 use std::collections::BTreeMap;
 
@@ -31,9 +30,9 @@ pub struct TakenBack<'a> {
     pub topics: [&'a str; 3],
     /// The committed offsets in the topic and in the retry topic.
     pub progress: [BTreeMap<i32, i64>; 2],
-    /// The listeners' answers for each record, by position.
+    /// The listeners' consume results for each record, by position.
     pub answers: &'a BTreeMap<(usize, i64), Answers>,
-    /// The number of attempts after the first.
+    /// The maximum number of retries.
     pub attempts_max: i32,
     /// The position below which retention removed the log.
     pub given_up: i64,
@@ -47,13 +46,13 @@ struct Tally {
     answers: Answers,
     /// Records that the committed offset covers although no listener consumed them.
     owed: u32,
-    /// Records of the next attempt: those that come again, and dead letters.
+    /// The number of retry records that follow this attempt. `dead` counts the dead letters.
     retried: u32,
     dead: u32,
 }
 
 impl TakenBack<'_> {
-    /// Compares the records with the answers.
+    /// Compares the records with the consume results.
     pub fn judge(&self, findings: &Findings) {
         let mut tallies: BTreeMap<Attempt, Tally> = BTreeMap::new();
         let [topic, retry, dead] = self.topics;

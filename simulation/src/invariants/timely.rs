@@ -1,7 +1,7 @@
-//! A message with a delivery time comes once and not before its time, and never after an acknowledged recall.
+//! Checks that a timer message is delivered exactly once, never early, and never after an acknowledged recall.
 //!
-//! Looked at in the end, in the logs. What retention gave up by then need not be there: it came before that, since
-//! retention keeps what still waits.
+//! Checked against the logs at the end. Messages that retention has removed may be absent: they were delivered first,
+//! because retention keeps pending timers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,15 +12,15 @@ const ONCE: &str = "a message with a delivery time comes once";
 const EARLY: &str = "a message does not come before its delivery time";
 const RECALLED: &str = "a recalled message does not come";
 
-/// What is known of a recall.
+/// The recall status of a timer message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Recall {
-    /// Nobody asked for it.
+    /// No recall was requested.
     #[default]
     Never,
-    /// It was asked for, and may have failed.
+    /// A recall was requested, and may have failed.
     Unknown,
-    /// The broker said that it will not come.
+    /// The broker confirmed that the message will not be delivered.
     Acknowledged,
 }
 
@@ -37,12 +37,12 @@ pub struct Reminders {
     inner: Arc<Mutex<Vec<Reminder>>>,
 }
 
-/// A message that came.
+/// A delivered timer message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Came {
-    /// Its number; none for one that nobody sent.
+    /// The message's number. `None` if no producer sent this message.
     pub number: Option<u64>,
-    /// When it was stored in its topic.
+    /// When the message was stored in its target topic.
     pub store_timestamp_ms: i64,
 }
 
@@ -56,7 +56,7 @@ impl Reminders {
         change(&mut self.inner()[number]);
     }
 
-    /// A message is about to be sent. Returns its number.
+    /// Records a timer message that is about to be sent. Returns its number.
     pub fn asks(&self, due_ms: i64) -> u64 {
         let mut inner = self.inner();
         inner.push(Reminder { due_ms, ..Reminder::default() });
@@ -68,12 +68,12 @@ impl Reminders {
         self.change(number, |reminder| reminder.is_stored = true);
     }
 
-    /// A message is recalled, or about to be.
+    /// Updates a message's recall status.
     pub fn recalls(&self, number: u64, recall: Recall) {
         self.change(number, |reminder| reminder.recall = recall);
     }
 
-    /// Compares what was asked for with what came. `is_whole` says that retention gave nothing up.
+    /// Compares the scheduled messages with the delivered ones. `is_whole` means that retention removed nothing.
     pub fn judge(&self, came: &[Came], is_whole: bool, findings: &Findings) {
         let mut times: BTreeMap<usize, usize> = BTreeMap::new();
         let inner = self.inner();

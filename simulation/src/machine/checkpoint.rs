@@ -1,7 +1,7 @@
-//! The simulated storage of checkpoints, which may lose saves when power goes.
+//! The simulated checkpoint store, which may lose saves on power loss.
 //!
-//! Invariant: like the real one, it returns an earlier save as a whole or nothing, unless its pages are
-//! damaged. While it is unreadable it stores nothing. A save by a process that has ended has no effect.
+//! Invariant: like the real store, it returns a complete earlier save or nothing, unless its pages are corrupt. While
+//! unreadable, it stores nothing. A save by a terminated process has no effect.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use raftmq_engine::store::checkpoint::{Checkpoint, CheckpointStore, sealed_as_it
 
 use crate::dice::Dice;
 
-/// The number of saves that may come back after a loss of power.
+/// The number of recent saves to which a power loss may roll back.
 const KEPT: usize = 3;
 
 type Content = (LogIndex, BTreeMap<Vec<u8>, Vec<u8>>);
@@ -53,13 +53,13 @@ impl Home {
         self.unreadable.store(false, Ordering::Relaxed);
     }
 
-    /// Makes the checkpoint unreadable until a process starts a new one.
+    /// Makes the checkpoint unreadable until a process creates a new checkpoint.
     pub fn lose_pages(&self) {
         self.unreadable.store(true, Ordering::Relaxed);
     }
 
-    /// Damages the newest save like an overwritten page: some neighbouring pieces are removed or replaced.
-    /// Returns false if there is nothing to damage.
+    /// Corrupts the newest save as an overwritten page would: some adjacent key-value pairs are removed or altered.
+    /// Returns false if there is nothing to corrupt.
     pub fn damage(&self, dice: &mut Dice) -> bool {
         let mut saved = self.saved();
         let Some((_, entries)) = saved.last_mut().filter(|(_, entries)| !entries.is_empty()) else {
@@ -76,8 +76,8 @@ impl Home {
         true
     }
 
-    /// Removes a topic from the newest save and seals it again, as if the state had been wrong before it was
-    /// saved. The file itself looks whole. Returns false if the save has no topic.
+    /// Removes a topic from the newest save and recomputes its checksum, as if the state had diverged before it was
+    /// saved. The file itself looks intact. Returns false if the save has no topic.
     pub fn falsify(&self, dice: &mut Dice) -> bool {
         const TOPIC: u8 = 1;
         let mut saved = self.saved();
@@ -107,7 +107,7 @@ impl Home {
         self.saved().clone_from(&copy.0);
     }
 
-    /// After a loss of power the newest save comes back, an older one, or none.
+    /// Simulates a power loss: keeps the newest save, or rolls back to an older save or to none.
     pub fn lose_power(&self, dice: &mut Dice) {
         let mut saved = self.saved();
         let keep = dice.below(saved.len() + 1);

@@ -1,7 +1,7 @@
 //! The fault-injecting disk, with simulated delays.
 //!
-//! Invariant: the jobs of one lane are done in order, each after its own delay, even if the caller no longer
-//! waits. A job that is not done when the process ends is never done.
+//! Invariant: the jobs of one I/O lane run in order, each after its own delay, even if the caller stops waiting. Jobs
+//! still pending when the process exits never run.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -31,7 +31,7 @@ pub struct Pace {
     pub most_us: u64,
     /// The disk completes no job.
     pub stalled: bool,
-    /// The machine gives its processes no more open files, memory maps or memory, so new files have to wait.
+    /// The machine is out of file descriptors, memory maps or memory, so file creation blocks.
     pub short: bool,
 }
 
@@ -42,7 +42,7 @@ pub struct Pacemaker {
 }
 
 impl Pacemaker {
-    /// A speed with its own stream of choices.
+    /// Creates a latency source with its own random stream.
     pub fn new(pace: Pace, dice: Dice) -> Pacemaker {
         Pacemaker { inner: Arc::new(Mutex::new((pace, dice))) }
     }
@@ -56,7 +56,7 @@ impl Pacemaker {
         change(&mut self.inner().0);
     }
 
-    /// Whether the machine gives its processes no more open files.
+    /// Returns whether the machine is out of file descriptors.
     pub fn is_short(&self) -> bool {
         self.inner().0.short
     }

@@ -1,9 +1,9 @@
-//! Deliberate mistakes, which show that the checks find them.
+//! Injected bugs, which show that the checks can detect real ones.
 //!
-//! Most of them let a disk call do less than it was asked for, like a program that forgets the call. The others
-//! are in the broker itself. If no seed finds a mistake, the simulation misses something.
+//! Most of them make a disk call do less than requested, as if the program had omitted the call. The others are in the
+//! broker itself. If no seed catches a bug, the simulation has a blind spot.
 //!
-//! Invariant: without a mistake every call does exactly what the disk does.
+//! Invariant: without an injected bug, every call passes through to the disk unchanged.
 
 use std::io;
 use std::ops::Range;
@@ -13,10 +13,10 @@ use raft_log::DiskFile;
 use raft_log::fault::{SimFile, SimMap, is_injected};
 use raftmq_base::hooks::mistake::Mistake;
 
-/// Bytes of a page.
+/// The page size.
 const PAGE_BYTES: u64 = 4_096;
 
-/// A deliberate mistake.
+/// An injected bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flaw {
     /// Entries are never synced, so messages are acknowledged from the page cache.
@@ -33,7 +33,7 @@ pub enum Flaw {
     RenamedBeforeSynced,
     /// Writes to every eighth page of a segment write only the first half.
     ShortWrite,
-    /// Writes to every eighth page of a segment go to the wrong place.
+    /// Writes to every eighth page of a segment go to the wrong offset.
     MisdirectedWrite,
     /// A failed sync counts as successful.
     SyncErrorIgnored,
@@ -43,11 +43,11 @@ pub enum Flaw {
     NoRoomIgnored,
     /// The machine always has the same boot id, so a loss of power looks like the end of a process.
     BootsAlike,
-    /// A write that would not change the file is left out.
+    /// A write that would not change the file is skipped.
     UnchangedNotWritten,
     /// An unreadable page is only partly rewritten, as if entries were repaired instead of pages.
     MendsEntriesNotPages,
-    /// A mistake in the broker itself.
+    /// An injected bug in the broker itself.
     Broker(Mistake),
 }
 
@@ -69,7 +69,7 @@ impl Flaw {
         Flaw::MendsEntriesNotPages,
     ];
 
-    /// All mistakes.
+    /// Returns all injectable bugs.
     pub fn all() -> impl Iterator<Item = Flaw> {
         let of_brokers = Mistake::ALL.iter().copied().map(Flaw::Broker);
         Flaw::OF_DISKS.into_iter().chain(of_brokers)
@@ -96,12 +96,12 @@ impl Flaw {
         }
     }
 
-    /// The mistake with this name.
+    /// Returns the injectable bug with this name.
     pub fn named(name: &str) -> Option<Flaw> {
         Flaw::all().find(|flaw| flaw.name() == name)
     }
 
-    /// The mistake in the broker, if this is one.
+    /// Returns the bug to inject into the broker, or `None` for a disk-level bug.
     pub fn mistake(self) -> Option<Mistake> {
         match self {
             Flaw::Broker(mistake) => Some(mistake),
@@ -109,7 +109,7 @@ impl Flaw {
         }
     }
 
-    /// Whether syncs of a file of this kind are left out.
+    /// Returns whether this bug skips fsync for this kind of file.
     fn skips_sync(self, kind: Kind) -> bool {
         match self {
             Flaw::EntriesNotSynced | Flaw::OneMemberNotSynced => kind == Kind::Segment,
@@ -141,7 +141,7 @@ impl Kind {
     }
 }
 
-/// An open file of a machine that may have a mistake.
+/// An open file whose I/O may be altered by an injected bug.
 pub struct FlawedFile {
     file: SimFile,
     kind: Kind,
@@ -158,7 +158,7 @@ impl FlawedFile {
         self.flaw.is_some_and(|flaw| flaw.skips_sync(self.kind))
     }
 
-    /// Whether a write is left out because the file already has these bytes.
+    /// Returns whether the injected bug skips this write because the file already has these bytes.
     fn is_left(&self, bytes: &[u8], offset: u64) -> bool {
         if self.flaw != Some(Flaw::UnchangedNotWritten) {
             return false;
@@ -167,14 +167,14 @@ impl FlawedFile {
         self.file.read_at(&mut present, offset).is_ok() && present == bytes
     }
 
-    /// Whether the write begins after the start of an unreadable page.
+    /// Returns whether the injected bug drops the first bytes of this write to an unreadable page.
     fn is_cut(&self, bytes: usize, offset: u64) -> bool {
         self.flaw == Some(Flaw::MendsEntriesNotPages)
             && self.file.read_at(&mut vec![0; bytes.min(8)], offset).is_err()
     }
 
-    /// The size and the offset of a wrong write, or `None` if this write is right. The offset alone decides
-    /// that.
+    /// Returns the size and offset of a short or misdirected write, or `None` if this write is unaffected. The offset
+    /// alone selects the affected writes.
     fn astray(&self, bytes: usize, offset: u64) -> Option<(usize, u64)> {
         let turn = self.kind == Kind::Segment && (offset / PAGE_BYTES) % 8 == 5;
         match self.flaw? {
@@ -192,7 +192,7 @@ enum Deed {
     Sync,
 }
 
-/// The result that a program sees if it ignores some errors. It cannot ignore that its machine has lost power.
+/// Swallows the errors that the injected bug ignores. A power loss is never ignored.
 fn ignoring(flaw: Option<Flaw>, deed: Deed, outcome: io::Result<()>) -> io::Result<()> {
     let Err(error) = outcome else { return Ok(()) };
     let no_room = error.kind() == io::ErrorKind::StorageFull;

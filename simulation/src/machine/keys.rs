@@ -11,7 +11,7 @@ use super::Machine;
 
 /// The value of `encryptionKeyFile`.
 pub const KEY_FILE: &str = "/master.key";
-/// Keys are numbered from one up to this, which is kept for an epilogue.
+/// The highest key number, counting from one. This key is reserved for the run's final phase.
 pub const LAST_KEY: u64 = 5;
 /// All keys, for the checks.
 pub static ALL: LazyLock<Keys> = LazyLock::new(|| ring(1..=LAST_KEY));
@@ -27,7 +27,7 @@ pub fn ring(numbers: RangeInclusive<u64>) -> Keys {
     keys
 }
 
-/// The numbers of the keys that one key opens with some wraps, ascending.
+/// Returns, in ascending order, the numbers of the keys obtainable from `key` and the wrapped keys.
 pub fn opened_by(key: u64, wrapped: &[u8]) -> Vec<u64> {
     let keys = ring(key..=key);
     keys.hear(wrapped);
@@ -40,7 +40,7 @@ pub fn id(key: u64) -> KeyId {
 }
 
 impl Machine {
-    /// Replaces the key file by one with these keys, the last one first.
+    /// Rewrites the key file with these keys, in reverse order.
     pub fn write_keys(&self, numbers: impl DoubleEndedIterator<Item = u64>) {
         let (disk, new) = (&self.system_disk, Path::new("/new.key"));
         let write = || {

@@ -1,7 +1,7 @@
 //! A simulated machine: a disk, storage for checkpoints, and the process that runs on it.
 //!
-//! Invariant: when a process ends, what it wrote stays in the machine's page cache. When power goes, only what
-//! was synced is sure to stay. Nothing else survives.
+//! Invariant: when a process exits, its writes stay in the machine's page cache. After a power loss, only synced data
+//! is guaranteed to remain. No other state survives.
 
 mod checkpoint;
 mod disk;
@@ -43,46 +43,46 @@ pub struct Machine {
     pub system_disk: SimDisk,
     /// The speed of the disk.
     pub pace: Pacemaker,
-    /// By the checkpoint's directory.
+    /// The checkpoint stores, by directory.
     checkpoints: Arc<Mutex<BTreeMap<PathBuf, Home>>>,
     checkpoint_interval_bytes: u64,
-    /// The deliberate mistake of this run.
+    /// The bug injected into this run.
     flaw: Option<Flaw>,
     dice: Arc<Mutex<Dice>>,
     /// The disk use that the machine reports.
     used_percent: Arc<AtomicU8>,
-    /// Another machine's disk, if it is mounted instead of the own one.
+    /// Another machine's disk, if it is mounted instead of this machine's.
     foreign: Arc<Mutex<Option<SimDisk>>>,
-    /// The number of times that power went.
+    /// The number of power losses so far.
     boots: Arc<AtomicU64>,
     /// With `ASYNC_FLUSH`, acknowledged entries may be only in the page cache.
     answers_unsynced: bool,
     /// The fatal error that the process reported.
     fatal: Arc<Mutex<Option<Fatal>>>,
-    /// By group. At first the disk holds nothing, and nothing was promised.
+    /// How much of its member's data the disk retains, by group. A new disk counts as holding nothing.
     memories: Arc<Mutex<Vec<Memory>>>,
     /// The members that may have a wrong state, by group.
     false_states: Arc<Mutex<BTreeMap<usize, FalseState>>>,
-    /// The disk's durable content at each moment when it lost something that a member may have promised.
-    /// Cleared when the members have everything again.
+    /// Copies of the disk's durable content from each loss of possibly acknowledged data. Cleared once the members have
+    /// fully recovered.
     lost: Arc<Mutex<Vec<SimDisk>>>,
 }
 
-/// How much a disk still holds of what its member of a group promised.
+/// How much of a member's votes and acknowledged entries its disk still holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Memory {
     /// Nothing, for a while after the disk was lost.
     Nothing,
-    /// Only the votes, for a while after power went with `ASYNC_FLUSH`.
+    /// Only the votes, for a while after a power loss with `ASYNC_FLUSH`.
     Votes,
     All,
 }
 
-/// The entries after which a state may be wrong, because a fault made it so.
+/// The range of applied indexes at which an injected fault may have made a state diverge.
 #[derive(Debug, Clone, Copy)]
 struct FalseState {
-    /// The last entry behind which a snapshot on this machine's disk has the right state. Later ones were made
-    /// from the wrong state.
+    /// The highest index at which a snapshot on this machine has the correct state. Later snapshots were taken from the
+    /// diverged state.
     right_until: u64,
     last: u64,
 }
@@ -141,22 +141,20 @@ impl Machine {
         self.lost.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps the durable content, because a part of it is about to be lost.
+    /// Saves a copy of the durable content, because part of it is about to be lost.
     fn note_loss(&self) {
         let medium = self.disk.medium();
         self.lost().push(medium);
     }
 
-    /// The disk, and its earlier durable content from each moment when it lost something that has not come back
-    /// yet.
+    /// Returns the current disk, and the copies saved at each data loss that is not yet recovered.
     pub fn disks(&self) -> Vec<SimDisk> {
         let mut disks = vec![self.disk.clone()];
         disks.extend(self.lost().iter().cloned());
         disks
     }
 
-    /// A process starts. If the disk lacks something, the members may discard the rest, so its durable content
-    /// is kept.
+    /// Records a process start. After a data loss the members may discard the remaining data, so a copy is saved.
     pub fn process_starts(&self) {
         if !self.remembers_all() {
             self.note_loss();
@@ -167,7 +165,7 @@ impl Machine {
         self.foreign.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Mounts another machine's disk, or the own one, for the next process.
+    /// Mounts another machine's disk for the next process, or this machine's disk if `None`.
     pub fn mount(&self, foreign: Option<SimDisk>) {
         *self.foreign() = foreign;
     }
@@ -202,7 +200,7 @@ impl Machine {
         self.memories().fill(Memory::Nothing);
     }
 
-    /// The disk has lost votes of the member of a group.
+    /// Records that a group's member has lost votes or log data on this disk.
     pub fn forgot(&self, group: usize) {
         self.note_loss();
         self.memories()[group] = Memory::Nothing;
@@ -220,8 +218,8 @@ impl Machine {
         self.checkpoints().get(&root.join("checkpoint")).is_some_and(|home| home.damage(dice))
     }
 
-    /// Lets the next process start with a wrong state for a group, whose broker is in this directory. The newest
-    /// snapshot of its log has the state after the entry `snapshot`. Returns false if there is no checkpoint.
+    /// Makes the next process start with a diverged state for the group whose broker is in `root`. `snapshot` is the
+    /// index of its log's newest snapshot. Returns false if there is no checkpoint.
     pub fn falsify(&self, group: usize, root: &Path, snapshot: u64, dice: &mut Dice) -> bool {
         let home = self.checkpoints().get(&root.join("checkpoint")).cloned();
         let falsified = home.is_some_and(|home| home.falsify(dice));
@@ -236,9 +234,8 @@ impl Machine {
         self.false_states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The member of a group began to rebuild its state when it had applied the entry `last`. It uses its own
-    /// snapshot after the entry `snapshot`, or another member's snapshot. Its own snapshot may be as wrong as
-    /// the state from which it was written.
+    /// Records that a member started to rebuild its state at applied index `last`, from its own snapshot at index
+    /// `snapshot` or, if `None`, from a peer's. Its own snapshot may have been taken from the diverged state.
     pub fn made_again(&self, group: usize, last: u64, snapshot: Option<u64>) {
         if let Some(wrong) = self.false_states().get_mut(&group)
             && snapshot.is_none_or(|index| index <= wrong.right_until)
@@ -247,7 +244,7 @@ impl Machine {
         }
     }
 
-    /// Whether this machine's state of a group may be wrong after an entry.
+    /// Returns whether this machine's state of a group may have diverged at an applied index.
     pub fn has_false_state(&self, group: usize, index: u64) -> bool {
         self.false_states().get(&group).is_some_and(|wrong| index <= wrong.last)
     }
@@ -274,7 +271,7 @@ impl Machine {
         self.memories().fill(Memory::Nothing);
     }
 
-    /// The member of a group takes part like any other again.
+    /// Records that a group's member has recovered from data loss and participates normally again.
     pub fn remembered(&self, group: usize) {
         self.memories()[group] = Memory::All;
         if self.remembers_all() {
@@ -282,17 +279,17 @@ impl Machine {
         }
     }
 
-    /// Whether the disk holds everything that the member of a group ever promised.
+    /// Returns whether the disk holds all votes and acknowledged entries of a group's member.
     pub fn remembers(&self, group: usize) -> bool {
         self.memories()[group] == Memory::All
     }
 
-    /// Whether the disk holds everything that its members ever promised.
+    /// Returns whether the disk holds all votes and acknowledged entries of all its members.
     pub fn remembers_all(&self) -> bool {
         self.memories().iter().all(|memory| *memory == Memory::All)
     }
 
-    /// Power went and came back.
+    /// Simulates a power cycle.
     pub fn lose_power(&self) {
         let mut dice = self.dice.lock().unwrap_or_else(PoisonError::into_inner);
         for home in self.checkpoints().values() {
@@ -321,7 +318,7 @@ pub struct Backup {
     checkpoints: BTreeMap<PathBuf, Saved>,
 }
 
-/// A machine, from the start of one process on.
+/// A machine as the host of one process.
 pub struct Boot {
     disk: TimedDisk,
     machine: Machine,

@@ -1,6 +1,6 @@
-//! The model's way into a simulated cluster: remoting over the simulated network, and gRPC without HTTP/2.
+//! Connects the model-based test to a simulated cluster: remoting over the simulated network, and gRPC without HTTP/2.
 //!
-//! Invariant: the model is told of every time in which a fault may have had effects.
+//! Invariant: the model is notified of every period in which a fault may have had an effect.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -1,9 +1,9 @@
-//! Plays the sequences of `tests/model` against a simulated group while faults strike.
+//! Runs the call sequences of `tests/model` against a simulated group under faults.
 //!
-//! One cluster takes [`PER_CLUSTER`] sequences. Faults come in bursts. Between them the model is as strict as it is
-//! with real processes, so it sees what a burst has left behind.
+//! One cluster runs [`PER_CLUSTER`] sequences. Faults come in bursts. Between bursts the model is as strict as with
+//! real processes, so it detects lasting effects of a burst.
 //!
-//! Invariant: a cluster's run is a function of its number, and no other run of the simulation changes by it.
+//! Invariant: a cluster's run is a function of its number, and does not affect any other run of the simulation.
 
 mod link;
 
@@ -31,20 +31,20 @@ use crate::sweep::FOUND;
 use crate::trace::{Telling, Trace};
 use crate::workload::Consumers;
 
-/// Cluster `n` plays the sequences from `n` times this number on.
+/// The number of sequences per cluster. Cluster `n` starts at sequence `n * PER_CLUSTER`.
 pub const PER_CLUSTER: u64 = 100;
-/// Sequences begin over a minute, so that bursts meet each of them at another call.
+/// The delay between sequence starts. Spreading them over a minute makes a fault burst hit each at a different call.
 const SPACING_MS: i64 = 600;
 /// Faults end after this time, and the remaining sequences finish without them.
 const FAULTS_END: Duration = Duration::from_secs(120);
-/// The longest burst, and the longest time for which the network holds a request back after it.
+/// How late a request may take effect: the longest fault burst plus the longest network delay after it.
 const LINGER_MS: i64 = 25_000;
 const PATIENCE_MS: i64 = 60_000;
 /// After a burst, clients have found the leader within this time.
 const SETTLED: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Faults that take nothing away that the model expects: no message is removed, and no clock is wrong.
+/// Faults that keep the model's assumptions valid: they remove no message and skew no clock.
 const FAULTS: &[Kind] = &[
     Kind::KillLeader,
     Kind::KillLeader,
@@ -62,7 +62,7 @@ const FAULTS: &[Kind] = &[
 /// Stalled connections outlast their fault: members notice the silence after five seconds, and dial again.
 const STALL_ENDS: Duration = Duration::from_secs(7);
 
-/// What a cluster has shown.
+/// The result of one cluster's run.
 struct Run {
     summary: Summary,
     faults: Counts,
@@ -83,8 +83,8 @@ fn parameters(number: u64) -> Parameters {
     }
 }
 
-/// Plays the sequences and prints what they have shown. The last line is a hash of all events, or the command that
-/// repeats a failure.
+/// Runs the sequences and prints the results. The last line is a hash of all events, or the command that reproduces a
+/// failure.
 pub fn play(sequences: Range<u64>, telling: Telling) -> ExitCode {
     let (mut failed, mut played, mut hash) = (Vec::new(), 0, 0u64);
     for number in sequences.start / PER_CLUSTER..sequences.end.div_ceil(PER_CLUSTER) {

@@ -1,7 +1,7 @@
-//! Compares what clients were told with what the log holds, queue by queue.
+//! Compares the clients' history with the contents of the log, queue by queue.
 //!
-//! From the history and the final log it finds:
-//! - a lost message: acknowledged, and not where the answer said;
+//! From the history and the final log, the oracle detects:
+//! - a lost message: acknowledged, but not at the acknowledged offset;
 //! - a duplicate: more copies than attempts;
 //! - a reordered message: sent after another send had returned, and stored before it;
 //! - a gap in a queue;
@@ -9,8 +9,8 @@
 //! - an offset that was assigned twice: acknowledged for one message, and holding another;
 //! - an acknowledged message that was never delivered, unless retention removed it first.
 //!
-//! Invariant: a correct broker never causes a finding, whatever became of sends with an unknown outcome. The
-//! time is O(n log n).
+//! Invariant: there are no false positives, whatever happened to sends with an unknown outcome. The check takes O(n log
+//! n) time.
 
 mod total_order;
 
@@ -18,7 +18,7 @@ use crate::history::Queue;
 
 pub use total_order::judge;
 
-/// A message and its place in the final log.
+/// A message and its location in the final log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Placed {
     /// The message's number, or `None` if no message has this body.

@@ -1,6 +1,6 @@
-//! The checks of the parent module: one pass over sorted lists for each kind of fault.
+//! The oracle's checks: one pass over sorted lists for each kind of anomaly.
 //!
-//! Invariant: every message is checked. None counts as right because its neighbours are.
+//! Invariant: every message is checked. None is assumed correct because its neighbours are.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,8 @@ const PHANTOM: &str = "nothing is stored that was not sent";
 const REASSIGNED: &str = "an offset holds one message for ever";
 const UNDELIVERED: &str = "every acknowledged message is delivered";
 
-/// Judges the history. `placed` is the whole log of each group, ordered by position. Retention removed what
-/// lies below the group's `given_up`.
+/// Checks the client history. `placed` is the whole log of each group, ordered by position. Retention has removed the
+/// log below the group's `given_up`.
 pub fn judge(
     sends: &[Send],
     deliveries: &[Delivery],
@@ -35,7 +35,7 @@ pub fn judge(
 
 type Places = BTreeMap<(Queue, i64), u64>;
 
-/// Maps each place to its message, and finds gaps and places that are taken twice.
+/// Maps each queue offset to its message, and reports gaps and offsets used twice.
 fn places(placed: &[Placed], findings: &Findings) -> Places {
     let mut next: BTreeMap<Queue, i64> = BTreeMap::new();
     let mut places = Places::new();
@@ -80,7 +80,7 @@ fn copies(sends: &[Send], placed: &[Placed], findings: &Findings) {
     }
 }
 
-/// Checks that each acknowledged message is where its answer said.
+/// Checks that each acknowledged message is at its acknowledged offset.
 fn acknowledged(sends: &[Send], places: &Places, findings: &Findings) {
     let mut told = BTreeMap::new();
     for send in sends {
@@ -193,7 +193,7 @@ mod tests {
         Delivery { message, queue: queue(queue_id), offset, position: 0 }
     }
 
-    /// The kinds of findings, each once.
+    /// Returns the distinct names of the violated invariants.
     fn found(sends: &[Send], deliveries: &[Delivery], log: &[Placed]) -> Vec<&'static str> {
         let findings = Findings::default();
         judge(sends, deliveries, log, &[0], &findings);
@@ -279,7 +279,7 @@ mod tests {
         assert!(findings.is_empty(), "{:?}", findings.all());
     }
 
-    /// The user time of this thread. The gate runs these tests at the lowest priority, so they mostly wait.
+    /// Returns this thread's user CPU time. Wall time is useless, because CI runs these tests at the lowest priority.
     fn cpu_time() -> Duration {
         let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
         let ticks: u64 =

@@ -1,12 +1,10 @@
-//! All machines lose power at once in a run with `ASYNC_FLUSH`, and the groups go on with what is left.
+//! Total power loss with `ASYNC_FLUSH`: all machines fail at once, and the groups continue from the surviving data.
 //!
-//! More than a majority's page caches may be lost then, and with them the latest acknowledged messages. The
-//! furthest log on any disk must stay: it holds everything that a majority had synced, and perhaps more. Only
-//! that is checked, and that the group goes on. Consumers, operators and lockers end before, because what they
-//! were told may be lost.
+//! All page caches may be lost, including the latest acknowledged messages. The most up-to-date log on any disk must
+//! survive: it holds at least everything that a majority had synced. Only that and liveness are checked. Consumers,
+//! operators and lock clients are stopped first, because their acknowledged writes may be lost.
 //!
-//! Invariant: this happens only when all members have everything that they promised, so that no other fault
-//! removes copies.
+//! Invariant: power is cut only when no member is recovering from data loss, so that no other fault removes copies.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,9 +23,9 @@ use crate::machine::segments;
 
 const KEPT: &str = "what the furthest log left holds stays when all power goes";
 const REMEMBERS: &str = "members come to remember everything";
-/// The longest time until all members have everything again, once all of them run.
+/// The deadline for all members to recover from data loss, once all are running.
 const REMEMBERS_WITHIN: Duration = Duration::from_secs(60);
-/// A machine that still has power after this time loses it then.
+/// The time after which power is cut on any machine whose scheduled power loss has not triggered.
 const DARK_WITHIN: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(1);
 
@@ -36,13 +34,13 @@ const LOOK: Duration = Duration::from_millis(1);
 pub(super) struct Left {
     /// The virtual time of the loss.
     at: Duration,
-    /// By group, the position up to which the log must stay.
+    /// The position up to which the log must survive, by group.
     kept_to: Vec<i64>,
 }
 
 impl World {
-    /// Waits until all is well, cuts the power of all machines, and checks that the groups go on with what is
-    /// left.
+    /// Waits until the cluster is healthy, cuts all machines' power, and checks that the groups continue from the
+    /// surviving data.
     pub(super) async fn all_power_goes(
         &mut self,
         inspector: &Inspector,
@@ -64,7 +62,7 @@ impl World {
             self.cluster.start_again((number + members / 2) % members);
         }
         self.cluster.keep_dark(false);
-        // A process that had ended by itself, and was to be started again later, is still down.
+        // A process that had exited on its own and was awaiting its automatic restart is still down.
         (0..members).for_each(|number| self.cluster.start_again(number));
         liveness::recovers(self, took).await?;
         self.stop_producers().await?;
@@ -106,8 +104,7 @@ impl World {
         up.for_each(|number| cluster.lose_power(number));
     }
 
-    /// Reports acknowledged messages that are missing although they had to stay, and counts the other lost
-    /// ones.
+    /// Reports lost acknowledged messages that had to survive, and counts the other lost messages.
     pub(super) fn judge_left(&self, left: &Left, group: usize, stored: &[Stored], given_up: i64) {
         let there: BTreeSet<i64> = stored.iter().map(|stored| stored.position).collect();
         let mut lost = 0;
@@ -128,8 +125,8 @@ impl World {
 }
 
 impl Inspector {
-    /// Finds how much of the committed log the furthest log on any disk holds. The checks forget everything
-    /// after that.
+    /// Determines how much of the committed log the most up-to-date disk holds, and truncates the checkers' state to
+    /// that point.
     fn what_is_left(&self, world: &World) -> Left {
         let mut seen = self.seen();
         seen.look(&world.cluster, &world.findings);

@@ -57,14 +57,15 @@ pub(super) struct Group {
     durable_votes: DurableVotes,
     pub(super) equal_state: EqualState,
     pub(super) equal_logs: EqualLogs,
-    /// The status of each member that was noted last.
+    /// The last traced (term, leader, serving) of each member.
     noted: BTreeMap<usize, (u64, Option<u64>, bool)>,
 }
 
 pub(super) struct Seen {
     pub(super) groups: Vec<Group>,
     newest_registration: NewestRegistration,
-    /// In the epilogue, the machines with another log than the group's. Only entries and states are compared then.
+    /// Set in the run's final phase: the machines whose log is not the group's. In that phase only entries and states
+    /// are compared.
     pub(super) strangers: Option<BTreeSet<usize>>,
 }
 
@@ -137,7 +138,7 @@ impl Inspector {
         let mut seen = self.seen();
         seen.look(&world.cluster, &world.findings);
         let read = readable::read(&live.view, seen.groups[group].equal_logs.entries());
-        // A process that met an unreadable page has ended before it gave anything.
+        // A process that hit an unreadable page would have crashed before returning any data.
         if member.is_there() { read } else { Err(is_away()) }
     }
 
@@ -168,7 +169,8 @@ impl Inspector {
                 let Some(live) = member.live(number) else { continue };
                 let (name, applied) = (&member.machine.name, live.view.applied().0);
                 if member.machine.has_false_state(number, applied) {
-                    // No member has led since, or has applied enough for a comparison.
+                    // The injected divergence is still undetected: no member has led since, or applied enough for a
+                    // comparison.
                     continue;
                 }
                 group.equal_state.seen(name, applied, live.view.digest(), &world.findings);
@@ -181,7 +183,7 @@ impl Inspector {
         }
     }
 
-    /// Examines the disks of the stopped members, and judges what clients were told.
+    /// Examines the stopped members' disks, and checks the clients' history against them.
     pub(super) fn examine(&self, world: &World, left: Option<&Left>) {
         self.examine_storage(world);
         if world.parameters.ends_dark {
@@ -207,7 +209,7 @@ impl Inspector {
             let number_of = |body: &[u8]| message::number_of(body, bytes_max);
             paid.extend(in_topic(&stored, PAYMENTS).map(number_of));
             let receipts = stored.iter().filter(|record| record.topic == RECEIPTS);
-            // Deduplication reaches as far back as the disks do.
+            // Deduplication covers only the part of the log that is on local disks.
             let local = state.local_position().0.cast_signed();
             world.told.judge(number, receipts, number_of, local, &world.findings);
             world.light_queues.judge(number, &stored, number_of, below, &world.findings);
@@ -257,7 +259,7 @@ impl Inspector {
 }
 
 impl Inspector {
-    /// Counts the features that have left their marks on disks and in the archive, and searches for plain bytes.
+    /// Counts the features whose effects are visible on disks and in the archive, and searches for plaintext.
     fn examine_storage(&self, world: &World) {
         let (cluster, keys) = (&world.cluster, self.seen().groups[0].equal_logs.keys_used().len());
         let objects = Vec::from_iter(cluster.object_store.objects.0.lock().keys().cloned());
@@ -295,7 +297,7 @@ impl Inspector {
         }
     }
 
-    /// Like `examine`, after all machines lost power. What clients were told may be lost then.
+    /// Like `examine`, but after all machines lost power, when acknowledged writes may be lost.
     fn examine_left(&self, world: &World, left: Option<&Left>) {
         for (number, group) in self.seen().groups.iter_mut().enumerate() {
             group.on_disks(number, world, READABLE);
@@ -309,8 +311,8 @@ impl Inspector {
 }
 
 impl Group {
-    /// The records of the group's log, the position below which retention removed everything, and the state
-    /// that follows from the log.
+    /// Replays the group's log. Returns its records, the position below which retention removed everything, and the
+    /// resulting state.
     fn rebuilt(&self, number: usize, world: &World) -> (Vec<Stored>, i64, State) {
         let digest = |index| self.equal_state.digest(index);
         let (stored, given_up, state) = self.equal_logs.rebuild(digest, &world.findings);
@@ -373,9 +375,8 @@ impl Group {
     }
 }
 
-/// Whether a member still lacks something that its disk lost. This check reads the logs. A process that meets
-/// an unreadable page ends, and repairs the page after its next start. That process begins with its last
-/// checkpoint and has to catch up again.
+/// Returns whether any member still has unrepaired data. This check reads the logs. A process that hits an unreadable
+/// page exits, and repairs the page after its restart. It then has to catch up from its last checkpoint.
 fn is_mending(world: &World) -> bool {
     let cluster = &world.cluster;
     let applied = |member: &Member, group| member.live(group).map(|live| live.view.applied());
@@ -412,7 +413,7 @@ fn taken_back(group: usize, stored: &[Stored], given_up: i64, state: &State, wor
     check.judge(&world.findings);
 }
 
-/// The places of the topic's messages, according to a group's log.
+/// Returns the locations of the main topic's messages in a group's log.
 fn placed_in(group: usize, stored: &[Stored], world: &World) -> Vec<Placed> {
     let placed = stored.iter().filter(|stored| stored.topic == TOPIC).map(|stored| Placed {
         message: message::number_of(&stored.body, world.parameters.body_bytes_max),
@@ -436,7 +437,7 @@ impl Seen {
             logs.seen(name_of(cluster, node), entry, findings);
             for new in &logs.entries()[known..] {
                 cluster.work.count_entry(new, &cluster.parameters);
-                // An epilogue may fill the disks.
+                // Skip the check in the final phase, which may fill the disks.
                 if !is_epilogue {
                     archived_in_time::seen(cluster, &group, new);
                 }

@@ -1,9 +1,9 @@
-//! What a cluster without faults has to achieve, and how soon.
+//! Liveness checks: the progress that a fault-free cluster must make, and its deadlines.
 //!
-//! The limits are a small multiple of the configured times, plus the time that the simulated network needs
-//! after a cut: it sends a stuck message again after up to ten seconds.
+//! The deadlines are a small multiple of the configured timeouts, plus the simulated network's recovery time after a
+//! partition: it retransmits a stuck message after up to ten seconds.
 //!
-//! Invariant: if a limit passes, a finding says what was still missing.
+//! Invariant: a missed deadline is reported together with what was still outstanding.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -49,14 +49,13 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(300);
 pub struct Took {
     /// From the moment when a majority runs without faults to the first leader.
     pub leader: Duration,
-    /// From then to the first acknowledged send.
+    /// From the first leader to the first acknowledged send.
     pub acknowledgement: Duration,
     /// From the delivery of all messages to the moment when all members have the same log.
     pub convergence: Duration,
 }
 
-/// Waits until nothing is missing and returns the time that it took. If the limit passes, it reports what is
-/// missing.
+/// Polls until `missing` returns `None`, and returns the elapsed time. After `limit`, reports what is still missing.
 async fn within(
     world: &World,
     limit: Duration,
@@ -97,7 +96,7 @@ pub(super) async fn first_topic(world: &World) {
 
 /// Waits until a new cluster acknowledges its first sends.
 pub(super) async fn first_acknowledgement(world: &World) {
-    // `acknowledges` has already reported what was missing.
+    // `acknowledges` has already reported any failure.
     let _ = acknowledges(world, &vec![0; world.parameters.groups]).await;
 }
 
@@ -143,8 +142,7 @@ pub(super) async fn settles(world: &World, inspector: &Inspector, took: &mut Too
     } = *world.parameters;
     let shares_topics = !world.parameters.features.is_empty();
     let pops = couriers + listeners > 0 || world.parameters.tenants || shares_topics;
-    // The other messages must come whatever the clocks say. Only messages that wait for a time need clocks that
-    // agree.
+    // Only time-dependent deliveries need synchronized clocks. All other messages must arrive regardless of clock skew.
     if delayed_one_in > 0 || attempts_max.is_some() || transactions || timers || pops {
         agree_on_time(world);
     }
@@ -172,8 +170,8 @@ pub(super) async fn converges_all(world: &World, took: &mut Took) -> Option<()> 
     Some(())
 }
 
-/// The limit counts from the last progress of any member. A member that starts with an empty disk needs a time
-/// that depends on the length of the log.
+/// Waits for all members to converge. The deadline restarts whenever a member makes progress, because catching up from
+/// an empty disk takes longer with a longer log.
 async fn converges(world: &World) -> Option<Duration> {
     let began = Instant::now();
     let (mut held, mut gained_at) = (0, began);
@@ -213,7 +211,7 @@ async fn drains(world: &World, invariant: &'static str, with_delayed: bool) -> O
     drained.await
 }
 
-/// Waits until each tenant has consumed what its topic's last life acknowledged.
+/// Waits until each topic-recreating client has consumed all acknowledged messages of its topic's last incarnation.
 async fn tenants_get_all(world: &World) -> Option<Duration> {
     let owed = |group: usize| {
         let leader = world.cluster.leader(group).map(|number| &world.cluster.members[number]);
@@ -236,7 +234,7 @@ async fn comes_to_an_end(world: &World) -> Option<Duration> {
     came.await
 }
 
-/// What is still missing in a group, by its leader's state.
+/// Describes the deliveries still outstanding in a group, according to its leader's state.
 fn rest_of(world: &World, group: usize) -> Option<String> {
     let leader = world.cluster.leader(group).map(|number| &world.cluster.members[number]);
     let Some(Live { view, .. }) = leader.and_then(|leader| leader.live(group)) else {
@@ -279,7 +277,7 @@ fn rest_of(world: &World, group: usize) -> Option<String> {
     None
 }
 
-/// What the consumers have not acknowledged yet that acknowledge each message by itself.
+/// Describes the messages that POP consumers have not acked yet.
 fn rest_of_couriers(world: &World, view: &GroupView) -> Option<String> {
     if world.parameters.couriers + world.parameters.listeners == 0 {
         return None;
@@ -310,7 +308,7 @@ fn rest_of_couriers(world: &World, view: &GroupView) -> Option<String> {
     })
 }
 
-/// What the consumers in order and the polling ones have not consumed yet.
+/// Describes the messages that orderly and polling consumers have not consumed yet.
 fn rest_without_gap(world: &World, group: usize, view: &GroupView) -> Option<String> {
     let Parameters { in_order, polled, queues, .. } = *world.parameters;
     let consuming = [(IN_ORDER_GROUP, in_order), (POLLED_GROUP, polled)];

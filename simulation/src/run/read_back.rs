@@ -1,4 +1,4 @@
-//! Reads whole queues on every member, from the disks and from the archive, and has the ledger judge them.
+//! Reads whole queues on every member, from disk and from the archive, and checks them against the message ledger.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const AGAIN: Duration = Duration::from_millis(10);
 type Read = (BTreeMap<i64, Option<u64>>, i64);
 
 impl World {
-    /// Reads a queue on a member, which has to reach `known_end`. A failure is reported.
+    /// Reads a queue on a member, at least up to offset `known_end`. Reports any failure.
     async fn read_queue(
         &self,
         member: &Member,
@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// As [`World::fetch_archived`] for all members, and again if further segments have left a disk meanwhile.
+    /// Runs [`World::fetch_archived`] for all members, and repeats if more segments were offloaded meanwhile.
     pub(super) async fn fetch_all_archived(&self) {
         let all = || {
             self.cluster
@@ -112,7 +112,7 @@ impl World {
 }
 
 impl Inspector {
-    /// Tells the ledger of the entries that were committed since the last call.
+    /// Feeds the entries committed since the last call to the message ledger.
     pub(super) fn update_ledger(&self, world: &World) {
         let mut seen = self.seen();
         seen.look(&world.cluster, &world.findings);

@@ -1,4 +1,4 @@
-//! Plays a scenario that a file describes.
+//! Runs a scenario defined in a file.
 //!
 //! Invariant: the file only chooses settings, load and faults. The checks are the same in every run.
 
@@ -20,14 +20,14 @@ use crate::parameters::Parameters;
 use crate::run::Stage;
 
 const TICK: Duration = Duration::from_millis(5);
-/// Disks and history are in memory.
+/// The maximum scenario duration, bounded because disks and client history are kept in memory.
 const DURATION_MAX: Duration = Duration::from_secs(1_800);
 const LOG_BYTES_MAX: u64 = 512 << 20;
-/// About what the log has for a message beside its body.
+/// The approximate log overhead per message, excluding its body.
 const RECORD_BYTES: u64 = 300;
-/// A producer waits for each answer, so it reaches about this rate.
+/// The approximate sends per second of one producer, which waits for each response.
 const SENDS_PER_PRODUCER: u64 = 50;
-/// The checks count on the simulation's own values for the keys that begin so.
+/// Prefixes of the configuration keys that a scenario cannot override, because the checks rely on their values.
 const FIXED_KEYS: [&str; 18] = [
     "brokerClusterName",
     "brokerName",
@@ -53,7 +53,7 @@ fn is_fixed(key: &str) -> bool {
     FIXED_KEYS.iter().any(|start| key.starts_with(start))
 }
 
-/// The keys of the user's broker files that keep the simulation's values.
+/// Returns the keys in the user's broker configuration that the simulation overrides.
 pub fn ignored_keys(scenario: &Scenario) -> BTreeSet<&'static str> {
     scenario
         .machines
@@ -117,7 +117,8 @@ pub fn parameters(scenario: &Scenario, seed: u64) -> Result<Parameters, String> 
         .with(&features.into_iter().filter_map(|(it, is_on)| is_on.then_some(it)).collect());
     let configs = cluster::first_configs(&parameters).map_err(|error| error.problem.to_string())?;
     for (config, file) in configs.iter().zip(&mut parameters.member_settings) {
-        // The checks go by the slowest and the least durable member. The other members keep their own values.
+        // The checks assume the settings of the slowest and the least durable member. The other members keep their own
+        // values.
         let is_async = config.flush_disk_type == FlushDiskType::AsyncFlush;
         let flush = if is_async { "ASYNC_FLUSH" } else { "SYNC_FLUSH" };
         *file += &format!(
@@ -146,7 +147,7 @@ fn kind_of(action: Action) -> Kind {
     }
 }
 
-/// Plays the timeline.
+/// Runs the scenario's fault timeline.
 pub async fn play(stage: Stage, scenario: &Scenario) {
     let (cluster, began) = (&stage.cluster, Instant::now());
     let (mut playback, mut leader) = (Playback::new(scenario), 0);
@@ -175,14 +176,14 @@ pub async fn play(stage: Stage, scenario: &Scenario) {
         stage.supervise(&playback);
         sleep(TICK).await;
     }
-    // An orderly stop that ended later would leave its member down.
+    // Wait for graceful shutdowns, because one that finished later would leave its member down.
     while cluster.members.iter().any(|member| member.is_stopping()) {
         sleep(TICK).await;
     }
 }
 
 impl Stage {
-    /// Does what happens at the beginning of a fault. Returns false if the fault has to be left out.
+    /// Starts a fault. Returns false if the fault has to be skipped.
     fn strike(&self, Change { action, machine, .. }: Change, dice: &mut Dice) -> bool {
         let cluster = Arc::clone(&self.cluster);
         match action {
@@ -232,7 +233,7 @@ impl Stage {
         }
     }
 
-    /// Starts, freezes and wakes processes as the present faults say.
+    /// Starts, pauses and resumes processes to match the active faults.
     fn supervise(&self, playback: &Playback) {
         let (cluster, members) = (&self.cluster, self.cluster.members.len());
         for number in 0..members {

@@ -1,4 +1,4 @@
-//! Scenarios: named stories with a fixed sequence of events.
+//! Scenarios: named runs with a scripted sequence of events.
 //!
 //! Invariant: a scenario only causes faults and describes them. The checks are the same in every run.
 
@@ -31,7 +31,7 @@ pub struct Scenario {
     pub question: &'static str,
     /// The parameters for a seed.
     pub parameters: fn(u64) -> Parameters,
-    /// Plays the scenario.
+    /// Runs the scenario.
     pub play: fn(Stage) -> Playing,
 }
 
@@ -41,7 +41,7 @@ macro_rules! files {
     };
 }
 
-/// The scenarios that are files, each with its text.
+/// The built-in scenario files, as (name, contents).
 pub const FILES: &[(&str, &str)] = files![
     "calm-minute",
     "leader-killed",
@@ -53,7 +53,7 @@ pub const FILES: &[(&str, &str)] = files![
     "lost-disk"
 ];
 
-/// The scenarios that wait for states which a file cannot name.
+/// The scenarios written in Rust, because they wait for conditions that a scenario file cannot express.
 pub const ALL: &[Scenario] = &[
     Scenario {
         name: "replaced-machines",
@@ -141,7 +141,7 @@ impl Stage {
         sleep(Duration::from_secs(seconds)).await;
     }
 
-    /// Waits for a leader. Without one the checks report it after their own limit.
+    /// Waits for a leader. If none is elected, the checks report that after their own deadline.
     async fn leader(&self) -> usize {
         loop {
             if let Some(leader) = self.cluster.leader(GROUP) {
@@ -151,8 +151,8 @@ impl Stage {
         }
     }
 
-    /// A copy of a member's disk, made while all is well. Returns when the other members have durably noted
-    /// that the member went further.
+    /// Copies a member's disk while the group is healthy. Returns once the peers have durably recorded that the member
+    /// has progressed beyond the copy.
     async fn outdated_copy(&self, number: usize) -> Option<Backup> {
         let began = Instant::now();
         let copy = || self.cluster.back_up(number);
@@ -167,7 +167,7 @@ impl Stage {
         Some(backup)
     }
 
-    /// Tries again and again to find something, for a minute since `began`.
+    /// Polls `find` until it returns a value, or a minute has passed since `began`.
     async fn until<T>(&self, began: Instant, mut find: impl FnMut() -> Option<T>) -> Option<T> {
         while began.elapsed() < Duration::from_secs(60) {
             if let Some(found) = find() {
@@ -183,7 +183,7 @@ impl Stage {
         self.cluster.restore(number, backup);
     }
 
-    /// Waits until a member that lost its disk takes part again, and adds the steps to the story.
+    /// Waits until a member has recovered from a disk loss, and logs the steps to the timeline.
     async fn whole_again(&self, number: usize) {
         let (member, began) = (&self.cluster.members[number], Instant::now());
         let mut told = false;
@@ -199,7 +199,7 @@ impl Stage {
         self.tell(&format!("n{number} has everything and may vote again, {waited_ms} ms later"));
     }
 
-    /// Waits until a send that begins from now on is acknowledged, and adds the time to the story.
+    /// Waits until a send started after this call is acknowledged, and logs the delay to the timeline.
     async fn acknowledgement(&self) {
         let (called, began) = (self.cluster.trace.elapsed(), Instant::now());
         while self.history.last_acknowledged_call() < Some(called)
@@ -213,7 +213,7 @@ impl Stage {
 }
 
 impl Stage {
-    /// Starts a member that lost its disk five seconds before the one that may have the newest entries.
+    /// Restarts a member that lost its data, and five seconds later the member that may have the newest entries.
     async fn back_without_the_newest(&self, forgot: usize, newest: usize) {
         self.cluster.start_again(forgot);
         self.pass(5).await;
@@ -228,14 +228,14 @@ impl Stage {
         self.tell("and sends go on");
     }
 
-    /// Flips bits on a member's disk, if it has a full segment that may be hit.
+    /// Flips bits on a member's disk, if it has a sealed segment that may be corrupted.
     fn rot(&self, number: usize, dice: &mut Dice, index_too: bool) -> Option<Rot> {
         let rot = faults::rot(&self.cluster, number, GROUP, dice, index_too)?;
         self.counts.struck(Kind::BitRot);
         Some(rot)
     }
 
-    /// Waits until the member takes part again.
+    /// Waits until the member has rejoined the group.
     async fn joined(&self, number: usize) {
         let began = Instant::now();
         while self.cluster.members[number].live(GROUP).is_none()
@@ -278,7 +278,7 @@ async fn replaced_machines(stage: Stage) {
         stage.pass(3).await;
         stage.counts.struck(Kind::Members);
         let wanted = (old + 1..old + 4).collect();
-        // Each change loses its leader one step later than the change before.
+        // Each membership change loses its leader one step later than the previous change.
         let version = cluster.memberships.newest().version + old as u64;
         cluster.ask_for_members(stage.leader().await, &wanted);
         let has_stepped = || (cluster.memberships.newest().version > version).then_some(());

@@ -1,6 +1,6 @@
 //! A client that commits increasing offsets of a consumer group to a broker group, and reads them back.
 //!
-//! At times it resets the group, as an operator would. It sends its requests to any member.
+//! The client occasionally resets the group's offset, as an operator would. It sends each request to a random member.
 //!
 //! Invariant: no other client commits offsets for its group, so the offset that it reads is known within
 //! bounds.
@@ -23,10 +23,10 @@ use crate::trace::Trace;
 const GROUP: &str = "ledger";
 /// The flag of a pull that carries its subscription.
 const WITH_SUBSCRIPTION: i64 = 4;
-/// The longest wait for an answer.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// What the client needs.
+/// The context of the offset-committing client.
 pub struct KeepBooks {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
@@ -36,7 +36,7 @@ pub struct KeepBooks {
     pub members: Vec<String>,
     /// The events of the run.
     pub trace: Trace,
-    /// Takes the report if an offset went back.
+    /// Collects violations, such as an offset that moved backwards.
     pub findings: Findings,
 }
 
@@ -79,7 +79,7 @@ pub async fn keep_books(with: KeepBooks) {
     }
 }
 
-/// Resets the group at times, and lets it pull from the new offset after a while.
+/// Occasionally resets the group's offset, and later pulls from the new offset.
 async fn reset_or_pull(
     with: &KeepBooks,
     client: &RemotingClient,

@@ -1,7 +1,7 @@
 //! A producer of messages in lite topics, and consumers that have subscribed to all of them.
 //!
-//! A consumer may forget a message, or acknowledge it late. Then it leaves alone what follows in the same lite topic,
-//! because that comes again together with the message.
+//! A consumer may never ack a message, or ack it late. It then skips the following messages of that lite topic, because
+//! they are redelivered together with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,33 +34,33 @@ pub const CHATS: &str = "chats";
 pub const LISTENERS: &str = "listeners";
 /// The lite topics.
 const LITE_TOPICS: [&str; 3] = ["ann", "bob", "eve"];
-/// How long messages are invisible.
+/// The visibility timeout.
 const INVISIBLE: Duration = Duration::from_secs(4);
 /// How long a pop may wait for messages.
 const POLL: Duration = Duration::from_secs(1);
 /// The time limit of a request.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The places that somebody has tried to acknowledge: group, light queue and offset.
+/// The messages for which an ack was attempted, as (broker group, light queue, offset).
 type Acknowledged = Arc<Mutex<BTreeSet<(usize, String, i64)>>>;
 
 /// The number of the first acknowledged message of each lite topic, by group and name.
 type FirstStored = Arc<Mutex<BTreeMap<(usize, &'static str), u64>>>;
 
-/// What the producer and the consumers need.
+/// The context of the lite topic producer and consumers.
 #[derive(Clone)]
 pub struct Chat {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
-    /// Tells them when to come to an end.
+    /// Signals the clients when to finish.
     pub history: History,
-    /// The messages, and who has them.
+    /// The messages and their leases.
     pub messages: Parcels,
-    /// Shared by the consumers.
+    /// The attempted acks, shared by the consumers.
     pub acknowledged: Acknowledged,
-    /// Written by the producer.
+    /// The first acknowledged message of each lite topic, written by the producer.
     pub first_stored: FirstStored,
-    /// Takes the report if a message comes at the wrong time.
+    /// Collects violations, such as a message delivered at the wrong time.
     pub findings: Findings,
     /// The events of the run.
     pub trace: Trace,
@@ -73,7 +73,7 @@ struct Heard {
     offset: i64,
 }
 
-/// Creates the parent topic in each group, and sends one message after the other until the run comes to rest.
+/// Creates the parent topic in each group, and sends messages sequentially until the fault phase ends.
 pub async fn chat(with: Chat) {
     let mut dice = Dice::of(with.parameters.seed, "chat");
     let remoting = clients::remoting();
@@ -159,7 +159,7 @@ pub async fn listen(with: Chat, listener: usize) {
                 let answer = remoting.invoke(&address, command, PATIENCE).await;
                 answer.is_ok_and(|answer| answer.code == response::SUCCESS)
             };
-            // Only then was it surely in time, whatever the clocks of the members say.
+            // Only this margin guarantees that the ack beat the visibility timeout, regardless of the members' clocks.
             let is_in_time = asked_at.elapsed() < INVISIBLE / 2;
             if is_done && is_in_time && !with.parameters.has_wrong_clocks() {
                 with.messages.is_acknowledged(message.number, popped_at_ms);
@@ -171,7 +171,7 @@ pub async fn listen(with: Chat, listener: usize) {
     }
 }
 
-/// Tells every member of a group, as front ends do.
+/// Sends the subscription to every member of a group, as gRPC front ends do.
 async fn subscribe(with: &Chat, remoting: &RemotingClient, group: usize, client_id: &str) {
     let change = LiteSubscription {
         action: LiteSubscriptionAction::CompleteAdd,
@@ -239,11 +239,11 @@ impl Chat {
             && !earlier.any(|((at, name), _)| *at == group && message.queue.ends_with(name))
     }
 
-    /// Checks that each lite topic is given message by message, and that everything before was acknowledged.
+    /// Checks that each lite topic is delivered without gaps, and that all earlier messages were acked.
     fn is_in_order(&self, group: usize, heard: &[Heard]) {
         const ORDER: &str = "the messages of a lite topic come in order, and none is passed over";
         let mut tried = self.tried();
-        // A new lite topic begins behind the offsets of all that were deleted, and tenants delete theirs.
+        // A new lite topic starts above the offsets of all deleted ones, and the tenant workload deletes some.
         for message in heard.iter().filter(|message| self.may_begin_queue(group, message)) {
             tried.extend((0..message.offset).map(|at| (group, message.queue.clone(), at)));
         }

@@ -1,5 +1,4 @@
-//! A consumer that notes every message. Its listener accepts most messages, and asks for some to come later or
-//! never again.
+//! A consumer that records every delivery. Its listener accepts most messages, and retries or dead-letters some.
 //!
 //! Invariant: a message with an unknown body ends the run, because no producer sent it.
 
@@ -24,18 +23,18 @@ use crate::trace::Trace;
 /// The kind of a consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Its listener runs for many messages at the same time.
+    /// A push consumer whose listener handles many messages concurrently.
     Concurrent,
-    /// It consumes the messages of a queue one after the other.
+    /// An orderly consumer, which handles each queue's messages sequentially.
     InOrder,
-    /// The application polls it.
+    /// A consumer that the application polls.
     Polled,
 }
 
 /// The position below which retention has removed a group's log by now.
 pub type GivenUp = Arc<dyn Fn(usize) -> i64 + Send + Sync>;
 
-/// What a consumer needs.
+/// The context of a consumer.
 #[derive(Clone)]
 pub struct Consume {
     /// The number of the consumer.
@@ -50,11 +49,11 @@ pub struct Consume {
     pub parameters: Arc<Parameters>,
     /// The name server's address.
     pub name_server: String,
-    /// Takes the deliveries.
+    /// Records the deliveries.
     pub history: History,
     /// The events of the run.
     pub trace: Trace,
-    /// Takes the report if a message is unknown.
+    /// Collects violations, such as a message that no producer sent.
     pub findings: Findings,
 }
 
@@ -94,7 +93,7 @@ async fn consume_concurrently(with: Consume, stop: &Notify) {
     consumer.shutdown().await;
 }
 
-/// A message that shall come later blocks its queue: the messages after it wait.
+/// Runs an orderly consumer. A message that is to be retried blocks the later messages of its queue.
 async fn consume_in_order(with: Consume, stop: &Notify) {
     let name = format!("in-order-{}", with.number);
     let Ok(client) = clients::start(client_options(&with.name_server, &name)).await else { return };
@@ -123,7 +122,7 @@ async fn consume_in_order(with: Consume, stop: &Notify) {
     consumer.shutdown().await;
 }
 
-/// The listener's answer for a message after this many failed attempts.
+/// Chooses the listener's result for a message after `attempt` failed attempts.
 fn answer(with: &Consume, attempt: i32, dice: &mut Dice) -> ConsumeResult {
     use ConsumeResult::{GiveUp, Later, LaterAtLevel, Success};
     let sends_back = with.parameters.attempts_max.is_some();
@@ -140,7 +139,7 @@ fn answer(with: &Consume, attempt: i32, dice: &mut Dice) -> ConsumeResult {
     }
 }
 
-/// The queue and the number of a message. A message without them is a finding.
+/// Returns a message's queue and number. Reports a violation if either cannot be determined.
 pub(super) fn place_of(
     with: &Consume,
     received: &raftmq_client::ReceivedMessage,
@@ -167,7 +166,7 @@ fn note(with: &Consume, received: &raftmq_client::ReceivedMessage, answer: Consu
     ));
     with.history.answered(queue.group, received.physical_offset, answer);
     if received.reconsume_times > 0 {
-        // A message of another topic's queue.
+        // A retry comes from the retry topic, so its offset does not refer to the main topic.
         return;
     }
     with.history.delivered(Delivery {

@@ -1,7 +1,6 @@
-//! The consumers' processes. They start and end, and each time the group rebalances.
+//! The consumer processes. Each start or exit makes the consumer group rebalance.
 //!
-//! Invariant: every operation can be called at any time, and does nothing if the process is not in the state
-//! for it.
+//! Invariant: every operation can be called at any time, and is a no-op if the process is in the wrong state.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,7 +13,7 @@ use tokio::time::timeout;
 use super::consumer::{Consume, consume};
 use crate::cluster::Running;
 
-/// The longest time for a consumer to stop in order.
+/// The timeout for a consumer's graceful shutdown.
 const STOP_LIMIT: Duration = Duration::from_secs(15);
 
 /// One consumer's process.
@@ -97,7 +96,7 @@ impl Consumers {
         }
     }
 
-    /// Kills the process. Returns whether it ran.
+    /// Kills the process. Returns whether it was running.
     pub fn kill(&self, number: usize) -> bool {
         let process = &self.processes[number];
         let ran = process.set_running(Running::Up, Running::Down);
@@ -108,7 +107,7 @@ impl Consumers {
         ran
     }
 
-    /// Asks the process to leave its group and end. Returns whether it ran.
+    /// Shuts the consumer down gracefully, so that it leaves its group. Returns whether it was running.
     pub async fn stop(&self, number: usize) -> bool {
         let process = &self.processes[number];
         if !process.set_running(Running::Up, Running::Down) {
@@ -124,7 +123,7 @@ impl Consumers {
         true
     }
 
-    /// Pauses the process. Returns whether it ran.
+    /// Pauses the process. Returns whether it was running.
     pub fn pause(&self, number: usize) -> bool {
         let process = &self.processes[number];
         let ran = process.set_running(Running::Up, Running::Paused);

@@ -1,6 +1,6 @@
-//! Consumers that acknowledge each message by itself (POP), and the producer of their messages.
+//! POP consumers (couriers), which ack each message individually, and the producer of their messages.
 //!
-//! A courier may forget a message, return it early, keep it for longer, or acknowledge it too late.
+//! A consumer may never ack a message, shorten or extend its visibility timeout, or ack it too late.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,29 +25,29 @@ use crate::trace::Trace;
 pub const PARCELS: &str = "parcels";
 /// The group of the consumers.
 pub const COURIERS: &str = "couriers";
-/// How long a message is invisible.
+/// The visibility timeout.
 const INVISIBLE: Duration = Duration::from_secs(4);
 /// The time limit of a send.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// What couriers and their producer need.
+/// The context of the POP consumers and their producer.
 #[derive(Clone)]
 pub struct Carry {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
     /// The name server's address.
     pub name_server: String,
-    /// Tells them when to come to an end.
+    /// Signals the clients when to finish.
     pub history: History,
-    /// The messages, and who has them.
+    /// The messages and their leases.
     pub parcels: Parcels,
-    /// Takes the report if a message comes at the wrong time.
+    /// Collects violations, such as a message delivered at the wrong time.
     pub findings: Findings,
     /// The events of the run.
     pub trace: Trace,
 }
 
-/// Sends one message after the other until the run comes to rest.
+/// Sends messages sequentially until the fault phase ends.
 pub async fn post(with: Carry) {
     let mut dice = Dice::of(with.parameters.seed, "post");
     let remoting = clients::remoting();
@@ -107,7 +107,7 @@ pub async fn carry(with: Carry, courier: usize) {
     }
 }
 
-/// Does one of the things that a consumer may do with a message.
+/// Handles a popped message at random: acks it, perhaps late, ignores it, or changes its visibility timeout.
 async fn treat(
     with: &Carry,
     consumer: &PopConsumer,
@@ -119,7 +119,7 @@ async fn treat(
     match whim {
         10 => return,
         11 => {
-            // Until there is an answer, the message may be visible at any time.
+            // Until the response arrives, the message may become visible at any time.
             with.parcels.is_held(number, parcel.popped_at_ms(), parcel.popped_at_ms());
             let time = Duration::from_millis(dice.between(0, 6_000));
             if let Ok(changed) = consumer.change_invisible_time(parcel, time).await {
@@ -132,7 +132,7 @@ async fn treat(
         _ => {}
     }
     let is_acknowledged = consumer.acknowledge(parcel).await.is_ok();
-    // Only then was it surely in time, whatever the clocks of the members say.
+    // Only this margin guarantees that the ack beat the visibility timeout, regardless of the members' clocks.
     let is_in_time = asked_at.elapsed() < INVISIBLE / 2;
     if is_acknowledged && is_in_time && !with.parameters.has_wrong_clocks() {
         with.parcels.is_acknowledged(number, parcel.popped_at_ms());

@@ -1,4 +1,4 @@
-//! A client that fills disks: it sends one large message and returns the answer's code.
+//! A client that fills disks: it sends one large message and returns the response code.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use raftmq_protocol::code::request;
 use crate::clients;
 use crate::cluster::client_address;
 
-/// Its topic. Nobody consumes it.
+/// The topic of the filler messages. It has no consumers.
 pub const ARCHIVE: &str = "archive";
 const BODY_BYTES: usize = 4_000;
 
-/// Sends a message to a group's member. `None` if there is no answer within the limit.
+/// Sends a message to a group's member. Returns the response code, or `None` on timeout.
 pub async fn store_one(group: usize, member: usize, limit: Duration) -> Option<i32> {
     let client = clients::remoting();
     let mut command = RemotingCommand::request(request::SEND_MESSAGE);

@@ -1,8 +1,8 @@
-//! A client that uses queue locks like a consumer in order. It locks queues, renews and releases locks, leaves
-//! its group or dies, and comes back as another client.
+//! A client that uses queue locks like an orderly consumer. It acquires, renews and releases locks, leaves its group or
+//! crashes, and returns under a new client id.
 //!
-//! Invariant: it does not rely on a lock after it has asked to release it. If such a request gets no answer, it
-//! goes on as another client, because the request may still arrive.
+//! Invariant: the client does not rely on a lock after requesting its release. If that request gets no response, it
+//! continues under a new client id, because the request may still arrive.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,14 +27,14 @@ use crate::parameters::Parameters;
 use crate::trace::Trace;
 
 const GROUP: &str = "in-order";
-/// The longest wait for an answer. Brokers allow more.
+/// The request timeout, shorter than the response delay that brokers allow for.
 const PATIENCE: Duration = Duration::from_millis(2_500);
 
-/// What a locker needs.
+/// The context of a queue-locking client.
 pub struct Lock {
-    /// The number of the locker in its group.
+    /// The client's number within its broker group.
     pub number: usize,
-    /// The broker group whose queues it locks.
+    /// The broker group whose queues the client locks.
     pub group: usize,
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
@@ -42,11 +42,11 @@ pub struct Lock {
     pub trace: Trace,
     /// The holders of all locks.
     pub holders: OneHolder,
-    /// Takes the report if a lock has two holders.
+    /// Collects violations, such as a lock with two holders.
     pub findings: Findings,
 }
 
-/// A locker as one client.
+/// One incarnation of a queue-locking client, with its own client id.
 struct Client<'a> {
     with: &'a Lock,
     id: String,
@@ -122,7 +122,7 @@ impl Client<'_> {
         sleep(PATIENCE).await;
     }
 
-    /// Without heartbeats a leader takes a holder that it has not seen for long for dead.
+    /// Sends heartbeats to all members. Without them, the leader eventually considers a lock holder dead.
     async fn heartbeat(&self) {
         let consumer = ConsumerData {
             group_name: GROUP.to_owned(),

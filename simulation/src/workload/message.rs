@@ -1,6 +1,6 @@
-//! The bodies of messages: a number, and bytes that follow from it.
+//! Self-verifying message bodies: a message number, followed by bytes derived from it.
 //!
-//! Invariant: a body that can be read back is exactly the one that was made for its number.
+//! Invariant: a body passes verification only if it is exactly the one generated for its number.
 
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_net::remoting::header::{EncodeHeader as _, PullHeader, SendHeader};
@@ -53,7 +53,7 @@ pub fn request(
     header.request(request::SEND_MESSAGE_V2).with_body(body)
 }
 
-/// The position of a message, from the answer that acknowledges it.
+/// Extracts a message's log position from its send response.
 pub fn position_in(answer: &RemotingCommand) -> i64 {
     let id = answer.ext_fields.get("msgId").expect("the answer to a send has it");
     OffsetMessageId::decode(id).expect("it is an id").offset
@@ -79,7 +79,7 @@ pub fn pull(group: &str, topic: &str, queue_id: i32, offset: i64) -> RemotingCom
     header.request(request::PULL_MESSAGE)
 }
 
-/// The request that sends the message at a position back. With a negative level it becomes a dead letter.
+/// Builds the request that sends the message at a position back for a retry. A negative level dead-letters it.
 pub fn send_back(group: &str, position: i64, delay_level: i32) -> RemotingCommand {
     RemotingCommand::request(request::CONSUMER_SEND_MSG_BACK)
         .with_ext("group", group)

@@ -1,4 +1,4 @@
-//! What clients do during a run: they send and consume with the shipped client.
+//! The client workloads of a run, which send and consume with the production client.
 
 mod bookkeeper;
 mod chatter;
@@ -47,11 +47,11 @@ use raftmq_client::ClientOptions;
 pub const TOPIC: &str = "orders";
 /// The group of the concurrent consumers.
 pub const CONSUMER_GROUP: &str = "billing";
-/// The group of the consumers in order.
+/// The consumer group of the orderly consumers.
 pub const IN_ORDER_GROUP: &str = "shipping";
 /// The group of the polling consumers.
 pub const POLLED_GROUP: &str = "auditing";
-/// How often clients ask for routes. A producer sends to a group that came back only after that.
+/// The route refresh interval. A producer resumes sending to a recovered group only after a refresh.
 const ROUTE_INTERVAL: Duration = Duration::from_secs(5);
 
 fn client_options(name_server: &str, instance: &str) -> ClientOptions {
@@ -60,8 +60,7 @@ fn client_options(name_server: &str, instance: &str) -> ClientOptions {
     options
 }
 
-/// The name of a part of a run that exists once for each broker group. The first group has the same names as in
-/// a run with a single group.
+/// Returns the random stream name of a per-group component. The first group uses the same names as a single-group run.
 fn part(name: &str, group: usize) -> String {
     match group {
         0 => name.to_owned(),

@@ -1,6 +1,6 @@
 //! A client that does an operator's work: it creates, changes and deletes topics, and transfers leadership.
 //!
-//! Invariant: it requests one change after the other, so the expected state of each topic is known at the end.
+//! Invariant: the client requests changes sequentially, so the expected state of each topic is known at the end.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::invariants::kept_topics::KeptTopics;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
-/// The longest wait for an answer.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Topics that are created and deleted. No producer sends to them.
 const TOPICS: &[&str] = &["returns", "refunds", "reviews"];
@@ -37,10 +37,10 @@ pub async fn transfer_leader(group: usize, asked: usize, target: Option<usize>) 
     let _ = client.invoke(&client_address(group, asked), command, PATIENCE).await;
 }
 
-/// What the operator needs.
+/// The context of the operator client.
 #[derive(Clone)]
 pub struct Operate {
-    /// The broker group whose topics it changes.
+    /// The broker group whose topics the operator changes.
     pub group: usize,
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
@@ -100,7 +100,7 @@ pub async fn keep_changing(with: Operate) {
     }
 }
 
-/// The request that gives a topic so many queues, or deletes it.
+/// Builds the request that sets a topic's queue count, or deletes the topic if `queues` is `None`.
 pub(super) fn ask(topic: &str, queues: Option<i32>) -> RemotingCommand {
     let code = match queues {
         Some(_) => request::UPDATE_AND_CREATE_TOPIC,

@@ -1,6 +1,6 @@
-//! A producer with transactions. It does not report some outcomes, so the broker has to ask.
+//! A transactional producer. It withholds some outcomes, so that the broker has to send transaction checks.
 //!
-//! Invariant: it goes on answering after it has stopped sending, because some of its transactions may still be
+//! Invariant: the producer keeps responding to checks after it stops sending, because some transactions may still be
 //! open.
 
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::trace::Trace;
 pub const PAYMENTS: &str = "payments";
 const GROUP: &str = "payers";
 
-/// What the producer needs.
+/// The context of the transactional producer.
 pub struct Pay {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
@@ -31,13 +31,13 @@ pub struct Pay {
     pub name_server: String,
     /// Tells the producer when to stop.
     pub history: History,
-    /// The outcomes of its transactions.
+    /// The outcomes of the producer's local transactions.
     pub ledger: Ledger,
     /// The events of the run.
     pub trace: Trace,
 }
 
-/// Runs one transaction after the other until the run comes to rest.
+/// Runs transactions sequentially until the fault phase ends.
 pub async fn pay(with: Pay) {
     let mut dice = Dice::of(with.parameters.seed, "payer");
     let Ok(client) = clients::start(client_options(&with.name_server, "payer")).await else {

@@ -1,4 +1,4 @@
-//! A consumer that is polled and commits at times.
+//! A polling consumer that occasionally commits its offsets.
 //!
 //! Invariant: a message counts as consumed as soon as a poll has returned it, before the offset is committed.
 

@@ -1,4 +1,4 @@
-//! A producer that sends one message or one batch after the other, and notes the outcomes.
+//! A producer that sends messages and batches sequentially, and records the outcomes.
 //!
 //! Invariant: a send counts as failed only if the client refused it before it sent anything. After any other
 //! error its outcome is unknown.
@@ -20,7 +20,7 @@ use crate::invariants::quorum_durable::QuorumDurable;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
-/// What a producer needs.
+/// The context of a producer.
 pub struct Produce {
     /// The number of the producer.
     pub number: usize,
@@ -28,11 +28,11 @@ pub struct Produce {
     pub parameters: Arc<Parameters>,
     /// The name server's address.
     pub name_server: String,
-    /// Takes the outcomes.
+    /// Records the send outcomes.
     pub history: History,
     /// The events of the run.
     pub trace: Trace,
-    /// By group, the check that runs at each acknowledgement.
+    /// The durability check that runs at each acknowledgement, by group.
     pub durable: Vec<QuorumDurable>,
     /// Becomes true when the producer shall stop.
     pub stop: watch::Receiver<bool>,
@@ -108,7 +108,7 @@ async fn refused(with: &Produce, producer: &Producer) {
     settle(with, &[number], called, &result, None);
 }
 
-/// Enters the outcome of a call. The messages of a batch have consecutive offsets.
+/// Records the outcome of a send call. The messages of a batch have consecutive offsets.
 fn settle(
     with: &Produce,
     numbers: &[u64],

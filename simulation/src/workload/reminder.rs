@@ -1,4 +1,4 @@
-//! A producer whose messages have a delivery time of their own. Some of them it recalls.
+//! A producer of timer messages, each with its own delivery time. It recalls some of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,26 +17,26 @@ use crate::invariants::timely::{Recall, Reminders};
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
-/// Where the messages go.
+/// The topic of the timer messages.
 pub const REMINDERS: &str = "reminders";
-/// Longest time ahead.
+/// The maximum delivery delay.
 const AHEAD_MAX_MS: u64 = 8_000;
-/// How long an answer may take.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// What the producer works with.
+/// The context of the timer producer.
 pub struct Remind {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
-    /// Whether there is an end to it.
+    /// Signals the producer when to stop.
     pub history: History,
-    /// What was asked for.
+    /// The scheduled messages and their recalls.
     pub reminders: Reminders,
     /// The run's events.
     pub trace: Trace,
 }
 
-/// Sends one message after the other until all is to come to rest.
+/// Sends timer messages sequentially until the fault phase ends.
 pub async fn remind(with: Remind) {
     let mut dice = Dice::of(with.parameters.seed, "reminder");
     let remoting = clients::remoting();
@@ -45,7 +45,7 @@ pub async fn remind(with: Remind) {
             client_address(dice.below(with.parameters.groups), dice.below(with.parameters.members));
         let ahead_ms = dice.between(1, AHEAD_MAX_MS).cast_signed();
         let due_ms = raftmq_base::clock::now_ms() + ahead_ms;
-        // Whether it is stored is not known before there is an answer.
+        // Record the message first: until the response arrives, it may or may not be stored.
         let number = with.reminders.asks(due_ms);
         let command = command(&with.parameters, number, due_ms);
         let answer = remoting.invoke(&address, command, PATIENCE).await.ok();

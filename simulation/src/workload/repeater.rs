@@ -1,7 +1,7 @@
-//! A client that sends each message several times at once, to any member, to a topic that stores each message once.
-//! Messages are also sent in batches, and copies of one may be in several of them.
+//! A client that sends concurrent duplicates of each message, through random members, to a deduplicating topic. It also
+//! sends batches, and a message may occur in several batches.
 //!
-//! Invariant: the copies of a message have one unique key and one body, whatever queue they name.
+//! Invariant: all duplicates of a message have the same unique key and body, whichever queue they target.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,32 +24,32 @@ use crate::invariants::stored_once::{Place, Told};
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
-/// Where the messages go.
+/// The deduplicating topic.
 pub const RECEIPTS: &str = "receipts";
 const QUEUES: usize = 3;
 const READ_AND_WRITE: i64 = 6;
-/// How long an answer may take.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The most times that one of the senders of some messages sends them.
+/// The maximum number of attempts of each concurrent sender.
 const ATTEMPTS: usize = 6;
 /// The most messages in a batch.
 const BATCH_MAX: u64 = 4;
 
-/// What the client works with.
+/// The context of the client that sends duplicates.
 pub struct Repeat {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
-    /// The group to which it sends.
+    /// The target broker group.
     pub group: usize,
-    /// What it was told.
+    /// The message locations reported in send responses.
     pub told: Told,
-    /// Whether there is an end to it.
+    /// Signals the client when to stop.
     pub history: History,
     /// The run's events.
     pub trace: Trace,
 }
 
-/// Sends until all is to come to rest.
+/// Sends duplicates until the fault phase ends.
 pub async fn repeat(with: Repeat) {
     let client = clients::remoting();
     let mut dice = Dice::of(with.parameters.seed, &part("repeater", with.group));

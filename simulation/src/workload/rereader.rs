@@ -1,6 +1,6 @@
 //! A client that asks a member for a message which was just damaged on that member's disk.
 //!
-//! Invariant: the member may refuse or let the client wait. What it gives is the record as it was stored.
+//! Invariant: the member may reject or delay the request, but any record that it returns must be intact.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::invariants::sent_bytes::DELIVERED;
 const GROUP: &str = "rereading";
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Pulls the message, looks it up by its position, or sends it back. `stored` is its right record.
+/// Pulls the message, looks it up by position, or sends it back. `stored` is the uncorrupted record.
 pub async fn reread(
     cluster: Arc<Cluster>,
     (group, member): (usize, usize),
@@ -34,11 +34,11 @@ pub async fn reread(
         .with_ext("offset", position);
     let command = match dice.below(4) {
         0 => by_position,
-        // The copy is judged in the log.
+        // The dead-letter copy is verified later, in the log.
         1 if record.topic == TOPIC => message::send_back(GROUP, position, -1),
-        // Compaction and a gateway's carried copies give another record for that offset.
+        // Compaction and a gateway's rewritten copies can return a different record for that offset.
         _ if shared::TOPICS.contains(&record.topic) => return,
-        // A pull would take the record's physical offset for a logical one.
+        // A pull would interpret the record's physical queue offset as a logical one.
         _ if record.topic == shared::STATIC_TOPIC && cluster.groups() > 1 => by_position,
         _ => message::pull(GROUP, record.topic, record.queue_id, record.queue_offset),
     };
@@ -61,7 +61,8 @@ pub async fn reread(
     }
 }
 
-/// Whether a record is a delayed message at a later position, and differs in nothing else but the note of its first.
+/// Returns whether `given` is a delayed message rewritten at a later position, and otherwise differs only in recording
+/// its original position.
 fn is_carried_copy(given: RecordView<'_>, original: RecordView<'_>) -> bool {
     let RecordView { bytes, physical_offset, prepared_transaction_offset, .. } = original;
     original.topic == SCHEDULE_TOPIC

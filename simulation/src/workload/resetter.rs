@@ -1,7 +1,6 @@
-//! An operator who resets consumer groups while they consume.
+//! An operator that resets the offsets of running consumer groups.
 //!
-//! Invariant: it requests one reset after the other. So for each queue the last reset is known, or it is known
-//! to be uncertain.
+//! Invariant: resets are requested sequentially. So each queue's last reset is either known or marked as uncertain.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +18,10 @@ use crate::invariants::no_gap::NoGap;
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
-/// The longest wait for an answer.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// What the operator needs.
+/// The context of the offset-resetting operator.
 pub struct SetBack {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
@@ -36,7 +35,7 @@ pub struct SetBack {
     pub no_gap: NoGap,
 }
 
-/// Resets groups at times, until the run comes to rest.
+/// Resets consumer offsets at random intervals until the fault phase ends.
 pub async fn set_back(with: SetBack) {
     let Parameters { seed, in_order, polled, queues, members, .. } = *with.parameters;
     let groups = [(IN_ORDER_GROUP, in_order), (POLLED_GROUP, polled)];

@@ -1,4 +1,4 @@
-//! A client whose messages enter light queues, and one that reads these queues from any member.
+//! A producer that sends to light queues, and a client that reads these queues from random members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,29 +19,29 @@ use crate::invariants::light_queues::{Given, LightQueues, Sent};
 use crate::parameters::Parameters;
 use crate::trace::Trace;
 
-/// Where the messages go.
+/// The topic of the messages.
 pub const READINGS: &str = "readings";
 /// The light queues.
 pub const LIGHT_QUEUES: [&str; 4] = ["%LMQ%all", "%LMQ%north", "%LMQ%south", "%LMQ%seldom"];
 /// The time limit of a request.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// What the clients work with.
+/// The context of the light queue clients.
 #[derive(Clone)]
 pub struct Sense {
     /// The run's parameters.
     pub parameters: Arc<Parameters>,
-    /// Tells them when to come to an end.
+    /// Signals the clients when to finish.
     pub history: History,
     /// What was sent and read.
     pub light_queues: LightQueues,
-    /// Takes the report if a reader is passed over.
+    /// Collects violations, such as a gap in a reader's messages.
     pub findings: Findings,
     /// The run's events.
     pub trace: Trace,
 }
 
-/// Sends one message after the other until all is to come to rest.
+/// Sends messages sequentially until the fault phase ends.
 pub async fn sense(with: Sense) {
     let mut dice = Dice::of(with.parameters.seed, "sensor");
     let remoting = clients::remoting();
@@ -98,7 +98,7 @@ pub async fn read(with: Sense) {
     }
 }
 
-/// The messages of an answer, with their offsets in a light queue.
+/// Parses the messages of a pull response, with their offsets in a light queue.
 pub fn given(parameters: &Parameters, queue: &str, body: &[u8]) -> Vec<Given> {
     let given = records(body).map_while(Result::ok).map(|record| {
         let place = light_queue::places(record.properties).find(|(name, _)| *name == queue);

@@ -1,7 +1,7 @@
 //! A client that uses a topic and a consumer group, and again and again deletes them, creates them anew, or changes the
 //! number of queues. Popped messages are in flight meanwhile, and the group has a retry and a dead letter topic.
 //!
-//! Invariant: it makes one request after the other, so it knows which messages were acknowledged before a deletion.
+//! Invariant: the client sends requests sequentially, so it knows which messages were acknowledged before a deletion.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,14 +31,14 @@ use crate::invariants::sent_bytes::DELIVERED;
 pub const TASKS: &str = "tasks";
 /// The consumer group.
 pub const CREW: &str = "crew";
-/// The light queues that the messages name, in runs with light queues. The second one ends with its topic.
+/// The target light queues, in runs that enable them. The second is deleted together with its parent topic.
 const BOARDS: &str = "%LMQ%board,%LMQ%$tasks$board";
 const QUEUES_MAX: i32 = 4;
 const INVISIBLE_MS: i64 = 2_000;
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The messages that the topic's last life gets at least.
+/// The minimum number of messages sent to the topic's last incarnation.
 const LAST_SENDS: usize = 4;
-/// The pause between two rounds of pops in the end.
+/// The pause between rounds of pops after the fault phase.
 const CALM_PAUSE: Duration = Duration::from_millis(500);
 
 /// The client of one broker group.
@@ -53,7 +53,7 @@ pub struct Tenant {
 }
 
 impl Tenant {
-    /// Works until the run comes to rest. Then it consumes what is left.
+    /// Runs random operations until the fault phase ends, and then consumes the remaining messages.
     pub async fn run(group: usize, cluster: Arc<Cluster>, history: History, lives: Lives) {
         let dice = Dice::of(cluster.parameters.seed, &part("tenant", group));
         let client = clients::remoting();
@@ -73,14 +73,14 @@ impl Tenant {
         }
         tenant.lives.has_sent_all();
         loop {
-            // A deletion without an answer may still take effect.
+            // Recreate the topic, because an unacknowledged deletion may still take effect.
             tenant.call(ask(TASKS, Some(QUEUES_MAX))).await;
             while tenant.pop(true).await {}
             sleep(CALM_PAUSE).await;
         }
     }
 
-    /// Asks a random member. Returns the answer if it is a success.
+    /// Sends a request to a random member. Returns the response on success.
     async fn call(&mut self, command: RemotingCommand) -> Option<RemotingCommand> {
         let member = self.dice.below(self.cluster.members.len());
         self.call_at(member, command).await
@@ -94,7 +94,8 @@ impl Tenant {
         answer.filter(|answer| answer.code == response::SUCCESS)
     }
 
-    /// Deletes something or changes the number of queues. What is not created again here is created by its next use.
+    /// Deletes a topic or the consumer group, or changes the queue count. Anything not recreated here is auto-created
+    /// on its next use.
     async fn change(&mut self) {
         let queues = self.dice.between(1, QUEUES_MAX as u64) as i32;
         match self.dice.below(8) {
@@ -203,10 +204,10 @@ impl Tenant {
         let popped_at_ms = answer.ext_fields.get("popTime").expect("the answer to a pop has it");
         let mut starts = BTreeMap::new();
         for record in records(&answer.body).map_while(Result::ok) {
-            // A pop is an entry, so it follows every deletion that was acknowledged.
+            // A pop goes through the Raft log, so it is ordered after every acknowledged deletion.
             let Some(number) = self.is_given(&record, u64::MAX) else { continue };
             let (queue_id, offset) = (record.queue_id, record.queue_offset);
-            // Only a message for a further attempt brings its receipt handle.
+            // Only a redelivered message carries its receipt handle.
             let (topic, handle) = match record.property(POP_CK) {
                 Some(handle) => (pop_retry_topic(CREW, TASKS), handle.to_owned()),
                 None => {
@@ -231,7 +232,7 @@ impl Tenant {
         true
     }
 
-    /// Judges a message from a member that had applied so many entries. Returns its number.
+    /// Checks a message that a member served at applied index `applied`. Returns the message's number.
     fn is_given(&self, record: &RecordView<'_>, applied: u64) -> Option<u64> {
         let Cluster { parameters, findings, trace, .. } = &*self.cluster;
         let number = message::number_of(record.body, parameters.body_bytes_max);

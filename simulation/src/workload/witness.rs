@@ -1,4 +1,4 @@
-//! A client that sends to one machine whatever the routes say, as a producer with an old route would.
+//! The witness: a client that sends to one fixed machine and ignores routes, like a producer with a stale route.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use crate::clients;
 use crate::cluster::{Cluster, client_address};
 use crate::invariants::one_history::{Told, Witnessed};
 
-/// The topic of its messages.
+/// The topic of the witness client's messages.
 pub const TESTIMONY: &str = "testimony";
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Short, because a second group may serve only for a moment.
+/// The pause between sends. Short, because a split-brain group may serve only briefly.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Sends one message after the other, for ever.

@@ -1,4 +1,4 @@
-//! What an operator does to a restored group of one member, before it is lost again.
+//! Operator actions on a restored single-member group, before the group is lost again.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use crate::features::Feature;
 use crate::machine::keys::LAST_KEY;
 
 const ONLY_READS: &str = "a rehearsal only reads the archive";
-/// For so long a rehearsal serves.
+/// How long the member of a restore rehearsal serves.
 const REHEARSAL: Duration = Duration::from_secs(2);
 
 impl Epilogue<'_> {
-    /// Perhaps replaces the key, recovers by force, and rehearses a restore on another machine.
+    /// Rotates the key, forces a recovery, and rehearses a restore on another machine, each with some probability.
     pub(super) async fn operate_restored(&mut self, number: usize) -> Option<()> {
         let alone = Machines::from([number]);
         if self.world.parameters.has(Feature::KeyChange) && self.dice.one_in(2) {
@@ -42,7 +42,7 @@ impl Epilogue<'_> {
         Some(())
     }
 
-    /// The rehearsal serves apart from the group at first. Then it reaches the real name server.
+    /// Rehearses a restore. The rehearsal's member first serves in isolation, and then reaches the real name server.
     async fn rehearse(&mut self, real: usize) -> Option<()> {
         let number = (real + 1) % self.cluster.members.len();
         let (machines, node) = (Machines::from([number]), self.cluster.members[number].node);

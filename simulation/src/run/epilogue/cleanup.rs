@@ -1,6 +1,6 @@
-//! The operator deletes all that clients have made, and the disks force the log to turn over.
+//! The operator deletes everything that clients created, and full disks force retention to remove the old log.
 //!
-//! Invariant: afterwards neither log nor state has anything of the run, apart from the bounded audit trail.
+//! Invariant: afterwards neither log nor state holds any data from the run, apart from the bounded audit trail.
 
 use std::time::Duration;
 
@@ -13,17 +13,17 @@ use crate::parameters::LEAN_USED_PERCENT;
 use crate::workload::store_one;
 
 const SHRINKS: &str = "state and log shrink back when everything is deleted";
-/// Longer than the lease of a queue's lock, and than the leader's pauses between two clean-ups.
+/// The deadline for shrinking. Longer than a queue lock's lease and the leader's cleanup interval.
 const SHRINKS_WITHIN: Duration = Duration::from_secs(150);
-/// How the keys of the pieces begin that every state may have: its counters, the system's topics and groups, the
-/// cursors of delay levels, timers and light queues, and the last id of each gateway.
+/// The key prefixes that may remain in any state: counters, system topics and groups, the cursors of delay levels,
+/// timers and light queues, and each gateway's last id.
 const LASTING_PIECES: [&[u8]; 9] =
     [&[0], &[1], &[2], &[4], b"=SCHEDULE_TOPIC", &[12], &[41], b"Fid", b"Gid"];
 const AUDIT: u8 = 51;
-/// What those pieces take without the audit trail.
+/// The maximum size of the remaining state, excluding the audit trail.
 const LASTING_BYTES_MAX: usize = 8 << 10;
 
-/// What a state has beyond that of a new group.
+/// Describes any state left over compared with a new group.
 fn surplus(state: &State) -> Option<String> {
     let pieces = Vec::from_iter(state.entries().filter(|(key, _)| key[0] != AUDIT));
     let bytes: usize = pieces.iter().map(|(_, value)| value.len()).sum();

@@ -1,4 +1,4 @@
-//! A new group is founded by a majority, which is restarted before the other members arrive.
+//! A majority bootstraps a new group, and is restarted before the other members join.
 //!
 //! Invariant: the group reaches the highest feature level all the same.
 

@@ -1,11 +1,12 @@
-//! What follows a run that has passed all checks: its group starts again from its disks, and an operator makes a
-//! mistake, recovers or restores the group, or deletes everything. No other fault strikes meanwhile.
+//! The epilogue is the final phase of a run that has passed all checks. The group restarts from its disks, and an
+//! operator makes a mistake, recovers or restores the group, or deletes everything. No other fault is injected
+//! meanwhile.
 //!
-//! A witness sends to every machine all the time. The group's log is what its members apply; machines with another log
-//! are strangers until they have an empty disk again.
+//! A client, the witness, continuously sends to every machine. The group's log is what its members apply. Machines with
+//! a different log (strangers) are excluded until their disks are wiped.
 //!
-//! Invariant: an epilogue ends with all machines as members of one group, whose log has everything that the witness was
-//! told.
+//! Invariant: this phase ends with all machines as members of one group, whose log holds every acknowledged send of the
+//! witness client.
 
 mod between_restores;
 mod cleanup;
@@ -35,15 +36,15 @@ use crate::invariants::one_history::Witnessed;
 use crate::workload::shared::Clients;
 use crate::workload::witness;
 
-/// A run with an epilogue has one group.
+/// The only broker group: runs with this final phase have just one.
 const GROUP: usize = 0;
 const GOES_ON: &str = "the group goes on after what an operator did";
 /// The longest wait for a step that takes no more than elections and registrations.
 const STEP_LIMIT: Duration = Duration::from_secs(30);
-/// Enough for new members to get the whole log of a run.
+/// The deadline for a membership change, long enough for new members to replicate the whole log.
 const CHANGE_LIMIT: Duration = Duration::from_secs(300);
 const ASK_AGAIN: Duration = Duration::from_millis(500);
-/// By then the witness has all answers of processes that have ended, and a new leader has registered.
+/// The time by which all responses from killed processes have arrived, and a new leader has registered.
 const QUIET: Duration = Duration::from_millis(1_200);
 
 /// Some machines, by number.
@@ -53,13 +54,13 @@ struct Epilogue<'a> {
     world: &'a World,
     cluster: &'a Arc<Cluster>,
     inspector: &'a Inspector,
-    /// The node of the witness and the operator. No fault cuts it off.
+    /// The node of the witness client and the operator. No fault isolates it.
     client: NodeHandle,
     witnessed: Witnessed,
     dice: Dice,
 }
 
-/// Plays the epilogue of this kind. All processes have ended before, and have ended again afterwards.
+/// Runs the final phase of the given kind. All processes are down before and after the call.
 pub(super) async fn play(kind: Kind, world: &World, inspector: &Inspector) {
     let ip = "10.0.5.1".parse().expect("an address");
     let mut epilogue = Epilogue {
@@ -72,7 +73,7 @@ pub(super) async fn play(kind: Kind, world: &World, inspector: &Inspector) {
     };
     world.counts.struck(kind);
     world.trace.tell(format_args!("epilogue: {}", kind.name()));
-    // Each step has reported what was missing.
+    // A failing step has already reported its violation.
     let _ = epilogue.whole(kind).await;
     Handle::current().kill(epilogue.client.id());
     world.cluster.end();
@@ -118,7 +119,7 @@ impl Epilogue<'_> {
         Some(())
     }
 
-    /// Does an operator's work, for a limited time.
+    /// Runs an operator task with a timeout.
     async fn operate<T: Send + 'static>(
         &self,
         work: impl AsyncFnOnce(&Clients) -> T + Send + 'static,
@@ -133,7 +134,7 @@ impl Epilogue<'_> {
         (0..self.cluster.members.len()).collect()
     }
 
-    /// So many machines, chosen at random.
+    /// Returns `count` random machines.
     fn some(&mut self, count: usize) -> Machines {
         let mut some = Machines::new();
         while some.len() < count {
@@ -158,7 +159,7 @@ impl Epilogue<'_> {
         machines.iter().for_each(|number| self.cluster.members[*number].machine.lose_disk());
     }
 
-    /// From now on the entries that these machines apply are not the group's.
+    /// Excludes these machines' applied entries from the group's log from now on.
     fn set_strangers(&self, machines: &Machines) {
         let mut seen = self.inspector.seen();
         seen.look(self.cluster, &self.world.findings);
@@ -199,7 +200,7 @@ impl Epilogue<'_> {
         among.iter().copied().find(serves)
     }
 
-    /// Waits until one of these machines leads and the witness is told of a new message.
+    /// Waits until one of these machines is the leader and a new send is acknowledged.
     async fn acknowledges(&self, among: &Machines) -> Option<usize> {
         let (began, before) = (Instant::now(), self.witnessed.count());
         while began.elapsed() < STEP_LIMIT && self.world.findings.is_empty() {
@@ -211,7 +212,8 @@ impl Epilogue<'_> {
         self.fail("no send is acknowledged")
     }
 
-    /// Asks the leader among some machines for these members, for a limited time. Returns whether they are the voters.
+    /// Requests the membership `wanted` from the leader among `among`, retrying until `limit`. Returns whether the
+    /// wanted machines became the voters.
     async fn change_members(&self, among: &Machines, wanted: &Machines, limit: Duration) -> bool {
         self.change_by(faults::members_request, among, wanted, limit).await
     }
@@ -248,7 +250,7 @@ impl Epilogue<'_> {
         false
     }
 
-    /// Checks that the group's log has everything that the witness was told.
+    /// Checks that the group's log holds every acknowledged send of the witness client.
     fn judge(&self) -> Option<()> {
         let (mut seen, findings) = (self.inspector.seen(), &self.world.findings);
         seen.look(self.cluster, findings);
@@ -257,7 +259,7 @@ impl Epilogue<'_> {
         findings.is_empty().then_some(())
     }
 
-    /// The group's log ends with this entry now. What the witness was told of later ones is lost.
+    /// Truncates the expected log after `index`, and forgets the acknowledged sends in later entries.
     fn give_up_behind(&self, index: u64) {
         let mut seen = self.inspector.seen();
         let group = &mut seen.groups[GROUP];

@@ -1,8 +1,8 @@
-//! A majority of the machines is lost. The operator makes the furthest log that is left the group's. Then the lost
-//! machines come back with their old data. If a site is lost, those that are left are standbys.
+//! A majority of the machines is lost. The operator force-recovers the group from the most up-to-date surviving log.
+//! Then the lost machines return with their old data. If a whole site is lost, the survivors are standbys.
 //!
-//! Invariant: the old members can always reach the survivor or the name server. If they reach neither, nothing tells
-//! them of the recovery.
+//! Invariant: the old members can always reach the survivor or the name server. Otherwise they could not learn of the
+//! recovery.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use crate::faults::switch_request;
 use crate::features::Feature;
 use crate::invariants::has_route;
 
-/// For so long the old members run beside the recovered group.
+/// How long the old members run alongside the recovered group.
 const BESIDE: Duration = Duration::from_secs(6);
-/// More calls to the disk than the recovery of a standby makes. Power goes at one of them.
+/// An upper bound on the disk calls of a standby's recovery. Power is cut at a random one.
 const RECOVERY_CALLS: u64 = 40;
 
 impl Epilogue<'_> {
@@ -37,7 +37,8 @@ impl Epilogue<'_> {
             sleep(QUIET).await;
         }
         if self.dice.one_in(2) {
-            // The survivors lack entries then, and one that led has some that the group has replaced.
+            // Isolation makes the survivors lag, and leaves a former leader with entries that the group has
+            // overwritten.
             self.cut_off(&left, false);
             sleep(Duration::from_millis(self.dice.between(50, 4_000))).await;
         }
@@ -73,7 +74,7 @@ impl Epilogue<'_> {
         Some(())
     }
 
-    /// Recovers the one of these machines whose log reaches furthest, and returns it.
+    /// Force-recovers the machine with the most up-to-date log, and returns its number.
     pub(super) async fn force(&self, left: &Machines) -> Option<usize> {
         let mut opened = Vec::new();
         for number in left {
@@ -117,7 +118,7 @@ impl Epilogue<'_> {
             .trace
             .tell(format_args!("n{number} is recovered with entry {last} of term {term}"));
         self.set_strangers(&Machines::new());
-        // A log that ends in a term has no committed entry of a later one.
+        // A log holds no committed entry of a term later than its last entry's.
         let held = self.inspector.seen().groups[GROUP]
             .equal_logs
             .entries()

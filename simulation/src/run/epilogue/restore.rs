@@ -1,8 +1,8 @@
-//! All machines are lost, up to three times. One is restored from the archive, through a loss of power, a failing store
-//! and damaged objects. In the end the others join it.
+//! All machines are lost, up to three times. One is restored from the archive, despite a power loss, a failing object
+//! store and corrupt objects. Finally the others join it.
 //!
-//! Invariant: the restored log is that of the last history up to the chosen moment, or the restore is refused. Then
-//! `backup verify` has a finding too.
+//! Invariant: the restored log equals the latest history up to the chosen restore point, or the restore is rejected. In
+//! that case `backup verify` must fail too.
 
 use std::sync::atomic::AtomicU64;
 
@@ -45,7 +45,7 @@ impl Epilogue<'_> {
         Some(())
     }
 
-    /// Pulls ahead of that offset, as a consumer that has run on.
+    /// Pulls beyond the committed offset, like a consumer that kept running, and checks that the broker moves it back.
     pub(super) async fn judge_consumer(&self) -> Option<()> {
         let pull = message::pull(CONSUMERS, TESTIMONY, 0, 1);
         let codes = [response::PULL_OFFSET_MOVED, response::PULL_NOT_FOUND];
@@ -58,7 +58,7 @@ impl Epilogue<'_> {
         Some(())
     }
 
-    /// Returns the restored machine, which serves.
+    /// Wipes all machines and restores one. Returns that machine once it serves.
     async fn lose_and_restore(&mut self, member: usize) -> Option<usize> {
         if self.world.parameters.has(Feature::Pruning) {
             self.cluster.prune(GROUP, i64::MAX).await;
@@ -69,7 +69,7 @@ impl Epilogue<'_> {
         let (count, has_right_clocks) =
             (self.cluster.members.len(), !self.world.parameters.has_wrong_clocks());
         let number = self.dice.below(count);
-        // The archive does not learn of this restore, because its member is started too late.
+        // An earlier restore that the archive never records, because its member is started too late.
         let earlier = (has_right_clocks && self.dice.one_in(3)).then_some((number + 1) % count);
         if let Some(earlier) = earlier {
             self.restore_moment(earlier, moment, &run).await?;
@@ -94,7 +94,7 @@ impl Epilogue<'_> {
         Some(number)
     }
 
-    /// Restores to an entry, to its time, or to the end. Returns the last entry.
+    /// Restores up to an entry's index, its timestamp, or the end of the archive. Returns the last restored index.
     async fn restore_moment(&mut self, number: usize, moment: u64, run: &str) -> Option<u64> {
         let has_right_clocks = !self.world.parameters.has_wrong_clocks();
         let mut targets = vec![(Target::Last, None), (Target::Index(moment), Some(moment))];
@@ -105,8 +105,8 @@ impl Epilogue<'_> {
         );
         let (target, expected) = self.dice.pick(&targets);
         let mut outcome = self.restore_through_faults(number, target, None, Purpose::Replace).await;
-        // An abandoned history may have another entry of that index, wrong clocks let histories overlap, and the store
-        // may have spoiled the tail of a run that nobody continues.
+        // The restore may require `--run`: an abandoned history may have another entry at that index, skewed clocks let
+        // histories overlap, and the store may have corrupted the tail of a discontinued archive run.
         let runs = self.cluster.archive(GROUP).survey().await.expect("the store is well");
         let is_spoiled =
             !runs.unreadable.is_empty() || runs.heads.iter().any(|head| head.flaw.is_some());
@@ -121,7 +121,7 @@ impl Epilogue<'_> {
         }
     }
 
-    /// The store timestamp of an entry, and the last entry before a later one.
+    /// Returns an entry's store timestamp, and the last index before the timestamp increases.
     fn time_of(&self, index: u64) -> Option<(i64, u64)> {
         let seen = self.inspector.seen();
         let entries = seen.groups[GROUP].equal_logs.entries().iter().skip(index as usize - 1);
@@ -132,8 +132,8 @@ impl Epilogue<'_> {
         times.find(|(_, later)| *later > Some(time_ms)).map(|(index, _)| (time_ms, index - 1))
     }
 
-    /// Restores to the end while objects of the last run are lost or damaged. They are copied back afterwards. Returns
-    /// the last entry, unless the restore was refused.
+    /// Restores to the end while objects of the last archive run are missing or corrupt, and then puts them back.
+    /// Returns the last restored index, unless the restore was rejected.
     async fn restore_damaged(&mut self, number: usize, run: &str) -> Option<Option<u64>> {
         let objects = &self.cluster.object_store.objects.0;
         let whole = objects.lock().clone();
@@ -142,7 +142,7 @@ impl Epilogue<'_> {
             whole.iter().filter(|(name, _)| name.contains(&format!("{run}/{folder}"))),
         );
         let is_lost = self.dice.one_in(2);
-        // A tail that has lost only its newest piece is one that was written less far.
+        // Lose the whole tail, because losing only its newest chunk is indistinguishable from a shorter tail.
         if !(hit.is_empty() || (is_lost && folder == "tail")) {
             hit = vec![self.dice.pick(&hit)];
         }
@@ -178,8 +178,8 @@ impl Epilogue<'_> {
         Ok(is_sound)
     }
 
-    /// Waits until an entry that is committed now or later can be restored. The leader may have to upload lost objects
-    /// again for that. Returns the entry's index and its run.
+    /// Waits until an entry at or after the current commit index can be restored. The leader may first have to
+    /// re-upload lost objects. Returns the entry's index and its archive run.
     pub(super) async fn archived_moment(&self, member: usize) -> Option<(u64, String)> {
         let (history, began) = (self.history_on(member)?.history, Instant::now());
         let member = &self.cluster.members[member];
@@ -214,7 +214,8 @@ impl Epilogue<'_> {
         }
     }
 
-    /// In the first attempt, power goes at some call or the store fails. Returns the last entry that was restored.
+    /// Restores a machine, with a power loss or object store failures during the first attempt. Returns the last
+    /// restored index.
     pub(super) async fn restore_through_faults(
         &mut self,
         number: usize,
@@ -234,13 +235,13 @@ impl Epilogue<'_> {
         let mut outcome = attempt().await;
         machine.disk.keep_power();
         *health.lock() = Health::Well;
-        // Work that the attempt has left to the disk ends with its process.
+        // Disk jobs queued by the attempt must not outlive its process.
         sleep(ASK_AGAIN).await;
         machine.lose_power();
         if outcome.is_err() {
             outcome = attempt().await;
         }
-        // The first attempt has failed at its very end, and the operator does as the refusal says.
+        // The first attempt failed at its very end. The operator wipes the disk, as the error message instructs.
         if outcome.as_ref().is_err_and(|error| error.to_string().contains("not empty")) {
             machine.lose_disk();
             outcome = attempt().await;

@@ -1,8 +1,8 @@
-//! Machines with empty disks start with files that name a wrong set of peers, and lack `raftJoinsGroup`. Then the
-//! operator tries to make them members, and in the end corrects the files and empties the unused directories.
+//! Machines with empty disks start with a wrong peer list and without `raftJoinsGroup`. The operator tries to add them
+//! as members, and finally corrects their configuration and wipes the unused directories.
 //!
-//! Invariant: they can reach a member or a name server that knows the group. Only where they are to found another group
-//! of the same name do they reach neither.
+//! Invariant: the misconfigured machines can reach a member or a name server that knows the group, except when they are
+//! meant to bootstrap a second group of the same name.
 
 use std::time::Duration;
 
@@ -12,17 +12,17 @@ use super::{CHANGE_LIMIT, Epilogue, GROUP, Machines, QUIET};
 use crate::cluster::Listing;
 use crate::invariants::one_history::SPLICED;
 
-/// Longer than machines wait before they found a group.
+/// Longer than machines wait before they bootstrap a group.
 const FOUNDING: Duration = Duration::from_secs(7);
-/// For so long the operator tries to add the machines as they are.
+/// How long the operator tries to add the misconfigured machines.
 const TRYING: Duration = Duration::from_secs(5);
-/// By then the network has sent stuck messages again, and a broker has registered.
+/// The time by which the network has retransmitted stuck messages and a broker has registered.
 const REGISTERED: Duration = Duration::from_secs(15);
 
 impl Epilogue<'_> {
     pub(super) async fn use_wrong_files(&mut self) -> Option<()> {
         let all = self.all();
-        // Members may lose their disks if they are a minority. New machines may be any number.
+        // Only a minority of members may lose their disks, but any number of machines may be new.
         let are_new = !self.dice.one_in(3);
         let most = if are_new { all.len() - 1 } else { (all.len() - 1) / 2 };
         let count = self.dice.between(1, most as u64).max(self.dice.between(1, most as u64));
@@ -35,7 +35,7 @@ impl Epilogue<'_> {
         self.acknowledges(&kept).await?;
         sleep(QUIET).await;
         let peers = match self.dice.below(3) {
-            // The files name only each other, a future group, or the group as it once was.
+            // The peer list has only the empty machines, a future membership, or a former membership.
             0 => empty.clone(),
             1 => empty.iter().chain(kept.first()).copied().collect(),
             _ => all.clone(),
@@ -56,7 +56,7 @@ impl Epilogue<'_> {
             self.heal();
             self.judge()?;
             self.change_members(&kept, &all, TRYING).await;
-            // The operator begins again with the machines that have no entries.
+            // The operator starts over with the machines that have no entries.
             let has_nothing = |number: &usize| {
                 let status = self.cluster.members[*number].status(GROUP);
                 status.is_none_or(|status| status.last_index.0 == 0)
@@ -71,8 +71,8 @@ impl Epilogue<'_> {
         self.judge()
     }
 
-    /// Lets machines found a group of the same name, so that they have another group's directories. In the end their
-    /// disks are empty again.
+    /// Lets machines bootstrap a second group of the same name, so that their directories belong to another group.
+    /// Their disks are wiped at the end.
     async fn found_another(&mut self, others: &Machines, kept: &Machines) -> Option<()> {
         self.cut_off(others, true);
         self.set_strangers(others);

@@ -1,4 +1,4 @@
-//! Applications of AMQP: a publisher with confirms, and consumers that requeue and reject.
+//! AMQP clients: a publisher with confirms, and consumers that requeue and reject.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::ledger::{Copies, Reader};
 pub(super) const BOUND: &str = TOPICS[0];
 /// The consumer of this queue rejects some messages, which go to [`DEAD`].
 const REJECTING: &str = TOPICS[1];
-/// This queue is consumed only when the faults have ended, so its messages have to be carried.
+/// This queue is consumed only after the faults end, so its messages must be rewritten to survive retention.
 const IDLE: &str = TOPICS[2];
 const DEAD: &str = "dead";
 /// This queue is deleted and declared again while messages for it are on their way.
@@ -28,7 +28,7 @@ const CHANNEL_OPEN_OK: Event = Event::Other(20, 11);
 const CONSUME_OK: Event = Event::Other(60, 21);
 const SELECT_OK: Event = Event::Other(85, 11);
 
-/// Sends frames, and waits for the answer to the last one.
+/// Sends frames, and waits for the reply to the last one.
 async fn call(link: &mut Link<Event>, frames: &[Vec<u8>], answer: Event) -> Option<()> {
     link.send(&frames.concat()).await?;
     while link.next().await.filter(|event| !matches!(event, Event::Closed(_)))? != answer {}
@@ -58,7 +58,7 @@ impl Clients {
             }
             if self.has_extensions() {
                 arguments.extend([("x-max-priority", "2"), ("x-queue-type", "quorum")]);
-                // Whatever these limits take out has to arrive as a dead letter.
+                // Every message that these limits evict must be dead-lettered.
                 arguments.extend(
                     [("x-delivery-limit", "1"), ("x-max-length-bytes", "4000")]
                         .iter()
@@ -136,7 +136,7 @@ impl Clients {
         }
     }
 
-    /// Takes some time for each message, so that a failover finds many unacknowledged.
+    /// Consumes a queue slowly, so that many messages are unacked at a failover.
     async fn consume(&self, queue: &'static str) {
         while queue == IDLE && self.goes_on(500).await {}
         let reader = Reader::Queue(if queue == DEAD { REJECTING } else { queue });

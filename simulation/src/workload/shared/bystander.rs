@@ -1,4 +1,5 @@
-//! A quiet client with its own topic. Whatever the others do, it is served while they are.
+//! Checks isolation: a low-traffic client with its own topic must be served whenever other clients are, whatever they
+//! do.
 
 use raftmq_protocol::code::response;
 use raftmq_protocol::record::records;
@@ -10,9 +11,9 @@ use crate::cluster::client_address;
 use crate::features::Feature;
 
 const SERVED: &str = "a bystander is served while other clients are";
-/// The name of its topic and of its group.
+/// The name of this client's topic and consumer group.
 const NAME: &str = "bystander";
-/// A fault can explain some failures in a row, but not so many.
+/// The number of consecutive failures that counts as a violation. A fault can explain fewer.
 const FAILURES_MAX: usize = 20;
 
 impl Clients {

@@ -17,7 +17,7 @@ use crate::workload::client_options;
 const PRODUCERS: &str = "deferred";
 /// The tag of a transaction that commits.
 const COMMITS: &str = "commits";
-/// Longer than the log's time in a run with turnover, so that waiting timers have to be carried.
+/// The maximum timer delay. It exceeds the retention time under `Turnover`, so pending timers must be rewritten.
 const DELAY_MAX_MS: usize = 12_000;
 
 fn outcome_of(tag: Option<&str>) -> TransactionState {

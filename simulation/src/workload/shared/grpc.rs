@@ -22,7 +22,7 @@ use crate::ledger::{Copies, Reader};
 
 const GROUP: &str = "receivers";
 const SIGNED_AT: &str = "20260101T000000Z";
-/// The shortest times that a proxy accepts.
+/// The minimum visibility timeout that a proxy accepts. `POLL_MS` is the minimum long polling timeout.
 const INVISIBLE_MS: i64 = 10_000;
 const POLL_MS: i64 = 5_000;
 
@@ -95,7 +95,7 @@ impl Clients {
         }
     }
 
-    /// Receives a topic in a broker group for ever, from its first message on.
+    /// Consumes a topic from a broker group forever, starting at its first message.
     pub(super) async fn receive_by_grpc(
         &self,
         front: &Arc<Front>,

@@ -9,12 +9,12 @@ use tokio::time::{sleep, timeout};
 use super::{Clients, PAUSE};
 use crate::cluster::member_ip;
 
-/// After so long a silence a client tries another member.
+/// The connect and read timeout, after which a client tries another member.
 const SILENCE: Duration = Duration::from_secs(2);
 
 type Decode<T> = fn(&[u8]) -> Option<(T, usize)>;
 
-/// A connection. Its calls return none when it has to be given up.
+/// A client connection. Its methods return `None` when the connection must be dropped.
 pub(super) struct Link<T> {
     stream: TcpStream,
     input: Vec<u8>,
@@ -40,7 +40,7 @@ impl<T> Link<T> {
 }
 
 impl Clients {
-    /// Connects to any member again and again, until `talk` comes to its end.
+    /// Runs `talk` on a connection to a random member, reconnecting until it succeeds.
     pub(super) async fn converse<T>(
         &self,
         (port, decode): (u16, Decode<T>),

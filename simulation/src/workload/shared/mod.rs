@@ -1,5 +1,5 @@
-//! Clients of all protocols that share three topics, so that their features collide. The topics begin in the first
-//! group, and the seed says how long each keeps its messages. The queues of AMQP have the topics' names.
+//! Clients of all protocols that share three topics, so that their features interact. The topics start in the first
+//! broker group, and the seed chooses each one's retention policy. The AMQP queues are named after the topics.
 //!
 //! Invariant: every message is in the [`Ledger`] before it is sent, and every reader begins at the first message.
 
@@ -42,18 +42,18 @@ use crate::ledger::{BRIEF_MS, Copies, Keeps, Ledger, QueueId, Reader};
 pub const TOPICS: [&str; 3] = ["plant", "work", "state"];
 /// The static topic.
 pub const STATIC_TOPIC: &str = static_topic::TOPIC;
-/// The consumer group that pulls them.
+/// The consumer group that pulls the shared topics.
 const PULLERS: &str = "stage";
-/// What a producer asks for when it creates a topic.
+/// The queue count that a producer requests when it auto-creates a topic.
 const AUTO_CREATED_QUEUES_MAX: i32 = 4;
 const PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What these clients have in common.
+/// The state shared by all clients of the shared topics.
 pub struct Shared {
-    /// Their messages.
+    /// Tracks the clients' messages.
     pub ledger: Mutex<Ledger>,
-    /// The operator has not taken the retirement back yet.
+    /// Set until the operator has undone the first group's retirement.
     pub is_retiring: AtomicBool,
     has_sent_all: AtomicBool,
     cluster: Arc<Cluster>,
@@ -66,12 +66,12 @@ pub struct Clients {
     cluster: Arc<Cluster>,
     remoting: RemotingClient,
     dice: Mutex<Dice>,
-    /// The last broker group that has got the topics.
+    /// The broker group to which the shared topics were added last.
     newest_group: AtomicUsize,
 }
 
 impl Shared {
-    /// Draws the rules of the topics.
+    /// Creates the shared state, assigning retention policies to the topics at random.
     pub fn new(cluster: &Arc<Cluster>, history: &History) -> Arc<Shared> {
         let parameters = &cluster.parameters;
         let mut rules = [
@@ -171,7 +171,7 @@ impl Clients {
         );
     }
 
-    /// Consumes each topic in every group that its route comes to name, for ever.
+    /// Consumes each topic forever, from every broker group that appears in its route.
     async fn follow_routes(&self, front: &Arc<Front>) {
         let consume = async |(group, topic): (usize, &'static str)| {
             let is_named = |route: TopicRouteData| {
@@ -194,12 +194,13 @@ impl Clients {
         TopicRouteData::decode(&self.ask(NAME_SERVER, ask, &[]).await?.body).ok()
     }
 
-    /// The queues of each topic in a group. A further group has those that a producer may have created there.
+    /// Returns the queue ids of each topic in a group. Groups after the first have the queues that a producer may
+    /// auto-create.
     fn queue_ids(&self, group: usize) -> Range<i32> {
         0..if group == 0 { 1 } else { self.cluster.parameters.queues.min(AUTO_CREATED_QUEUES_MAX) }
     }
 
-    /// Puts the last group into the routes in the order of `addBrokerGroup --allTopics`.
+    /// Adds the last group to the routes, with the same order of steps as `addBrokerGroup --allTopics`.
     async fn add_group(&self) {
         let group = self.cluster.groups() - 1;
         self.goes_on(5_000).await;
@@ -259,7 +260,8 @@ impl Clients {
         TOPICS[self.below(TOPICS.len())]
     }
 
-    /// Low keys are replaced often. High ones are rare, and so have to be carried.
+    /// Returns a random message key. Low keys are overwritten often. High keys are rare, so compaction must rewrite
+    /// them.
     fn any_key(&self) -> String {
         self.below(1 + self.below(40)).to_string()
     }
@@ -268,13 +270,13 @@ impl Clients {
         client_address(group, self.below(self.cluster.members.len()))
     }
 
-    /// Pauses for up to so long. Returns whether producers still make new messages.
+    /// Sleeps for a random time up to `pause_max_ms`. Returns whether producers should keep sending.
     async fn goes_on(&self, pause_max_ms: usize) -> bool {
         sleep(Duration::from_millis(self.below(pause_max_ms + 1) as u64)).await;
         !self.shared.history.is_calm()
     }
 
-    /// The answer, if it is success or has one of these codes.
+    /// Sends a request. Returns the response if its code is success or one of `codes`.
     async fn ask(
         &self,
         address: &str,
@@ -291,7 +293,7 @@ impl Clients {
         None
     }
 
-    /// Asks any member of a group, until the answer is success or has one of these codes.
+    /// Retries a request on random members of a group until the response code is success or one of `codes`.
     pub async fn insist(
         &self,
         group: usize,
@@ -306,7 +308,7 @@ impl Clients {
         }
     }
 
-    /// Enters a message for the readers of its topic, and for those of `also` that the run has.
+    /// Registers a new message in the ledger, expected by its topic's readers and by the enabled readers in `also`.
     fn enter(&self, topic: &'static str, copies: Copies, also: &[Reader]) -> u64 {
         let exists = |reader: &Reader| match reader {
             Reader::Puller => true,

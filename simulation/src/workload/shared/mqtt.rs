@@ -1,4 +1,4 @@
-//! Two devices with sessions: one publishes with QoS 2, and the other subscribes to all shared topics.
+//! Two MQTT clients with persistent sessions: one publishes with QoS 2, and the other subscribes to all shared topics.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +11,16 @@ use crate::cluster::MQTT_PORT;
 use crate::features::Feature;
 use crate::ledger::{Copies, Reader};
 
-/// They get what is published to a topic of MQTT.
+/// The readers that must receive every message published to an MQTT topic.
 pub(super) const READERS: [Reader; 2] = [Reader::Subscriber, Reader::Queue(amqp::BOUND)];
 const SESSION: &str = "a session of MQTT is kept";
 const ORDER: &str = "a subscriber gets a device's messages in order";
 const PUBLISHER: &str = "publisher";
 const SUBSCRIBER: &str = "subscriber";
-/// Reason codes from this one on are refusals.
+/// The lowest MQTT reason code that indicates failure.
 const REFUSED: u8 = 0x80;
 
-/// The topic of MQTT that other protocols use for a shared topic.
+/// Returns the MQTT topic to which other protocols address messages of a shared topic.
 pub(super) fn line_of(topic: &str) -> String {
     format!("{topic}/command")
 }
@@ -49,7 +49,7 @@ impl Clients {
 
     pub(super) async fn subscribe(&self) {
         self.as_device(connect(SUBSCRIBER), async |link| {
-            // One filter for each topic, so that the order of the readings depends on their merge.
+            // One filter per topic, so that delivery order depends on how the broker merges the subscriptions.
             for topic in TOPICS {
                 link.send(&mqtt::subscribe(&format!("{topic}/+"), 2)).await?;
                 (link.next().await? == Packet::Subscribed(2)).then_some(())?;
@@ -65,7 +65,7 @@ impl Clients {
         self.as_device(clean, async |link| link.send(&mqtt::DISCONNECT).await).await;
     }
 
-    /// It has few packet ids, so that they are used again soon.
+    /// Publishes with QoS 2, using few packet ids so that they are soon reused.
     pub(super) async fn publish_as_device(&self) {
         // Packet id, number and the packet to send again, for each message whose PUBCOMP has not come.
         let mut open: Vec<(u16, u64, Vec<u8>)> = Vec::new();

@@ -18,7 +18,7 @@ use crate::workload::operator::ask;
 
 const REVOKED: &str = "no member serves a deleted user for longer than the manual says";
 const CLOSED: &str = "a retired group refuses sends";
-/// See `docs/security.md`.
+/// How long a member may keep serving a deleted user. See `docs/security.md`.
 const TRUSTED_FOR: Duration = Duration::from_secs(15);
 const USERS: usize = 4;
 
@@ -51,7 +51,7 @@ impl Clients {
         Some(self.cluster.members[self.cluster.leader(0)?].live(0)?.view.with_state(query))
     }
 
-    /// Creates and deletes some users, and tries them at any member afterwards.
+    /// Creates and deletes some users, and then tries their credentials on random members.
     pub(super) async fn revoke_users(&self) {
         let mut deleted = Vec::new();
         for number in 0..USERS {
@@ -69,7 +69,7 @@ impl Clients {
         let client = RemotingClient::new(ClientOptions::default(), None);
         while !deleted.is_empty() && self.goes_on(500).await {
             let (user, deleted_at) = &deleted[self.below(deleted.len())];
-            // Each member answers this from its own state.
+            // Each member serves this request from its local state.
             let mut look = RemotingCommand::request(request::GET_ALL_TOPIC_CONFIG);
             signature::sign(&mut look, &Credentials::new(user, SECRET));
             let (member, after) = (self.any_member(0), deleted_at.elapsed());
@@ -125,14 +125,14 @@ impl Clients {
             set(false).await;
             self.cluster.trace.tell(format_args!("the first group takes sends again"));
             self.shared.is_retiring.store(false, Ordering::Relaxed);
-            // An attempt to retire it may still arrive.
+            // A delayed retirement request may still arrive.
             while self.leaders_state(|state| state.retired_at_ms()).flatten().is_none() {
                 sleep(PAUSE).await;
             }
         }
     }
 
-    /// Has an operation on the state of MQTT or AMQP carried out.
+    /// Runs an admin operation on the MQTT or AMQP state.
     pub(super) async fn operate(&self, json: String) {
         self.insist(0, RemotingCommand::request(request::UPDATE_GATEWAY).with_body(json), &[])
             .await;
@@ -156,7 +156,7 @@ impl Clients {
         };
         let users = (0..USERS).map(|number| about_user(request::AUTH_DELETE_USER, number));
         for delete in self.leaders_state(deletions).into_iter().flatten().chain(users) {
-            // The cluster's own topics are refused. The state shows whether anything else stays.
+            // Deleting an internal topic is rejected. The later state check detects any other leftovers.
             self.ask(&self.any_member(0), delete, &[]).await;
         }
     }

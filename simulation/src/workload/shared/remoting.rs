@@ -1,4 +1,4 @@
-//! Clients of the remoting protocol: a producer with keys, a consumer, and a stage that stores outputs exactly once.
+//! Remoting clients: a producer with keys, a consumer, and an exactly-once consume-transform-produce stage.
 
 use std::sync::atomic::Ordering;
 
@@ -15,17 +15,17 @@ use crate::cluster::group_name;
 use crate::features::Feature;
 use crate::ledger::{Copies, DELETED, Keeps, QueueId, Reader};
 
-/// The answers to a pull that have no messages, but say where to go on.
+/// The pull response codes that carry no messages, but do carry the next offset.
 pub(super) const EMPTY_PULLS: [i32; 3] =
     [response::PULL_NOT_FOUND, response::PULL_RETRY_IMMEDIATELY, response::PULL_OFFSET_MOVED];
 
-/// A number in an answer.
+/// Returns an integer field of a response.
 pub(super) fn field(answer: &RemotingCommand, name: &'static str) -> i64 {
     answer.ext_fields.get_i64(name).ok().flatten().expect("the answer has this number")
 }
 
 impl Clients {
-    /// The request that sends a message. Each call gives it another id, as an application that starts again does.
+    /// Builds a send request. Each call assigns a new message id, as a restarted application would.
     pub(super) fn sending(
         &self,
         topic: &str,
@@ -40,7 +40,7 @@ impl Clients {
         message::request("shared", topic, properties, self.body(number)).with_ext("e", 0)
     }
 
-    /// Sends values, tombstones, delayed messages, and commands for devices.
+    /// Sends keyed values, tombstones, delayed messages, and messages for MQTT clients.
     pub(super) async fn produce(&self) {
         while self.goes_on(100).await {
             let (topic, key) = (self.any_topic(), self.any_key());
@@ -63,7 +63,7 @@ impl Clients {
             let number = self.enter(topic, copies, readers);
             let dedup_key = number.to_string();
             properties.extend(has_dedup_key.then_some((DEDUP_KEY, dedup_key.as_str())));
-            // Only the first group has devices.
+            // Only the first group has MQTT clients.
             let may_move = readers.is_empty() && number.is_multiple_of(2);
             let group = if may_move { self.newest_group.load(Ordering::Relaxed) } else { 0 };
             let attempts = if has_dedup_key { 1 + self.below(3) } else { 1 };
@@ -79,7 +79,7 @@ impl Clients {
         }
     }
 
-    /// Sends to any member. With aliases it sends to any name of the group in the route, as a stock producer does.
+    /// Sends to a random member. With route aliases, may use any of the group's broker names, as a stock producer does.
     async fn send(
         &self,
         group: usize,
@@ -100,7 +100,7 @@ impl Clients {
         Some(answer)
     }
 
-    /// Pulls from an offset on, and moves it. A follower that lags does not move it back.
+    /// Pulls from offset `next` and advances it. A lagging follower's response never moves it backwards.
     async fn pull(&self, (group, topic, id): QueueId, next: &mut i64) -> RemotingCommand {
         let answer =
             self.insist(group, message::pull(PULLERS, topic, id, *next), &EMPTY_PULLS).await;
@@ -108,7 +108,8 @@ impl Clients {
         answer
     }
 
-    /// Pulls a queue for ever. While faults strike it lags at times, and so reads carried and archived messages.
+    /// Pulls a queue forever. During faults the consumer sometimes lags, so that it reads rewritten and archived
+    /// messages.
     pub(super) async fn pull_queue(&self, queue: QueueId) {
         let mut next = 0;
         loop {
@@ -119,7 +120,8 @@ impl Clients {
                     self.cluster.work.did(Feature::AddedGroup);
                 }
             }
-            // A pull of carried messages ends with their entry, and a stock consumer asks again at once.
+            // A pull of rewritten messages stops at the end of their entry, and a stock consumer pulls again
+            // immediately.
             let catches_up = self.shared.history.is_calm() && !answer.body.is_empty();
             if !catches_up && self.goes_on(500).await && self.below(20) == 0 {
                 sleep(100 * PAUSE).await;
@@ -127,7 +129,7 @@ impl Clients {
         }
     }
 
-    /// Two rivals store an output for each input. A third, which was replaced long ago, repeats old ones.
+    /// Two competing workers store an output for each input, while a third, a zombie, resends old outputs.
     pub(super) async fn transform(&self) {
         let ([from, to, _], mut next, mut done) = (TOPICS, 0, Vec::new());
         let store = async |(name, number): &(String, u64)| {

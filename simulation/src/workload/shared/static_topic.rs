@@ -19,21 +19,21 @@ use crate::workload::operator;
 pub(super) const TOPIC: &str = "moving";
 const SAME_OFFSET: &str = "a logical queue has a message at the offset that its producer was told";
 const MOVES_MAX: i32 = 6;
-/// RocketMQ 5.5.0, which knows logical queues.
+/// The version code of RocketMQ 5.5.0, which supports logical queues.
 const VERSION: i32 = 515;
-/// `mqadmin` leaves such a gap between two physical queues.
+/// The gap in logical offsets that `mqadmin` leaves between two physical queues.
 const GAP: i64 = 1_000;
 
 /// What the clients know of the logical queue.
 pub(super) struct LogicalQueue {
-    /// Its physical queues.
+    /// The physical queues that make up the logical queue.
     items: RefCell<Vec<Item>>,
     /// The offsets of the acknowledged messages, by number.
     told: RefCell<BTreeMap<u64, i64>>,
 }
 
 impl LogicalQueue {
-    /// The group that has led it so many moves ago.
+    /// Returns the broker group that owned the logical queue `moves_ago` moves ago.
     fn holder(&self, moves_ago: usize) -> usize {
         self.items.borrow().len().saturating_sub(1 + moves_ago) % 2
     }
@@ -107,7 +107,8 @@ impl Clients {
         queue.items.replace(items);
     }
 
-    /// While faults strike it is slower than the producer, so that the queue moves before it has read all.
+    /// Pulls the logical queue. During faults the consumer is slower than the producer, so that the queue moves with a
+    /// backlog.
     pub(super) async fn pull_logical(&self, queue: &LogicalQueue) {
         let mut next = 0;
         loop {
@@ -119,7 +120,7 @@ impl Clients {
             for record in records(&answer.body).map_while(Result::ok) {
                 let Some(number) = self.number_of(record.body) else { return };
                 let offset = record.queue_offset + delta;
-                // During a move, a producer is told -1.
+                // During a move, the send response has offset -1.
                 if let Some(told @ 0..) =
                     queue.told.borrow().get(&number).filter(|it| **it != offset)
                 {
