@@ -1,34 +1,35 @@
-//! The reference of what a user's rules let it read and change, as docs/security.md says it.
+//! The reference model of authorization: what a user's ACL rules allow it to read and change, as specified in
+//! docs/security.md.
 //!
-//! Invariant: this is an upper bound. The product may refuse more, and the official clients' suites show that it does
-//! not refuse too much.
+//! Invariant: the model is an upper bound. The product may deny more, and the official clients' test suites show that
+//! it does not deny too much.
 
 /// The actions of rules, without `All`.
 pub const ACTIONS: [&str; 7] = ["Pub", "Sub", "Create", "Update", "Delete", "Get", "List"];
 
-/// A rule that holds for the user's address.
+/// An ACL rule that applies to the user's source address.
 #[derive(Debug, Clone)]
 pub struct Rule {
-    /// Such as `Topic:Orders` or `Group:*`.
+    /// The resource pattern, such as `Topic:Orders` or `Group:*`.
     pub resource: String,
     pub actions: Vec<&'static str>,
     pub allows: bool,
 }
 
-/// All rules of a user. A caller who is not let in has none.
+/// A user's permissions, as ACL rules. An unauthenticated caller has none.
 #[derive(Debug, Clone, Default)]
 pub struct Rights(pub Vec<Rule>);
 
-/// A text that only some users may see. It stands in a message or a password, and names who may.
+/// A canary string for detecting leaks. It is planted in a message or a password, and encodes who may see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Marker {
-    /// In a message of a topic.
+    /// Planted in a message of a topic.
     Message(String),
-    /// In a half message of a topic. Its producers are asked about it.
+    /// Planted in a half message of a topic. The topic's producers receive it in transaction checks.
     Half(String),
-    /// In a message of a topic that also lies in a light queue or in a dead letter topic.
+    /// Planted in a topic's message that is also in a light queue or a dead letter topic.
     AlsoIn(String, String),
-    /// In a password, or in a reply to another client.
+    /// Planted in a password, or in a reply to another client.
     Private,
 }
 
@@ -58,7 +59,7 @@ impl Marker {
         }
     }
 
-    /// The markers in the bytes of an answer.
+    /// Returns the canary markers found in a response.
     pub fn all_in(bytes: &[u8]) -> Vec<Marker> {
         let text = String::from_utf8_lossy(bytes);
         let marker = |rest: &str| match Vec::from_iter(rest.split_once(">>")?.0.split(';'))[..] {
@@ -68,13 +69,13 @@ impl Marker {
             ["private"] => Some(Marker::Private),
             _ => None,
         };
-        // The length in front of a marker may look like one more bracket.
+        // The length prefix before a marker may look like an extra `<`.
         text.split("<<").skip(1).filter_map(|rest| marker(rest.trim_start_matches('<'))).collect()
     }
 }
 
 impl Rights {
-    /// The rule that allows one of these actions, if it is the most exact one about them.
+    /// Returns the most specific rule for this resource and these actions, if it is an allow rule.
     fn allowing(&self, resource: &str, actions: &[&str]) -> Option<&Rule> {
         let exactness = |rule: &Rule| match rule.resource.strip_suffix('*') {
             Some(prefix) => resource.starts_with(prefix).then_some(prefix.len()),
@@ -96,7 +97,7 @@ impl Rights {
         self.allowing(&resource, &["Sub"]).or(self.allowing(&resource, &["Sub", "Get"]))
     }
 
-    /// Whether an answer to the user may contain a marker.
+    /// Returns whether a response to the user may contain a canary marker.
     pub fn may_see(&self, marker: &Marker) -> bool {
         match marker {
             Marker::Message(topic) => self.reading(topic).is_some(),
@@ -112,7 +113,7 @@ impl Rights {
         }
     }
 
-    /// Whether the user's requests may change a part.
+    /// Returns whether the user is authorized to change this part of the cluster's state.
     pub fn may_change(&self, part: &Part) -> bool {
         match part {
             Part::Topic(topic, true) if !topic.starts_with('%') => {
@@ -137,7 +138,7 @@ impl Rights {
     fn may_fill(&self, topic: &str) -> bool {
         let of_group = |group| self.may("Group", group, &["Sub", "Create", "Delete"]);
         if let Some(name) = topic.strip_prefix("%RETRY%") {
-            // It may be a group's retry topic for the pops of a topic, which goes with that topic.
+            // This may be a group's POP retry topic, which is deleted together with its source topic.
             let mut splits = name.match_indices('_').map(|(at, _)| (&name[..at], &name[at + 1..]));
             return of_group(name)
                 || splits.any(|(group, popped)| {

@@ -1,13 +1,13 @@
-//! The calls of a sequence, and their text in reports.
+//! The calls that make up a test sequence, and their formatting in reports.
 //!
-//! Invariant: every list of calls can be played. A call about a message that its client does not have does nothing, so
-//! shrinking may remove any call.
+//! Invariant: every list of calls is executable. A call that refers to a message that its client does not hold is a
+//! no-op, so shrinking may remove any call.
 
 use std::fmt::{self, Display, Formatter};
 
-/// The invisible time of a message that is not meant to come again by itself.
+/// A visibility timeout that is not meant to expire during a sequence.
 pub const LONG_MS: i64 = 60_000;
-/// The shortest invisible time of a gRPC receive.
+/// The minimum visibility timeout of a gRPC receive.
 pub const SHORT_GRPC_MS: i64 = 10_000;
 /// The delay of a timer.
 pub const TIMER_MS: i64 = 3_000;
@@ -24,7 +24,7 @@ pub enum Topic {
 pub enum Group {
     G,
     GX,
-    /// It pops in order.
+    /// A group that uses orderly POP.
     Ordered,
 }
 
@@ -39,7 +39,7 @@ pub enum Front {
     Grpc,
 }
 
-/// What filters look at.
+/// The message attributes that filters evaluate.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Labels {
     pub tag: Option<&'static str>,
@@ -86,7 +86,8 @@ impl Filter {
         }
     }
 
-    /// Whether a broker may hand the message out. Remoting clients compare tags again, and gRPC clients do not.
+    /// Returns whether a broker may deliver the message. Remoting clients recheck tags after a hash match, but gRPC
+    /// clients do not.
     pub fn may_pass(self, labels: Labels, front: Front) -> bool {
         let has_hash =
             matches!(self, Filter::Aa | Filter::BbOrCc) && matches!(labels.tag, Some("Aa" | "BB"));
@@ -100,7 +101,7 @@ pub struct TopicSettings {
     pub is_writable: bool,
     /// The attribute `message.type`.
     pub message_type: &'static str,
-    /// An attribute for a retention of its own. No sequence lasts long enough for it to remove a message.
+    /// A topic attribute that sets per-topic retention. No sequence lasts long enough for it to remove a message.
     pub retention: Option<&'static str>,
 }
 
@@ -121,7 +122,7 @@ pub struct Attribute {
     pub is_of_group: bool,
     pub key: &'static str,
     pub value: &'static str,
-    /// Whether raftmq acts on it. Otherwise it has to be refused.
+    /// Whether raftmq supports the attribute. An unsupported attribute must be rejected.
     pub has_effect: bool,
 }
 
@@ -132,13 +133,13 @@ pub enum Kind {
     /// Two messages, with this number and the next.
     Batch,
     Fifo,
-    /// With this delay level.
+    /// A delayed message with this delay level.
     Level(usize),
     Timer,
     Half,
     /// An empty tag, key and property value, which count as absent.
     EmptyFields,
-    /// It names a timer in `TIMER_DEL_UNIQKEY`.
+    /// A message that cancels a timer through `TIMER_DEL_UNIQKEY`.
     Cancel(Message),
     NoBody,
     NoQueue,
@@ -146,7 +147,7 @@ pub enum Kind {
     TooLate,
     /// A user property with the name of a system property.
     Reserved,
-    /// It names a message that the group has got as its input.
+    /// An exactly-once output, whose input is a message that the group has received.
     Output(Group, Message),
 }
 
@@ -169,7 +170,7 @@ impl Kind {
         }
     }
 
-    /// The value of `message.type` for which gRPC takes it, beside `MIXED`.
+    /// Returns the `message.type`, other than `MIXED`, of topics that accept this kind of send over gRPC.
     pub fn message_type(self) -> &'static str {
         match self {
             Kind::Fifo => "FIFO",
@@ -184,7 +185,7 @@ impl Kind {
 pub struct Send {
     pub message: Message,
     pub topic: Topic,
-    /// Taken modulo the topic's queues. A gRPC front end chooses by itself.
+    /// The queue id, modulo the topic's queue count. A gRPC front end chooses the queue itself.
     pub queue: usize,
     pub front: Front,
     pub kind: Kind,
@@ -214,9 +215,9 @@ pub struct Pull {
     pub topic: Topic,
     pub filter: Filter,
     pub told: Told,
-    /// One message of each queue, instead of all.
+    /// Whether to pull only one message per queue, instead of all.
     pub takes_one: bool,
-    /// It asks for the group's offsets, instead of going on where it was.
+    /// Whether the consumer queries the committed offsets, instead of continuing from its own position.
     pub restarts: bool,
 }
 
@@ -228,7 +229,7 @@ pub struct Pop {
     pub front: Front,
     pub filter: Filter,
     pub invisible_ms: i64,
-    /// One message, instead of all.
+    /// Whether to pop only one message, instead of all.
     pub takes_one: bool,
 }
 
@@ -237,16 +238,16 @@ pub struct Pop {
 pub struct Held {
     pub group: Group,
     pub message: Message,
-    /// That of the delivery before the last one.
+    /// Whether to use the previous delivery's handle instead of the latest.
     pub is_older: bool,
 }
 
-/// Where a reset puts a group.
+/// The target of a consumer offset reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
     Start,
     End,
-    /// So many messages before the end of queue 0, as `mqadmin resetOffsetByTime -q 0 -o` does it.
+    /// This many messages before the end of queue 0, as with `mqadmin resetOffsetByTime -q 0 -o`.
     Back(i64),
 }
 
@@ -262,7 +263,7 @@ pub enum Call {
     },
     Attribute(Attribute),
     Send(Send),
-    /// Sends a popped message on, with all its properties.
+    /// Republishes a popped message with all its properties.
     Relay {
         held: Held,
         copy: Message,
@@ -274,7 +275,7 @@ pub enum Call {
     },
     Recall(Message),
     Pull(Pull),
-    /// Level 0 leaves the delay to the broker, and -1 asks for a dead letter.
+    /// Sends a message back for a retry. Level 0 lets the broker choose the delay, and -1 dead-letters the message.
     SendBack {
         group: Group,
         message: Message,

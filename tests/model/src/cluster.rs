@@ -1,8 +1,8 @@
-//! The way to the cluster under test, and what the model assumes about it.
+//! The interface to the cluster under test, and the model's assumptions about it.
 
 use crate::Frame;
 
-/// The lines that each broker's file needs. The constants below repeat them for the model.
+/// The configuration lines that each broker needs. The constants below mirror them for the model.
 pub const BROKER_SETTINGS: &str = "autoCreateTopicEnable=false\nautoCreateSubscriptionGroup=false\n\
     enablePropertyFilter=true\nrecallMessageEnable=true\nmessageDelayLevel=1s 2s 3s\n\
     transactionTimeOut=3000\ntransactionCheckInterval=1000\ntransactionCheckMax=2\n";
@@ -11,7 +11,7 @@ pub(crate) const TRANSACTION_TIMEOUT_MS: i64 = 3_000;
 
 /// A cluster with one broker group, and its clock.
 pub trait Cluster {
-    /// Sends a request of the remoting protocol. `None` if no answer came in time, or the connection was lost.
+    /// Sends a remoting request. Returns `None` on timeout or connection loss.
     fn remoting(
         &self,
         address: &str,
@@ -25,10 +25,11 @@ pub trait Cluster {
     /// The brokers' wall clock.
     fn now_ms(&self) -> i64;
 
-    /// Waits by that clock.
+    /// Sleeps for a duration measured on the brokers' clock.
     fn sleep(&self, duration_ms: i64) -> impl Future<Output = ()>;
 
-    /// Whether an injected fault has had effects since that time. A gRPC front end may then have repeated a request.
+    /// Returns whether an injected fault has had effects since `time_ms`. A gRPC front end may then have retried a
+    /// request.
     fn was_disturbed_since(&self, _time_ms: i64) -> bool {
         false
     }
@@ -37,39 +38,39 @@ pub trait Cluster {
 /// A call of `apache.rocketmq.v2.MessagingService`.
 #[derive(Debug, Clone)]
 pub struct GrpcCall {
-    /// Such as `SendMessage`.
+    /// The method name, such as `SendMessage`.
     pub method: &'static str,
-    /// It includes `grpc-timeout`.
+    /// The request metadata, including `grpc-timeout`.
     pub metadata: Vec<(&'static str, String)>,
     /// The encoded request, without gRPC's framing.
     pub request: Vec<u8>,
     /// Whether the server keeps the stream open. The client then closes its side after the first response.
     pub is_stream: bool,
-    /// When the client gives up.
+    /// The client-side timeout.
     pub timeout_ms: i64,
 }
 
-/// Where the cluster is, and how much time it gets.
+/// The cluster's addresses and the test's timeouts.
 #[derive(Debug, Clone)]
 pub struct Setup {
     /// The name server's address.
     pub name_server: String,
     /// The addresses for gRPC clients, at least one.
     pub grpc: Vec<String>,
-    /// How long something that is due may take before it counts as lost.
+    /// How long an expected message or effect may be overdue before it counts as lost.
     pub patience_ms: i64,
-    /// A request without an answer has had its effect after this time, or never will.
+    /// The time after which a request without a response has either taken effect or never will.
     pub linger_ms: i64,
-    /// How long the end of a sequence waits for a message that must not come.
+    /// How long a sequence waits at its end to detect unexpected deliveries.
     pub grace_ms: i64,
-    /// The pause after each call, for brokers that answer before they have finished.
+    /// The pause after each call, for brokers that respond before the call has taken effect.
     pub pause_ms: i64,
-    /// Whether sequences have outputs that name their inputs, and topics with their own retention.
+    /// Whether sequences include exactly-once outputs and per-topic retention.
     pub has_pipelines: bool,
 }
 
 impl Setup {
-    /// The times for raftmq without faults, on a machine that may be busy.
+    /// Creates a setup with timeouts for a fault-free raftmq on a possibly busy machine.
     pub fn new(name_server: String, grpc: Vec<String>) -> Setup {
         Setup {
             name_server,

@@ -22,7 +22,7 @@ impl Dice {
         choices[self.below(choices.len())]
     }
 
-    /// One of the last three choices, if there is any. Calls about recent messages are the ones that collide.
+    /// Picks one of the last three choices, if any. Calls on recent messages are the most likely to interact.
     pub fn recent<T: Copy>(&mut self, choices: &[T]) -> Option<T> {
         let recent = &choices[choices.len().saturating_sub(3)..];
         (!recent.is_empty()).then(|| self.pick(recent))

@@ -1,4 +1,4 @@
-//! Draws a sequence of calls from a seed.
+//! Generates a random sequence of calls from a seed.
 //!
 //! Each seed uses only some of the features, as in swarm testing, so that a short sequence has several calls of each.
 //! The generator guesses which messages a consumer has. A wrong guess only makes a call do nothing.
@@ -33,10 +33,10 @@ const ATTRIBUTES: [Attribute; 10] = [
     Attribute { is_of_group: true, ..attribute("lite.sub.modell", "Exclusive", false) },
 ];
 
-/// Draws some calls.
+/// A step that appends random calls to the sequence.
 type Action = fn(&mut Generator);
 
-/// A consumer as the generator imagines it.
+/// The generator's estimate of a consumer's state.
 #[derive(Clone)]
 struct Consumer {
     group: Group,
@@ -44,7 +44,7 @@ struct Consumer {
     front: Front,
     filter: Filter,
     pops: bool,
-    /// How many of the sent messages it has looked at.
+    /// How many of the sent messages the consumer has scanned.
     passed: usize,
     popped: Vec<Message>,
     pulled: Vec<Message>,
@@ -126,7 +126,7 @@ impl Generator {
         }
     }
 
-    /// The actions of this seed. One that is listed twice is drawn twice as often.
+    /// Chooses this seed's actions. An action listed twice is picked twice as often.
     fn actions(&mut self) -> Vec<Action> {
         let mut actions: Vec<Action> = vec![Self::send, Self::send, Self::send, Self::wait];
         actions.extend([Self::consume as Action, Self::consume, Self::consume, Self::settle]);
@@ -284,7 +284,8 @@ impl Generator {
             return;
         }
         let told = match self.dice.pick(&[Told::InRequest, Told::ByHeartbeat, Told::NotYet]) {
-            // A heartbeat is not refused for its expression, and remoting clients compare tags themselves.
+            // Use the request, because a heartbeat with an invalid expression is not rejected, and remoting clients
+            // filter tags themselves.
             _ if filter == Filter::Broken => Told::InRequest,
             Told::NotYet if !filter.is_sql() => Told::InRequest,
             told => told,
@@ -300,7 +301,7 @@ impl Generator {
         Some(Held { group, message, is_older: self.dice.one_in(8) })
     }
 
-    /// A consumer is done with a message, or needs more time.
+    /// Generates an ack, a dead-letter request or a visibility timeout change for a popped message.
     fn settle(&mut self) {
         let Some(held) = self.held() else { return };
         let call = match self.dice.below(6) {
@@ -365,7 +366,7 @@ impl Generator {
         }
     }
 
-    /// Some call meets a changed or missing name, which is then restored.
+    /// Changes or deletes a topic or group, generates a random call against it, and then restores it.
     fn meanwhile(&mut self, change: Call, restore: Call) {
         self.calls.push(change);
         let actions: [Action; 7] =

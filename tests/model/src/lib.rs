@@ -1,8 +1,9 @@
 //! Model-based testing of a RocketMQ-compatible cluster.
 //!
-//! [`generate`] draws a sequence of [`call`]s from a seed. The [`player`] makes them as stock clients would, and a
-//! reference model judges each answer. [`sweep`] plays many sequences at once, and [`shrink`] reduces one that fails.
-//! [`accounts`] is the reference for the test of rights. [`mqtt`] and [`amqp`] are the bytes of those protocols.
+//! [`generate`] derives a random sequence of [`call`]s from a seed. The [`player`], the test driver, issues them as
+//! stock clients would, and a reference model checks each response. [`sweep`] runs many sequences concurrently, and
+//! [`shrink`] minimizes a failing one. [`accounts`] is the reference model for the authorization test. [`mqtt`] and
+//! [`amqp`] encode and decode those protocols.
 //!
 //! Invariant: this crate shares no code with the product. It reaches a cluster, the clock and randomness only through
 //! [`Cluster`] and the seed, so it runs unchanged in the simulation.

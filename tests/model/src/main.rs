@@ -1,6 +1,6 @@
-//! Plays sequences against a cluster that is running.
+//! Runs test sequences against a running cluster.
 //!
-//! Invariant: the exit code is 0 only if the model has allowed every answer.
+//! Invariant: the exit code is 0 only if the model allowed every response.
 
 use std::io::{self, Write as _};
 use std::ops::Range;
@@ -13,15 +13,15 @@ use raftmq_model::sweep::{Finding, Played, Summary, Sweep};
 use raftmq_model::{BROKER_SETTINGS, Cluster as _, Setup};
 use serde_json::{Value, json};
 
-/// Shrinking one finding plays dozens of sequences at a time.
+/// The maximum number of failures shrunk concurrently. Each runs dozens of sequences at a time.
 const SHRUNK_AT_ONCE: usize = 24;
 const PROGRESS_EVERY: u64 = 5_000;
 
-/// Plays seeded sequences of calls against a cluster, and checks each answer against a model. It creates and deletes
-/// topics and groups, so use a cluster that is for tests.
+/// Runs seeded sequences of calls against a cluster, and checks each response against a model. It creates and deletes
+/// topics and groups, so use a test cluster.
 #[derive(Parser)]
 struct Arguments {
-    /// Print the lines that each broker's file needs, and end.
+    /// Print the required broker settings and exit.
     #[arg(long, exclusive = true)]
     settings: bool,
     /// The name server of a cluster with one broker group.
@@ -35,16 +35,16 @@ struct Arguments {
         required_unless_present = "settings"
     )]
     grpc: Vec<String>,
-    /// Play the seeds from A to B - 1.
+    /// Run the seeds from A to B - 1.
     #[arg(long, value_name = "A..B", default_value = "0..500", value_parser = range)]
     seeds: Range<u64>,
-    /// Play only this seed, and print its calls.
+    /// Run only this seed, and print its calls.
     #[arg(long, conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// Play only these calls of the seed.
+    /// Run only these calls of the seed.
     #[arg(long, value_name = "INDEX,...", value_delimiter = ',', requires = "seed")]
     calls: Option<Vec<usize>>,
-    /// The most sequences at a time.
+    /// Maximum concurrent sequences.
     #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u16).range(1..))]
     at_once: u16,
     /// The pause between the beginnings of two sequences.
@@ -53,16 +53,16 @@ struct Arguments {
     /// The pause after each call.
     #[arg(long, default_value_t = 0)]
     pause_ms: u16,
-    /// How long the end of a sequence waits for a message that must not come.
+    /// How long a sequence waits at its end to detect unexpected deliveries.
     #[arg(long)]
     grace_ms: Option<u16>,
-    /// Leave out outputs that name their inputs, and topics with their own retention. Only raftmq has them.
+    /// Skip exactly-once outputs and per-topic retention, which only raftmq supports.
     #[arg(long)]
     no_pipelines: bool,
-    /// Print failing sequences as they are.
+    /// Do not minimize failing sequences.
     #[arg(long)]
     no_shrinking: bool,
-    /// Print what each sequence has shown as a line of JSON, and nothing else.
+    /// Print only each sequence's results, as one line of JSON.
     #[arg(long, conflicts_with = "seed")]
     transcripts: bool,
 }

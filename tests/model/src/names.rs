@@ -21,12 +21,12 @@ impl Names {
         format!("{}{group}", self.prefix)
     }
 
-    /// The topic to which a pulling consumer's messages are sent back, or that of the dead letters.
+    /// Returns the name of a group's retry topic or, with `is_dead`, its dead letter topic.
     pub fn side_topic(&self, group: Group, is_dead: bool) -> String {
         format!("%{}%{}", if is_dead { "DLQ" } else { "RETRY" }, self.group(group))
     }
 
-    /// Whether `name` is a topic with the popped messages that wait for another attempt.
+    /// Returns whether `name` is the POP retry topic of this group and topic.
     pub fn is_pop_retry_topic(&self, name: &str, group: Group, topic: Topic) -> bool {
         let rest = name.strip_prefix(&self.side_topic(group, false));
         rest.and_then(|rest| rest.strip_prefix(['_', '+'])) == Some(&self.topic(topic))

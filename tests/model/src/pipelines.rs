@@ -1,14 +1,15 @@
-//! Adds what only raftmq has to some sequences: outputs that name their inputs, and topics with their own retention.
+//! Adds raftmq-only features to some sequences: exactly-once outputs and per-topic retention.
 //!
-//! Invariant: the calls of [`crate::generate`] stay in their order, so a seed still plays what it has once found.
+//! Invariant: the calls from [`crate::generate`] keep their order, so a seed still reproduces the bugs that it has
+//! found.
 
 use crate::call::{COMPACTED, Call, Front, Group, Kind, Labels, Message, Pop, Pull, Send, Topic};
 use crate::dice::Dice;
 
-/// Above the numbers of all other messages.
+/// The first message number for outputs, above the numbers of all other messages.
 const FIRST_OUTPUT: u32 = 1_000;
 
-/// The calls of a seed with the additions.
+/// Returns a seed's calls with the raftmq-only features added.
 pub fn added(seed: u64, calls: Vec<Call>) -> Vec<Call> {
     let mut dice = Dice(!seed);
     let has_outputs = dice.one_in(3);
@@ -18,7 +19,7 @@ pub fn added(seed: u64, calls: Vec<Call>) -> Vec<Call> {
     for (number, mut call) in (FIRST_OUTPUT..).zip(calls) {
         match &mut call {
             Call::Topic(_, settings) => settings.retention = retention,
-            // It would delete its key, and the model knows a message by its body.
+            // Skip an empty body: it would be a tombstone, and the model identifies messages by their bodies.
             Call::Send(send) if send.kind == Kind::NoBody && retention == Some(COMPACTED) => {
                 continue;
             }

@@ -1,12 +1,12 @@
-//! Reduces a failing sequence to the calls that it needs.
+//! Minimizes a failing sequence to the calls needed to reproduce the failure.
 //!
-//! A try takes real seconds, most of them waits. So each round makes all its tries at once.
+//! Each candidate takes seconds of real time, mostly waiting, so each round runs all its candidates concurrently.
 //!
-//! Invariant: the result has failed as it stands.
+//! Invariant: the returned sequence itself was observed to fail.
 
 use futures_util::future::join_all;
 
-/// Removes items from a list that fails, until no single one can go.
+/// Removes items from a failing list until removing any single item makes it pass.
 pub async fn shrink<T, F>(mut kept: Vec<T>, fails: impl Fn(Vec<T>) -> F) -> Vec<T>
 where
     T: Clone,
@@ -20,7 +20,8 @@ where
         let failed = join_all((0..kept.len()).map(|index| fails(without(&[index])))).await;
         let spare = Vec::from_iter((0..kept.len()).filter(|index| failed[*index]));
         let Some(first) = spare.first() else { return kept };
-        // Each of these can go alone. Two may stand in for each other, so runs from both ends are tried together.
+        // Each of these items is removable alone, but perhaps not together with another. So try removing every prefix
+        // and suffix of them.
         let runs =
             (2..=spare.len()).flat_map(|count| [&spare[..count], &spare[spare.len() - count..]]);
         let tries = Vec::from_iter(runs.map(without));

@@ -17,13 +17,13 @@ use tokio::time::{sleep, timeout};
 
 use crate::{Cluster, Frame, GrpcCall};
 
-/// Servers limit the calls on one connection, and long polls take their time.
+/// The number of gRPC connections per address. Servers limit concurrent calls per connection, and long polls are slow.
 const CHANNELS: usize = 8;
 const WINDOW_BYTES: u32 = 16 << 20;
 const QUEUED_FRAMES_MAX: usize = 1_024;
 const FRAME_BYTES_MAX: u32 = 64 << 20;
 
-/// Who waits for an answer, by `opaque`.
+/// The callers waiting for a response, by request id (`opaque`).
 type Waiting = Arc<Mutex<BTreeMap<i64, oneshot::Sender<Frame>>>>;
 
 /// A connection of the remoting protocol.
@@ -33,7 +33,7 @@ struct Line {
     waiting: Waiting,
 }
 
-/// It needs a Tokio runtime.
+/// TCP connections to a real cluster. Requires a Tokio runtime.
 #[derive(Default)]
 pub struct Sockets {
     lines: Mutex<BTreeMap<String, Line>>,
@@ -52,7 +52,7 @@ async fn connect(address: &str) -> Option<TcpStream> {
     Some(stream)
 }
 
-/// Hands answers to those who wait for them, until the connection ends.
+/// Dispatches responses to the waiting callers until the connection closes.
 async fn read_answers(reader: OwnedReadHalf, waiting: &Waiting) -> Option<()> {
     let mut reader = BufReader::new(reader);
     loop {
@@ -62,7 +62,7 @@ async fn read_answers(reader: OwnedReadHalf, waiting: &Waiting) -> Option<()> {
         if let Some((opaque, answer)) = Frame::decode(&bytes)
             && let Some(tell) = waiting.lock().await.remove(&opaque)
         {
-            // The caller may have given up.
+            // The caller may have timed out.
             let _ = tell.send(answer);
         }
     }
@@ -108,7 +108,7 @@ impl Sockets {
         let handshake =
             builder.initial_connection_window_size(WINDOW_BYTES).handshake(connect(address).await?);
         let (channel, connection) = handshake.await.ok()?;
-        // Its calls report the end of a connection.
+        // Ignore the error: the calls on this connection report its failure.
         tokio::spawn(async move { connection.await.ok() });
         channels.insert(key, channel.clone());
         channel.ready().await.ok()

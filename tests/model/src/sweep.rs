@@ -1,4 +1,4 @@
-//! Plays many sequences at once against one cluster, and reports the shortest example of each violated rule.
+//! Runs many sequences concurrently against one cluster, and reports the shortest example of each violated rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,19 +13,19 @@ use crate::player::{Report, play};
 use crate::shrink::shrink;
 use crate::{Cluster, Setup, generate, pipelines};
 
-/// How often a shrunk sequence is played for its report. One that depends on timing does not fail each time.
+/// How often a shrunk sequence is rerun for its report, since a timing-dependent failure does not occur every time.
 const REPLAYS: usize = 4;
 
-/// Sequences against one cluster.
+/// A runner of many sequences against one cluster.
 pub struct Sweep<'a, C> {
     cluster: &'a C,
     setup: &'a Setup,
-    /// With the number of a play, it makes names that no earlier sweep has used.
+    /// The start time. Combined with a run counter, it yields names that no earlier sweep has used.
     began_ms: i64,
     plays: AtomicU64,
 }
 
-/// Some or all of a seed's calls, and what they have shown.
+/// Some or all of a seed's calls, with their results.
 #[derive(Debug, Clone)]
 pub struct Played {
     pub seed: u64,
@@ -38,9 +38,9 @@ pub struct Played {
 #[derive(Debug, Clone)]
 pub struct Finding {
     pub rule: String,
-    /// In how many sequences.
+    /// The number of sequences that violated the rule.
     pub count: u64,
-    /// The sequence in which it came soonest.
+    /// The sequence that violated the rule after the fewest calls.
     pub example: Played,
 }
 
@@ -52,7 +52,7 @@ pub struct Summary {
     pub calls: u64,
     /// The requests with an unknown outcome.
     pub unknown: u64,
-    /// The cases of the model that were met.
+    /// The model cases that were exercised.
     pub cases: BTreeSet<String>,
     pub findings: BTreeMap<String, Finding>,
 }
@@ -62,7 +62,7 @@ impl<'a, C: Cluster> Sweep<'a, C> {
         Sweep { cluster, setup, began_ms: cluster.now_ms(), plays: AtomicU64::new(0) }
     }
 
-    /// Plays the calls of a seed: all of them, or those with the indexes in `kept`.
+    /// Runs the calls of a seed: all of them, or those with the indexes in `kept`.
     pub async fn play(&self, seed: u64, kept: Option<&[usize]>) -> Played {
         let calls = generate::sequence(seed);
         let calls = if self.setup.has_pipelines { pipelines::added(seed, calls) } else { calls };
@@ -74,7 +74,8 @@ impl<'a, C: Cluster> Sweep<'a, C> {
         Played { seed, calls, report: play(self.cluster, self.setup, prefix, &bare).await }
     }
 
-    /// Plays up to `at_once` seeds at a time, and begins one each `spacing_ms` at most. `each` sees every result.
+    /// Runs up to `at_once` seeds concurrently, starting at most one every `spacing_ms`. Calls `each` with every
+    /// result.
     pub async fn run(
         &self,
         seeds: Range<u64>,
@@ -96,7 +97,7 @@ impl<'a, C: Cluster> Sweep<'a, C> {
         summary
     }
 
-    /// Replaces a finding's example by a shorter one. One that does not fail again stays as it is.
+    /// Minimizes a violation's example sequence. Keeps the original if the failure does not reproduce.
     pub async fn shrink(&self, finding: &mut Finding) {
         let (rule, seed) = (&finding.rule, finding.example.seed);
         let calls = finding.example.calls.iter().take(finding.example.end_of(rule) + 1);

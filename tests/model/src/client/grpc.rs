@@ -105,12 +105,12 @@ impl<C: Cluster> Client<'_, C> {
         Ok(self.produce("RecallMessage", request).await?.map(drop))
     }
 
-    /// The beginning of a consumer's requests: its group.
+    /// Starts building a consumer request, whose first field is the group.
     fn of_group(&self, group: Group) -> Proto {
         Proto::new().with(1, Proto::named(&self.names.group(group)))
     }
 
-    /// Tells the front end a consumer's settings, without which RocketMQ's proxy does not serve it.
+    /// Sends a consumer's settings to the front end. RocketMQ's proxy does not serve a consumer without them.
     pub async fn grpc_start(&self, pop: &Pop) {
         let entry =
             Proto::new().with(1, self.topic(pop.topic)).with(2, filter_expression(Filter::All));
@@ -128,7 +128,7 @@ impl<C: Cluster> Client<'_, C> {
     }
 
     pub async fn grpc_stop(&self, group: Group) {
-        // A front end that misses this forgets the client after a while.
+        // If this notification is lost, the front end eventually expires the client.
         self.grpc_attempt(
             &self.names.group(group),
             "NotifyClientTermination",
@@ -163,7 +163,7 @@ impl<C: Cluster> Client<'_, C> {
         Ok(self.call(&self.names.group(pop.group), "AckMessage", request).await?.map(drop))
     }
 
-    /// Returns the new handle.
+    /// Changes a message's visibility timeout. Returns the new receipt handle.
     pub async fn grpc_change(
         &mut self,
         pop: &Pop,

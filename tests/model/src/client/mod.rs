@@ -1,7 +1,7 @@
-//! A client of both protocols. It finds the leader, and tells refusals from unknown outcomes.
+//! A client for remoting and gRPC. It finds the leader, and distinguishes rejections from unknown outcomes.
 //!
-//! Invariant: when a call returns, none of its attempts can still have an effect. After an unknown outcome the client
-//! waits for [`Setup::linger_ms`] to make that so.
+//! Invariant: when a call returns, none of its attempts can still take effect. To ensure that, the client waits for
+//! [`Setup::linger_ms`] after an unknown outcome.
 
 mod grpc;
 mod remoting;
@@ -17,23 +17,23 @@ pub use self::remoting::{TOOLS_GROUP, pull_request};
 const GET_BROKER_CLUSTER_INFO: i32 = 106;
 const GRPC_OK: i32 = 20_000;
 const MESSAGE_NOT_FOUND: i32 = 40_401;
-/// Codes after which a client tries again: busy, not replicated in time, no leader, flow control.
+/// Retriable codes, which leave the outcome unknown: busy, replication timeout, no leader, flow control.
 const UNKNOWN_CODES: [i32; 11] = [2, 10, 11, 12, 14, 215, 42_900, 50_002, 50_400, 50_401, 50_402];
-/// Refusals that say nothing if a fault explains them: internal errors, and a topic without a route. As in RocketMQ, a
-/// name server knows no route while all members are down.
+/// Error codes that count as unknown outcomes during a fault: internal errors, and a topic without a route. As in
+/// RocketMQ, a name server has no route while all members are down.
 const FAULT_CODES: [i32; 3] = [1, 40_402, 50_001];
 
 const TIMEOUT_MS: i64 = 10_000;
-/// A front end sends a request again that has no answer after this time.
+/// The time after which a gRPC front end retries a request that got no response.
 const REPEATED_AFTER_MS: i64 = 2_000;
-/// The shortest long poll of gRPC, and how much longer a front end waits for the broker's answer.
+/// The minimum long polling timeout of gRPC. A front end waits `POLL_MARGIN_MS` longer for the broker's response.
 const POLL_MS: i64 = 5_000;
 const POLL_MARGIN_MS: i64 = 1_000;
 const RETRY_PAUSE_MS: i64 = 300;
-/// A cluster that leaves more calls of one sequence without an answer does not work.
+/// The maximum number of unknown outcomes per sequence. With more, the cluster counts as broken.
 const UNKNOWN_MAX: u32 = 30;
 
-/// A popped message, and what acknowledges it.
+/// A popped message and its receipt handle.
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub record: Record,
@@ -54,9 +54,9 @@ pub struct Client<'a, C> {
     /// The members' addresses, the leader first.
     members: Vec<String>,
     found_ms: Option<i64>,
-    /// Chooses the member and the front end for calls that any of them takes.
+    /// Selects the member and the front end for calls that any of them can serve.
     turn: usize,
-    /// The calls whose outcome is unknown, and when the last doubt ended.
+    /// The number of calls with an unknown outcome. `doubted_ms` is the latest time at which one may have taken effect.
     pub unknown: u32,
     pub doubted_ms: i64,
 }
@@ -81,7 +81,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         Span { from_ms, to_ms: self.cluster.now_ms() }
     }
 
-    /// Asks the name server for the members, unless the last answer still holds.
+    /// Fetches the members from the name server, unless the cached list is still valid.
     async fn find_members(&mut self) -> Judged {
         let began_ms = self.cluster.now_ms();
         if self.found_ms.is_some_and(|at_ms| !self.cluster.was_disturbed_since(at_ms)) {
@@ -115,7 +115,7 @@ impl<'a, C: Cluster> Client<'a, C> {
             || (FAULT_CODES.contains(&code) && self.cluster.was_disturbed_since(began_ms))
     }
 
-    /// One attempt. Codes in `successes` count like 0.
+    /// Sends a request once. Codes in `successes` also count as success.
     async fn attempt(
         &mut self,
         request: &Frame,
@@ -137,7 +137,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         Ok(Outcome { span: self.since(began_ms), doubt: None, answer })
     }
 
-    /// Notes that the call may have had effects that its answer does not show.
+    /// Records that the call may have had effects that its response does not show.
     async fn doubt<T>(&mut self, outcome: &mut Outcome<T>, lingers: bool) -> Judged {
         if outcome.answer.is_none() {
             (self.unknown, self.turn) = (self.unknown + 1, self.turn + 1);
@@ -156,7 +156,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         Ok(())
     }
 
-    /// A request with an effect, to any member.
+    /// Sends a state-changing request to any member.
     async fn write(&mut self, request: &Frame, successes: &[i32]) -> Judged<Outcome<Frame>> {
         self.write_to(self.turn, request, successes).await
     }
@@ -174,7 +174,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         Ok(outcome)
     }
 
-    /// A request without an effect, to the leader. It is repeated until it has an answer.
+    /// Sends a read-only request to the leader, retrying until it gets a definite response.
     pub async fn read(&mut self, request: &Frame, successes: &[i32]) -> Judged<Outcome<Frame>> {
         let began_ms = self.cluster.now_ms();
         loop {
@@ -189,7 +189,7 @@ impl<'a, C: Cluster> Client<'a, C> {
         }
     }
 
-    /// An operator's request, to the leader. It is repeated until it has an answer.
+    /// Sends an admin request to the leader, retrying until it gets a definite response.
     pub async fn insist(&mut self, request: &Frame) -> Judged<Outcome<Frame>> {
         let began_ms = self.cluster.now_ms();
         let mut doubt = None;

@@ -8,7 +8,7 @@ use crate::model::{Judged, Outcome, Pulled, Stored, violation};
 use crate::wire::record::{self, Record};
 use crate::{Cluster, Frame};
 
-/// A group that every broker has. The player reads queues in its name.
+/// A consumer group that exists on every broker. The test driver uses it to read queues.
 pub const TOOLS_GROUP: &str = "TOOLS_CONSUMER";
 
 const PULL_MESSAGE: i32 = 11;
@@ -65,7 +65,7 @@ fn records(answer: &Frame) -> Judged<Vec<Record>> {
         .map_or_else(|| violation("malformed-answer", "a record is cut short"), Ok)
 }
 
-/// The number behind `key` in a list like `0 1 17;1 0 3`.
+/// Returns the number after `key` in a list like `0 1 17;1 0 3`.
 fn listed(list: &str, key: &str) -> Option<i64> {
     list.split(';').find_map(|entry| entry.strip_prefix(key)?.strip_prefix(' ')?.parse().ok())
 }
@@ -117,7 +117,7 @@ impl<C: Cluster> Client<'_, C> {
         }))
     }
 
-    /// Unlike Java's client, this one waits for the answer.
+    /// Ends a transaction. Unlike the Java client, waits for the response.
     pub async fn end(&mut self, send: &Send, half: &Stored, commits: bool) -> Judged<Outcome<()>> {
         let request = Frame::new(END_TRANSACTION)
             .with("producerGroup", self.producer_group())
@@ -142,7 +142,7 @@ impl<C: Cluster> Client<'_, C> {
         Ok(self.write(&request, &[]).await?.map(drop))
     }
 
-    /// As Go's push consumer sends it.
+    /// Sends a heartbeat in the format of the Go push consumer.
     pub async fn heartbeat(
         &mut self,
         group: Group,
@@ -173,7 +173,7 @@ impl<C: Cluster> Client<'_, C> {
         Frame::new(code).with("consumerGroup", group).with("topic", topic).with("queueId", queue)
     }
 
-    /// `None` if the group has no offset.
+    /// Queries a group's committed offset, which is `None` if it has not committed one.
     pub async fn offset(
         &mut self,
         names: (Group, Topic),
@@ -247,7 +247,7 @@ impl<C: Cluster> Client<'_, C> {
         }))
     }
 
-    /// As in Java's client, a handle that the record has already counts.
+    /// Builds a popped record's receipt handle. As in the Java client, a handle already in the record takes precedence.
     fn delivery(&self, answer: &Frame, record: &Record, all: &[Record]) -> Delivery {
         let Record { queue, offset, .. } = *record;
         let kind = match record.topic.strip_prefix("%RETRY%") {
@@ -272,7 +272,7 @@ impl<C: Cluster> Client<'_, C> {
         Delivery { record, handle }
     }
 
-    /// A request about the message with this handle, and the handle's parts.
+    /// Builds a request for the message with this receipt handle. Also returns the handle's fields.
     fn about_handle<'h>(&self, code: i32, pop: &Pop, handle: &'h str) -> (Frame, [&'h str; 8]) {
         let mut words = handle.split(' ');
         let parts = [(); 8].map(|()| words.next().unwrap_or_default());
@@ -297,7 +297,7 @@ impl<C: Cluster> Client<'_, C> {
         Ok(self.write(&request, &[]).await?.map(drop))
     }
 
-    /// Returns the new handle.
+    /// Changes a message's visibility timeout. Returns the new receipt handle.
     pub async fn change(
         &mut self,
         pop: &Pop,

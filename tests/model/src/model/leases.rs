@@ -1,7 +1,8 @@
-//! POP. Each delivery is a lease: the message is invisible to its group for a time, and then comes again.
+//! The model of POP. Each delivery is a lease: the message is invisible to its group until the lease expires, and is
+//! then redelivered.
 //!
-//! Invariant: a message comes again only after a lease on it has run out, with the next attempt number. If nobody
-//! acknowledges it, it does come again, or becomes a dead letter after its last attempt.
+//! Invariant: a message is redelivered only after its lease has expired, with the next attempt number. An unacked
+//! message must be redelivered, or dead-lettered after its last attempt.
 
 use super::queues::Queue;
 use super::readers::Reader;
@@ -22,9 +23,9 @@ pub struct LeaseId {
 pub enum State {
     /// Not acknowledged: the message is in flight, or waits for its next attempt.
     Running,
-    /// It may have ended.
+    /// The lease may or may not have ended.
     Unsure,
-    /// With the reason.
+    /// The lease has ended for the given reason.
     Ended(&'static str),
 }
 
@@ -42,7 +43,7 @@ pub struct Lease {
     pub visible: Span,
     /// Whether the client's handle is certainly the valid one.
     pub has_handle: bool,
-    /// It stands for a pop whose answer was lost.
+    /// Whether this is a hypothetical lease from a pop whose response was lost.
     pub is_unseen: bool,
 }
 
@@ -71,7 +72,8 @@ impl Lease {
         }
     }
 
-    /// The case in which the handle is used, and whether the message is certainly in flight, or certainly not.
+    /// Classifies a use of the receipt handle. Returns the case name, and whether the message is definitely in flight,
+    /// definitely not, or uncertain.
     fn case(&self, span: Span) -> (&'static str, Allowed) {
         match self.state {
             _ if !self.has_handle => ("unsure", Allowed::Open),
@@ -89,7 +91,7 @@ impl Reader {
         }
     }
 
-    /// A pop passes over messages that its filter does not select, also in the retry topic.
+    /// Models that a pop skips messages that do not match its filter, also in the retry topic.
     fn pass_unwanted(&mut self, pop: &Pop, queues: &[Queue], span: Span) {
         for (cursor, queue) in self.cursors.iter_mut().zip(queues) {
             let unwanted = queue.from(cursor.most).take_while(|entry| !pop.filter.selects(entry.2));
@@ -103,9 +105,9 @@ impl Reader {
         }
     }
 
-    /// A pop whose answer was lost may have taken any message that was visible.
+    /// Models a pop whose response was lost, which may have leased any visible message.
     fn pop_unseen(&mut self, pop: &Pop, queues: &[Queue], retries: Bounds, span: Span) {
-        // A gRPC front end makes the messages of a call that has ended visible at once.
+        // A gRPC front end immediately releases the messages of a call that has already ended.
         let visible = span.union(span.plus(pop.invisible_ms));
         let may_take = |labels| pop.filter.may_pass(labels, Front::Remoting);
         for lease in &mut self.leases {
@@ -139,7 +141,8 @@ impl Reader {
         }
     }
 
-    /// A message is handed out from its queue. `may_skip` says which wanted messages need not come before it.
+    /// Checks a delivery from the message's original queue. `may_skip` selects the earlier matching messages that may
+    /// be skipped.
     pub fn take_from_queue(
         &mut self,
         pop: &Pop,
@@ -164,7 +167,7 @@ impl Reader {
         Ok(())
     }
 
-    /// A message is handed out from the retry topic. That ends one of its leases.
+    /// Checks a redelivery from the retry topic, which ends one of the message's leases.
     fn take_again(&mut self, new: &mut Lease, span: Span) -> Judged {
         let (message, attempt) = (new.message, new.attempt.least);
         let fault = |lease: &Lease| match lease.state {
@@ -177,12 +180,13 @@ impl Reader {
         let own = self.leases.iter_mut().filter(|lease| lease.message == message);
         let (mut fitting, others): (Vec<_>, Vec<_>) = own.partition(|lease| fault(lease).is_none());
         if fitting.is_empty() {
-            // Of several leases, an ended one with the attempt before says best what went wrong.
+            // Among several leases, the one for the previous attempt gives the best diagnosis.
             let near = others.iter().max_by_key(|lease| lease.attempt.contains(attempt - 1));
             let rule = near.and_then(|lease| fault(lease)).unwrap_or("pop-attempt".to_owned());
             return violation(rule, format!("{message} comes for attempt {}", attempt + 1));
         }
-        // It is not known which one has ended. So the one that owes most ends, and the others may stand for it.
+        // It is unknown which lease expired. End the one with the strictest redelivery obligation, and widen the
+        // others' bounds to cover it.
         fitting.sort_by_key(|lease| (lease.state != State::Running, lease.visible.to_ms));
         let (ended, is_ambiguous) = (fitting[0].clone(), fitting.len() > 1);
         for lease in &mut fitting {
@@ -198,7 +202,7 @@ impl Reader {
 }
 
 impl Model {
-    /// Returns the lease of each record.
+    /// Checks a pop's outcome. Returns the lease of each record.
     pub fn pop(&mut self, pop: &Pop, outcome: &Outcome<Vec<Record>>) -> Judged<Vec<LeaseId>> {
         let Pop { group, topic, front, filter, .. } = *pop;
         let obstacle = self.obstacle(group, topic, filter);
@@ -221,7 +225,7 @@ impl Model {
             Some(span) => reader.pop_unseen(pop, queues, retries, span),
             None => {}
         };
-        // Attempts that nobody has seen may lie before the answered one, or after it.
+        // Attempts with lost responses may have run before or after the attempt that got a response.
         unseen(reader);
         if group == Group::Ordered {
             reader.pop_in_order(pop, queues, &new, retries, span)?;
@@ -277,7 +281,7 @@ impl Model {
         })
     }
 
-    /// Fails if a pop that began at that time should have got a further message.
+    /// Fails if a pop that started at `since_ms` should have returned another message.
     pub fn check_popped(&mut self, pop: &Pop, since_ms: i64) -> Judged {
         let Pop { group, topic, filter, .. } = *pop;
         if self.obstacle(group, topic, filter).is_some() {
@@ -320,7 +324,7 @@ impl Model {
         }
     }
 
-    /// When the last message is visible again that may be in flight.
+    /// Returns the time by which all possibly in-flight messages are visible again.
     pub fn busy_until_ms(&mut self, group: Group, topic: Topic) -> i64 {
         let (reader, _) = self.reader(group, topic);
         let running = reader.leases.iter().filter(|lease| lease.may_run());
@@ -328,7 +332,7 @@ impl Model {
         running.map(|lease| lease.visible.to_ms).chain(blocked).max().unwrap_or(0)
     }
 
-    /// Each lease of a group in a topic, with the latest time at which it runs out and whether it may still run.
+    /// Returns each lease of a group in a topic, with its latest expiry time and whether it may still be active.
     pub fn leases(&mut self, group: Group, topic: Topic) -> Vec<(LeaseId, i64, bool)> {
         let leases = self.reader(group, topic).0.leases.iter().enumerate();
         let id = |index| LeaseId { group, topic, index };
@@ -339,7 +343,8 @@ impl Model {
         &mut self.reader(id.group, id.topic).0.leases[id.index]
     }
 
-    /// A handle outlives its group, but a broker need not accept it then.
+    /// Checks the response to a call with a receipt handle. A handle outlives its group's deletion, but a broker may
+    /// then reject it.
     fn handle_verdict<T>(
         &mut self,
         id: LeaseId,
@@ -394,7 +399,7 @@ impl Model {
         }
     }
 
-    /// Even a late acknowledgement has its effect if the broker has not noticed yet that the lease has run out.
+    /// Ends a lease after an ack. Even a late ack takes effect if the broker has not yet noticed the lease's expiry.
     fn end_lease(&mut self, id: LeaseId, is_sure: bool) {
         let (reader, _) = self.reader(id.group, id.topic);
         let lease = &mut reader.leases[id.index];
@@ -425,7 +430,7 @@ impl Model {
         self.handle_verdict(id, &format!("{front}-change-{case}"), allowed, outcome)?;
         if outcome.success().is_some() {
             let lease = self.lease_mut(id);
-            // In order the old handle stays valid, so an attempt that nobody has seen may come later.
+            // With orderly POP the old handle stays valid, so an attempt whose response was lost may take effect later.
             let span = if lease.is_ordered { outcome.whole_span() } else { outcome.span };
             (lease.state, lease.visible, lease.has_handle) =
                 (State::Running, span.plus(invisible_ms), true);

@@ -1,10 +1,11 @@
-//! The reference: what a cluster may answer. It has no I/O and no clock.
+//! The reference model, which defines the allowed responses of a cluster. It has no I/O and no clock.
 //!
-//! The model has two layers. [`queues`] says which messages may and must enter a topic's queues. The player reads these
-//! queues, so [`readers`] and [`leases`] can say what a group may and must get from their exact contents.
+//! The model has two layers. [`queues`] defines which messages may and must be appended to a topic's queues. The test
+//! driver reads these queues, so [`readers`] and [`leases`] can derive from their exact contents what a group may and
+//! must receive.
 //!
-//! Invariant: where timing or an unknown outcome leaves several possibilities, the model keeps all of them. So it
-//! accepts every answer of a correct cluster.
+//! Invariant: where timing or an unknown outcome allows several states, the model keeps all of them. So it accepts
+//! every response of a correct cluster.
 
 mod leases;
 mod ordered;
@@ -30,17 +31,19 @@ use self::returns::Return;
 use crate::call::{Attribute, Group, GroupSettings, Message, Topic};
 use crate::names::Names;
 
-/// The most attempts that one doubt may hide: a gRPC front end repeats a request until its deadline.
+/// The maximum number of attempts that one uncertain call may hide: a gRPC front end retries a request until its
+/// deadline.
 const REPEATS_MAX: u32 = 16;
 
-/// An answer that the model does not allow.
+/// A response that the model does not allow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     /// A short name of what went wrong, the same in all sequences.
     pub rule: String,
     /// What was seen.
     pub text: String,
-    /// What has happened to the group concerned, such as `reset`. It tells the causes of one rule apart.
+    /// Earlier events of the affected consumer group, such as `reset`. They distinguish different causes of the same
+    /// violation.
     pub events: BTreeSet<&'static str>,
 }
 
@@ -50,7 +53,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// After an error the model no longer knows the cluster's state, so the sequence ends.
+/// The result of a check. After an error the model no longer knows the cluster's state, so the sequence ends.
 pub type Judged<T = ()> = Result<T, Violation>;
 
 pub fn violation<T>(rule: impl Into<String>, text: impl Into<String>) -> Judged<T> {
@@ -62,11 +65,11 @@ pub fn violation<T>(rule: impl Into<String>, text: impl Into<String>) -> Judged<
 enum Allowed {
     Yes,
     No,
-    /// It must be refused with this code, on which clients act.
+    /// The call must be rejected with this code, because clients depend on it.
     NoWith(i32),
-    /// Both answers are true. Two brokers can still be compared.
+    /// Success and rejection are both valid, but the responses of two brokers can still be compared.
     Either,
-    /// The answer depends on timing or on an unknown outcome.
+    /// The response depends on timing or on an unknown outcome.
     Open,
 }
 
@@ -107,13 +110,13 @@ pub struct Model {
     sent: BTreeMap<Message, Sent>,
     readers: BTreeMap<(Group, Topic), Reader>,
     returns: Vec<Return>,
-    /// The inputs that have an output: for certain (true), or perhaps.
+    /// The input messages that have an exactly-once output: definitely (true) or possibly (false).
     marks: BTreeMap<outputs::Mark, bool>,
-    /// The group and topic that the present call was last about.
+    /// The group and topic that the current call last accessed.
     focus: Option<(Group, Topic)>,
     /// The violations of the present call.
     pub noted: Vec<Violation>,
-    /// The code of each answer, 0 for success, with the case in which it was given.
+    /// The code of each response, 0 for success, with the name of its model case.
     pub answers: Vec<(String, i32)>,
 }
 
@@ -169,7 +172,7 @@ impl Model {
         }
     }
 
-    /// Checks the answer to a call that has no reason to fail.
+    /// Checks the response to a call that must succeed.
     pub fn must_succeed<T>(&mut self, case: &str, outcome: &Outcome<T>) -> Judged {
         self.verdict(case, Allowed::Yes, outcome)
     }
@@ -195,7 +198,7 @@ impl Model {
                 reader.release_all();
             }
             reader.events.insert("group-deletion");
-            // Without a group there is no limit.
+            // A deleted group has no retry limit.
             reader.allow_retries(u32::MAX);
         }
     }

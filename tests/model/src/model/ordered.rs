@@ -1,7 +1,7 @@
-//! POP in order. A queue has one batch in flight at most, and the group's offset moves with the acknowledgements.
+//! The model of orderly POP. A queue has at most one batch in flight, and acks advance the group's offset.
 //!
-//! Invariant: nobody gets messages of a queue while one of its batch is invisible. Afterwards the queue is read again
-//! from the first message that is not acknowledged. A gRPC receive buries a message that has had its last attempt.
+//! Invariant: a queue delivers nothing while a message of its current batch is invisible. Afterwards delivery restarts
+//! at the first unacked message. A gRPC receive dead-letters a message that has used up its attempts.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ impl Reader {
         self.cursors[queue].blocked_until_ms = 0;
     }
 
-    /// The group is deleted and keeps its offsets. What it has popped comes again at once, as new.
+    /// Models a group deletion that keeps offsets: popped messages are redelivered immediately, as first attempts.
     pub fn release_all(&mut self) {
         for queue in 0..self.cursors.len() {
             self.end_batch(queue, "group-deletion");
@@ -56,7 +56,7 @@ impl Reader {
         (cursor.least, cursor.most) = (cursor.least.max(least), cursor.most.max(most));
     }
 
-    /// A gRPC receive may bury the messages that have had their last attempt, and pass over them.
+    /// Models that a gRPC receive may dead-letter and skip messages that have used up their attempts.
     fn bury_worn(&mut self, pop: &Pop, id: usize, queue: &Queue, retries: Bounds) {
         let cursor = &mut self.cursors[id];
         let mut first_worn = None;
@@ -75,20 +75,20 @@ impl Reader {
             }
         }
         if let Some(first) = first_worn {
-            // A buried message may have been a batch of its own.
+            // A dead-lettered message may have formed a batch by itself.
             cursor.tries.range_mut(first + 1..).for_each(|(_, tries)| tries.least = 0);
             self.doubt_batch(id);
         }
     }
 
-    /// Another batch may have replaced the queue's batch.
+    /// Marks the queue's in-flight batch as uncertain, because another batch may have replaced it.
     fn doubt_batch(&mut self, id: usize) {
         for lease in self.leases.iter_mut().filter(|lease| lease.queue == id && lease.may_run()) {
             (lease.state, lease.has_handle) = (State::Unsure, false);
         }
     }
 
-    /// A pop whose answer was lost may have taken a batch of each queue that was free.
+    /// Models an orderly pop whose response was lost, which may have leased a batch from each unblocked queue.
     pub fn pop_unseen_in_order(
         &mut self,
         pop: &Pop,
@@ -148,7 +148,7 @@ impl Reader {
                 self.cursors[id].tries.insert(lease.offset, Bounds::exactly(attempt + 1));
             }
             self.stands_at(id, first.offset);
-            // The offset may stay before unwanted messages that lead up to the batch.
+            // The offset may stay before filtered-out messages that precede the batch.
             let passed = queue.from(least).take_while(|entry| entry.0 < first.offset);
             let buried = passed.filter(|entry| pop.filter.selects(entry.2)).last();
             self.cursors[id].least = buried.map_or(least, |entry| entry.0 + 1);

@@ -29,7 +29,7 @@ impl Span {
     }
 }
 
-/// An answer that says that the call had no effect.
+/// A rejection: a response stating that the call had no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub code: i32,
@@ -39,14 +39,14 @@ pub struct Refusal {
 #[derive(Debug, Clone)]
 pub struct Outcome<T> {
     pub span: Span,
-    /// When attempts whose answer the client has not seen may have had their effect.
+    /// The interval in which attempts with lost responses may have taken effect.
     pub doubt: Option<Span>,
-    /// `None` if the outcome is unknown. Then there is a doubt.
+    /// The response. `None` if the outcome is unknown, in which case `doubt` is set.
     pub answer: Option<Result<T, Refusal>>,
 }
 
 impl<T> Outcome<T> {
-    /// When any attempt may have had its effect.
+    /// Returns the interval in which any attempt may have taken effect.
     pub fn whole_span(&self) -> Span {
         self.doubt.map_or(self.span, |doubt| doubt.union(self.span))
     }

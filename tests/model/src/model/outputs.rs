@@ -1,6 +1,7 @@
-//! Outputs that name their inputs.
+//! The model of exactly-once outputs: messages that reference the input message from which they were derived.
 //!
-//! Invariant: an input has one output for each group and topic, until a reset or a deletion opens it again.
+//! Invariant: an input has at most one output per group and topic, until an offset reset or a deletion clears that
+//! record.
 
 use super::{Allowed, Judged, Model, Outcome, Stored, violation};
 use crate::call::{Group, Message, Topic};
@@ -21,10 +22,10 @@ impl Model {
         }
     }
 
-    /// Whether the output was left out as a copy, or must be if the outcome is unknown.
+    /// Returns whether the output was dropped as a duplicate or, if the outcome is unknown, must have been.
     pub(super) fn is_copy(&mut self, mark: Mark, outcome: &Outcome<Stored>) -> Judged<bool> {
         let (input, was_done) = (mark.1, self.marks.get(&mark).copied());
-        // A message that a front end has sent twice is two inputs.
+        // A message that a front end has sent twice counts as two inputs.
         let topic = self.sent[&input].send.topic;
         let places = self
             .queues(topic)
@@ -51,7 +52,8 @@ impl Model {
         }
     }
 
-    /// Opens the inputs of these groups and topics: for certain, or else perhaps.
+    /// Clears the deduplication state of the matching groups and topics, or marks it as uncertain if `is_certain` is
+    /// false.
     pub(super) fn open_inputs(
         &mut self,
         is_certain: bool,

@@ -1,7 +1,7 @@
 //! Topics, sends, and the contents of queues.
 //!
-//! Invariant: a message enters its queue only if it was sent there, once, unchanged and not before its time. An
-//! acknowledged message does enter it.
+//! Invariant: a message is appended only to the queue it was sent to, once, unchanged and not before it is due. Every
+//! acknowledged message is appended.
 
 use super::waiting::Transaction;
 use super::{Allowed, Judged, Model, Outcome, REPEATS_MAX, Span, violation};
@@ -9,9 +9,9 @@ use crate::call::{COMPACTED, Front, Kind, Labels, Message, Send, TIMER_MS, Topic
 use crate::cluster::DELAY_LEVELS_MS;
 use crate::wire::record::Record;
 
-/// For this long a gRPC front end may go by a topic's earlier route and settings.
+/// How long a gRPC front end may use a topic's stale route and settings.
 const ROUTE_AGE_MS_MAX: i64 = 35_000;
-/// The player looks for a message this long before its time, to see one that is early.
+/// How long before a message is due the test driver starts polling, to detect early delivery.
 const EARLY_MS: i64 = 1_000;
 const MESSAGE_ILLEGAL: i32 = 13;
 
@@ -19,16 +19,16 @@ const MESSAGE_ILLEGAL: i32 = 13;
 pub struct TopicState {
     /// `None` while the topic does not exist.
     settings: Option<TopicSettings>,
-    /// How often it was deleted.
+    /// The topic's incarnation: how often it was deleted.
     life: u32,
     pub(super) queues: Vec<Queue>,
-    /// When a topic that had existed was last changed.
+    /// When the topic was last changed, not counting its first creation.
     changed_ms: Option<i64>,
-    /// Where the message group of gRPC's FIFO messages is.
+    /// The queue that holds the message group of gRPC FIFO messages.
     fifo_queue: Option<usize>,
 }
 
-/// What the player has read of a queue.
+/// The contents of a queue, as far as the test driver has read it.
 #[derive(Clone)]
 pub struct Queue {
     pub first: i64,
@@ -47,14 +47,14 @@ impl Queue {
     }
 }
 
-/// What the answer to a send says.
+/// The fields of a send response.
 #[derive(Debug, Clone, Default)]
 pub struct Stored {
     pub queue: Option<usize>,
     pub offset: i64,
     pub transaction_id: String,
     pub recall_handle: String,
-    /// The place in the log.
+    /// The log position.
     pub position: i64,
 }
 
@@ -63,9 +63,9 @@ pub struct Sent {
     life: u32,
     /// How many more copies may enter a queue.
     pub copies: u32,
-    /// Why no further copy may.
+    /// Why no further copy may be stored.
     pub why_not: &'static str,
-    /// Whether one must.
+    /// Whether a copy must still appear in a queue.
     pub is_owed: bool,
     pub is_seen: bool,
     pub due: Span,
@@ -84,7 +84,7 @@ impl Model {
         self.topics.get(&topic).is_some_and(|state| state.life > 0)
     }
 
-    /// The offsets behind the messages that the player has read.
+    /// Returns each queue's offset after the last message that the test driver has read.
     pub fn ends(&self, topic: Topic) -> Vec<i64> {
         self.queues(topic).iter().map(Queue::end).collect()
     }
@@ -145,7 +145,7 @@ impl Model {
         }
     }
 
-    /// A timer's time is [`TIMER_MS`] after `began_ms`.
+    /// Checks and records a send. A timer message is due [`TIMER_MS`] after `began_ms`.
     pub fn send(&mut self, send: Send, began_ms: i64, outcome: &Outcome<Stored>) -> Judged {
         let (case, allowed) = self.may_send(&send, outcome.span);
         let verdict = self.verdict(&format!("{}-send-{case}", send.front), allowed, outcome);
@@ -208,7 +208,7 @@ impl Model {
             true => stored.transaction_id == self.names.unique_key(send.message),
             false => send.kind != Kind::Half || !stored.transaction_id.is_empty(),
         };
-        // The answer to a batch has no single key to repeat.
+        // The response to a batch has no single unique key to echo.
         if !has_id && send.kind != Kind::Batch {
             let text = format!("transactionId is {:?}", stored.transaction_id);
             return violation("send-answer-transaction-id", text);
@@ -221,7 +221,7 @@ impl Model {
         sent.filter(move |(_, sent)| sent.send.topic == topic && self.is_alive(sent))
     }
 
-    /// Whether the topic's queues may hold a message that the player has not read.
+    /// Returns whether the topic's queues may hold a message that the test driver has not read.
     pub fn may_have_more(&self, topic: Topic, now_ms: i64) -> bool {
         self.sent_to(topic).any(|(_, sent)| {
             let is_decided = sent.transaction.is_none_or(|may| may.be_committed);
@@ -229,7 +229,7 @@ impl Model {
         })
     }
 
-    /// Fails if a message that was due at that time has not entered its queue.
+    /// Fails if a message that was due by `since_ms` is not in its queue.
     pub fn check_arrived(&self, topic: Topic, since_ms: i64) -> Judged {
         match self.sent_to(topic).find(|(_, sent)| sent.is_owed && sent.due.to_ms <= since_ms) {
             None => Ok(()),
@@ -240,13 +240,13 @@ impl Model {
         }
     }
 
-    /// The time of the last message that waits, whether it is to arrive or not.
+    /// Returns the latest due time of any delayed or timer message, whether or not it is expected to arrive.
     pub fn last_due_ms(&self) -> Option<i64> {
         let waits = |sent: &&Sent| matches!(sent.send.kind, Kind::Level(_) | Kind::Timer);
         self.sent.values().filter(waits).map(|sent| sent.due.to_ms).max()
     }
 
-    /// Which message a record is, if it is as that message was sent.
+    /// Identifies the sent message that a record holds, and checks that it is unchanged.
     pub(super) fn identify(&self, record: &Record) -> Judged<(Message, Send)> {
         let message = self.names.message_of(&record.body);
         let Some((message, sent)) = message.and_then(|one| Some((one, self.sent.get(&one)?)))
@@ -267,7 +267,7 @@ impl Model {
         Ok((message, sent.send))
     }
 
-    /// The player has read the next record of a queue.
+    /// Checks the next record that the test driver has read from a queue.
     pub fn stored(&mut self, topic: Topic, queue: usize, record: &Record, span: Span) -> Judged {
         let (message, send) = self.identify(record)?;
         let (name, end) = (send.kind.name(), self.queues(topic)[queue].end());

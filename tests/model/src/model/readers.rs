@@ -1,4 +1,4 @@
-//! A group's progress in a topic: its offsets, pulls, resets, and the figures that operators see.
+//! The model of a consumer group's progress in a topic: offsets, pulls, resets, and the statistics that operators see.
 //!
 //! Invariant: a group gets every message that its filter selects from its offset on, and no other. Only a commit, a pop
 //! or a reset moves the offset.
@@ -11,7 +11,7 @@ use super::{Allowed, Bounds, Judged, Model, Outcome, Span, sharer, violation};
 use crate::call::{Filter, Front, Group, Labels, Message, Pull, Target, Told, Topic};
 use crate::wire::record::Record;
 
-/// A group in a topic.
+/// A consumer group's state in one topic.
 #[derive(Default)]
 pub struct Reader {
     pub cursors: Vec<Cursor>,
@@ -19,34 +19,34 @@ pub struct Reader {
     pub leases: Vec<Lease>,
     /// Messages that a pop with an unknown outcome may have taken. Each must still reach the group in some way.
     pub unsettled: BTreeMap<Message, Labels>,
-    /// Dead letters that may exist without a lease that explains them.
+    /// Messages that may be dead-lettered without a matching lease.
     pub burials: Vec<Message>,
     /// See [`super::Violation::events`].
     pub events: BTreeSet<&'static str>,
 }
 
-/// A group in a queue.
+/// A consumer group's state in one queue.
 #[derive(Default)]
 pub struct Cursor {
-    /// The committed offset lies between these two.
+    /// The committed offset lies between `least` and `most`.
     pub least: i64,
     pub most: i64,
-    /// The target of a reset of which a running consumer has not been told.
+    /// The target of an offset reset that has not yet been reported to a running consumer.
     pub untold_reset: Option<i64>,
     was_reset: bool,
-    /// In order: how often the message at an offset has been handed out.
+    /// For orderly POP: the delivery count of the message at each offset.
     pub tries: BTreeMap<i64, Bounds>,
-    /// In order: when a batch that nobody has seen is visible again.
+    /// For orderly POP: when a batch whose response was lost becomes visible again.
     pub blocked_until_ms: i64,
 }
 
-/// The answer to a pull.
+/// The response to a pull.
 pub enum Pulled {
     Messages { records: Vec<Record>, next: i64 },
     Moved { to: i64 },
 }
 
-/// The sums of a group's progress in a topic and its POP retries.
+/// A group's backlog and in-flight counts, summed over a topic and its POP retry topic.
 #[derive(Debug, Default)]
 pub struct Figures {
     pub lists_topic: bool,
@@ -55,7 +55,8 @@ pub struct Figures {
 }
 
 impl Reader {
-    /// The offset turns out to be this one. So no unseen pop has taken the messages from there on.
+    /// Narrows the offset to an observed value, which proves that no pop with a lost response leased messages from
+    /// there on.
     pub fn stands_at(&mut self, queue: usize, offset: i64) {
         let cursor = &mut self.cursors[queue];
         (cursor.least, cursor.most) = (offset, offset);
@@ -84,7 +85,7 @@ impl Reader {
         self.cursors[queue] =
             Cursor { least, most, untold_reset, was_reset: true, ..Cursor::default() };
         self.events.insert("reset");
-        // A reset ends what is in flight from the queue. Copies in the retry topic stay.
+        // A reset ends the leases of messages delivered from the queue. Copies in the retry topic stay.
         let is_hit = |lease: &&mut Lease| {
             lease.may_run()
                 && lease.queue == queue
@@ -101,12 +102,12 @@ impl Reader {
 }
 
 impl Model {
-    /// A group in a topic, and the topic's queues.
+    /// Returns a group's state in a topic, and the topic's queues.
     pub(super) fn reader(&mut self, group: Group, topic: Topic) -> (&mut Reader, &[Queue]) {
         self.focus = Some((group, topic));
         let queues = &self.topics.entry(topic).or_default().queues;
         let reader = self.readers.entry((group, topic)).or_default();
-        // A group without an offset begins at the first message, because the queue is young.
+        // A group without an offset starts at the first message, because the queue was created recently.
         for Queue { first, .. } in &queues[reader.cursors.len()..] {
             reader.cursors.push(Cursor { least: *first, most: *first, ..Cursor::default() });
         }
@@ -142,7 +143,7 @@ impl Model {
         }
     }
 
-    /// The broker says where a group is in a queue.
+    /// Checks a consumer offset that the broker reported.
     pub fn offset(&mut self, group: Group, topic: Topic, queue: usize, offset: i64) -> Judged {
         let (reader, _) = self.reader(group, topic);
         let Cursor { least, most, .. } = reader.cursors[queue];
@@ -228,7 +229,7 @@ impl Model {
         }
     }
 
-    /// `is_disturbed`: after a failover, a reset that the group had taken up may be pending again.
+    /// Checks an offset commit. `is_disturbed` means that a failover may have made a completed reset pending again.
     pub fn commit<T>(
         &mut self,
         (group, topic): (Group, Topic),
@@ -245,7 +246,8 @@ impl Model {
         Ok(())
     }
 
-    /// The answer has the new offset of each queue. `ends` are the queues' ends before the call.
+    /// Checks an offset reset, whose response has each queue's new offset. `ends` are the queues' end offsets before
+    /// the call.
     pub fn reset(
         &mut self,
         (group, topic): (Group, Topic),

@@ -1,7 +1,7 @@
-//! A group's retry topic for messages that are sent back, and its dead letters.
+//! The model of a consumer group's retry topic and dead letter topic.
 //!
-//! Invariant: a message that is sent back enters one of the two, once and not before its time. Nothing else does, apart
-//! from popped messages after their last attempt.
+//! Invariant: a message that is sent back appears in the retry or the dead letter topic, once and not before it is due.
+//! Nothing else does, except popped messages after their last attempt.
 
 use super::leases::State;
 use super::{Allowed, Judged, Model, Outcome, REPEATS_MAX, Span, violation};
@@ -9,12 +9,12 @@ use crate::call::{Group, Message};
 use crate::cluster::DELAY_LEVELS_MS;
 use crate::wire::record::Record;
 
-/// A copy that may enter one of the two topics.
+/// A copy that may appear in the retry or the dead letter topic.
 pub struct Return {
     group: Group,
     is_dead: bool,
     message: Message,
-    /// The attempt that a copy in the retry topic is for.
+    /// The attempt number of a copy in the retry topic.
     attempt: Option<u32>,
     due: Span,
     is_owed: bool,
@@ -40,7 +40,7 @@ impl Model {
         let is_dead = level < 0 || record.attempt >= settings.retries;
         let delay_ms = match level {
             _ if is_dead => 0,
-            // The broker's own choice begins at level 3, which is the last one.
+            // The broker's default backoff starts at delay level 3, the highest level configured here.
             0 => DELAY_LEVELS_MS[2],
             _ => DELAY_LEVELS_MS[level as usize - 1],
         };
@@ -71,7 +71,7 @@ impl Model {
         }
     }
 
-    /// The player has read the next record of the group's retry or dead letter topic.
+    /// Checks the next record that the test driver has read from the group's retry or dead letter topic.
     pub fn returned(&mut self, group: Group, is_dead: bool, record: &Record, span: Span) -> Judged {
         let (message, _) = self.identify(record)?;
         let is_meant = |one: &Return| {
@@ -82,7 +82,7 @@ impl Model {
         let best =
             meant.min_by_key(|(_, one)| (span.is_before(one.due), !one.is_owed, one.due.to_ms));
         let best = best.map(|(index, one)| (index, one.is_owed));
-        // Of several explanations, one that is owed is taken first.
+        // If several expected copies match, prefer a mandatory one.
         let is_owed = best.is_some_and(|(_, is_owed)| is_owed);
         let has_died = is_dead && !is_owed && self.died(group, message, best.is_some(), span);
         match best {
@@ -104,7 +104,8 @@ impl Model {
         }
     }
 
-    /// Whether a pop explains a dead letter. `is_ambiguous`: something else explains it too.
+    /// Returns whether an exhausted POP delivery explains a dead letter. `is_ambiguous` means that another call
+    /// explains it too.
     fn died(&mut self, group: Group, message: Message, is_ambiguous: bool, span: Span) -> bool {
         let topic = self.sent[&message].send.topic;
         let Some(reader) = self.readers.get_mut(&(group, topic)) else { return false };
@@ -125,13 +126,13 @@ impl Model {
         true
     }
 
-    /// When the last copy that must come is due.
+    /// Returns the latest due time of any mandatory retry or dead letter.
     pub fn last_return_ms(&self, group: Group) -> Option<i64> {
         let owed = self.returns.iter().filter(|one| one.group == group && one.is_owed);
         owed.map(|one| one.due.to_ms).max()
     }
 
-    /// Fails if a copy that must come has not.
+    /// Fails if a mandatory retry or dead letter has not arrived.
     pub fn check_returned(&self, group: Group, is_dead: bool) -> Judged {
         let is_missing =
             |one: &&Return| one.is_owed && (one.group, one.is_dead) == (group, is_dead);

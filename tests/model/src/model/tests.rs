@@ -1,4 +1,4 @@
-//! The model refuses wrong answers, and accepts the right ones beside them.
+//! Tests that the model rejects wrong responses and accepts the corresponding correct ones.
 
 use super::*;
 use crate::call::{Filter, Front, Kind, Labels, Pop, Pull, Send, Target, Told, TopicSettings};
@@ -163,7 +163,7 @@ fn a_commit_that_succeeds_delivers_and_one_that_fails_does_not() {
     story.send(M2, Kind::Half, Front::Grpc);
     assert_eq!(rule(story.arrives(M1)), "half-arrives-without-commit");
     assert_eq!(rule(story.model.end(M1, true, &story.refusal(40_000))), "grpc-commit-refused");
-    // By now the broker may have given both up.
+    // By now the broker may have discarded both transactions.
     story.runs_out();
     story.model.end(M1, true, &story.refusal(40_000)).unwrap();
     assert_eq!(rule(story.arrives(M1)), "half-arrives-without-commit");
@@ -264,7 +264,7 @@ fn a_queue_in_order_is_blocked_and_then_read_again() {
     story.runs_out();
     story.pops(pop, &[(M1, 1)]).unwrap();
     story.runs_out();
-    // The first message has had its last attempt, so it may be passed over, but only as a dead letter.
+    // The first message has used up its attempts, so it may be skipped, but only if it is dead-lettered.
     let second = story.pops(pop, &[(M2, 0)]).unwrap();
     story.model.ack(second[0], Front::Grpc, &story.answer(()));
     assert_eq!(rule(story.model.check_settled(Group::Ordered, T)), "pop-loses");

@@ -1,6 +1,6 @@
-//! Decisions about messages that wait: commits, rollbacks and recalls.
+//! The model of operations on pending messages: transaction commits and rollbacks, and timer recalls.
 //!
-//! Invariant: a decision succeeds only if it holds, and a gRPC producer's decision fails only if it does not.
+//! Invariant: a commit, rollback or recall succeeds only if it is in effect. Over gRPC, it fails only if it is not.
 
 use super::{Allowed, Judged, Model, Outcome, violation};
 use crate::call::{Front, Message};
@@ -11,7 +11,7 @@ use crate::cluster::TRANSACTION_TIMEOUT_MS;
 pub struct Transaction {
     be_open: bool,
     pub be_committed: bool,
-    /// Rolled back, or given up after its last check.
+    /// Whether the transaction may have been rolled back, or discarded after its last check.
     be_dropped: bool,
 }
 
@@ -35,7 +35,7 @@ impl Model {
         let Some(mut may) = sent.transaction else { return Ok(()) };
         let call = format!("{}-{}", sent.send.front, if commits { "commit" } else { "rollback" });
         if may.be_open {
-            // Nobody answers the broker's checks.
+            // No producer responds to transaction checks, so the broker may have discarded the transaction.
             may.be_dropped |=
                 !outcome.whole_span().is_before(sent.due.plus(TRANSACTION_TIMEOUT_MS));
             *may.be_decided(commits) |= outcome.doubt.is_some();
@@ -44,7 +44,7 @@ impl Model {
             let allowed = if commits && !may.be_committed { Allowed::No } else { Allowed::Open };
             return self.verdict(&format!("{call}-after-topic-deletion"), allowed, outcome);
         }
-        // By gRPC a repeated decision succeeds. By remoting only the first one does.
+        // Over gRPC a repeated commit or rollback succeeds. Over remoting only the first one does.
         let is_grpc = sent.send.front == Front::Grpc;
         let (same, other) = (*may.be_decided(commits), *may.be_decided(!commits));
         let allowed = match (may.be_open || (is_grpc && same), other || (!is_grpc && same)) {

@@ -1,7 +1,7 @@
-//! The end of a sequence.
+//! The final accounting for all messages at the end of a sequence.
 //!
-//! Invariant: every acknowledged message has entered its queue, unless it was recalled or its topic deleted. Each group
-//! has consumed it or has it as a dead letter, unless a filter or a reset passed over it. And nothing more comes.
+//! Invariant: every acknowledged message is in its queue, unless it was recalled or its topic deleted. Each group has
+//! consumed or dead-lettered it, unless a filter or a reset skipped it. Nothing else is delivered.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ impl<C: Cluster> Player<'_, C> {
         let pop = Pop { group, topic, front, filter, invisible_ms: LONG_MS, takes_one: false };
         let (mut acked, mut has_waited, began_ms) = (Vec::new(), false, self.now_ms());
         loop {
-            // Messages with a short invisible time are left to come again.
+            // Leave messages with a short visibility timeout unacked, so that they are redelivered.
             let soon_ms = self.now_ms() + SHORT_GRPC_MS;
             let leases = self.model.leases(group, topic);
             for &(lease, visible_ms, may_run) in &leases {
@@ -66,7 +66,7 @@ impl<C: Cluster> Player<'_, C> {
             if self.asks_again(check, due_ms).await? {
                 continue;
             }
-            // An acknowledgement without effect shows when its message's invisible time is over.
+            // An ack that had no effect is detected only when the message's visibility timeout expires.
             let short =
                 leases.iter().map(|lease| lease.1).filter(|visible_ms| *visible_ms <= soon_ms);
             let quiet_ms = short.max().unwrap_or(0) + self.client.setup.grace_ms;

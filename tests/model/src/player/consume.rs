@@ -1,4 +1,4 @@
-//! Consumers' calls: pulls and pops, and what follows them.
+//! Consumer calls: pulls and pops, and follow-up calls such as acks and send-backs.
 
 use super::{Holding, Player};
 use crate::call::{Front, Group, Held, Message, Pop, Pull, Told};
@@ -6,9 +6,9 @@ use crate::client::pull_request;
 use crate::model::{Judged, Pulled, violation};
 use crate::{Cluster, Frame};
 
-/// The subscription is unknown, or older than the request's; so is its SQL92 expression.
+/// The response codes for a subscription or SQL92 expression that is unknown or older than the request's.
 const NOT_SUBSCRIBED: [i32; 4] = [24, 25, 27, 28];
-/// A subscription's version is a time. This one is ahead of those that a gRPC front end gives.
+/// Subscription versions are timestamps. This offset keeps the test's versions ahead of a gRPC front end's.
 const VERSION_AHEAD_MS: i64 = 3_600_000;
 
 impl<C: Cluster> Player<'_, C> {
@@ -36,7 +36,7 @@ impl<C: Cluster> Player<'_, C> {
         if pull.told == Told::InRequest {
             return request;
         }
-        // Go's push consumer calls every subscription TAG.
+        // The Go push consumer reports the expression type TAG for every subscription.
         let request = request.with("subscription", "").with("expressionType", "TAG");
         Frame { is_from_go: true, ..request.with("sysFlag", 0).with("subVersion", self.version) }
     }
@@ -130,7 +130,7 @@ impl<C: Cluster> Player<'_, C> {
         }
     }
 
-    /// Returns the number of messages.
+    /// Pops once, and returns the number of messages received.
     pub(super) async fn pop_once(&mut self, pop: Pop) -> Judged<usize> {
         // A consumer that changes to POP gives up its queues.
         self.positions.retain(|key, _| (key.0, key.1) != (pop.group, pop.topic));

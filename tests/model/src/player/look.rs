@@ -1,4 +1,4 @@
-//! Reads the queues themselves, so that the model knows their exact contents.
+//! Reads the queues directly, so that the model knows their exact contents.
 
 use super::Player;
 use crate::call::{Filter, Group, Topic};
@@ -10,7 +10,7 @@ use crate::{Cluster, Frame};
 const GET_MAX_OFFSET: i32 = 30;
 pub const GET_MIN_OFFSET: i32 = 31;
 const TOPIC_NOT_EXIST: i32 = 17;
-/// A pull that returns fewer of these small messages has reached the end.
+/// A pull that returns fewer messages than this has reached the end of the queue, since all messages are small.
 const PULLED_AT_LEAST: usize = 8;
 
 impl<C: Cluster> Player<'_, C> {
@@ -80,7 +80,8 @@ impl<C: Cluster> Player<'_, C> {
         Ok(())
     }
 
-    /// Reads what a call that began at that time may have met. It has shown that the queues have these ends at least.
+    /// Reads all messages that a call started at `began_ms` may have seen. `ends` are the minimum end offsets that its
+    /// response implies.
     pub(super) async fn catch_up(
         &mut self,
         topic: Topic,
@@ -89,7 +90,7 @@ impl<C: Cluster> Player<'_, C> {
     ) -> Judged {
         let mut looks = self.model.may_have_more(topic, self.now_ms());
         if looks && self.client.cluster.was_disturbed_since(began_ms) {
-            // A former leader answers pulls from a log that may be behind.
+            // A deposed leader may serve pulls from a stale log.
             for queue in 0..self.model.ends(topic).len() {
                 ends.push((queue, self.bound(GET_MAX_OFFSET, topic, queue).await?));
             }

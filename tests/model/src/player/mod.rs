@@ -1,7 +1,7 @@
-//! Plays a sequence against a cluster, and lets the model judge each answer.
+//! The test driver: runs a sequence against a cluster, and checks each response against the model.
 //!
-//! A broker may be late, so a consumer asks again until it has what the model says is due. That also makes a sequence
-//! play nearly the same on every broker.
+//! A broker may be slow, so a consumer retries until it has everything that the model expects. That also makes a
+//! sequence behave nearly the same on every broker.
 //!
 //! Invariant: a sequence without a violation has accounted for every acknowledged message.
 
@@ -20,19 +20,19 @@ use crate::names::Names;
 use crate::wire::record::{Properties, Record};
 use crate::{Cluster, Setup, Violation};
 
-/// The pause before a consumer asks again for something that is due.
+/// The minimum backoff before a consumer polls again for an expected result.
 const POLL_PAUSE_MS: i64 = 250;
 
-/// What a sequence has shown. Calls are counted from 0, and the final accounting counts as one more.
+/// The result of a sequence. Calls are numbered from 0, and the final accounting counts as one more call.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
     /// How many calls were made. A violation may end a sequence early.
     pub played: usize,
     /// Each violation with its call.
     pub violations: Vec<(usize, Violation)>,
-    /// Each answer whose code does not depend on timing: the call, the model's case, and the code or 0.
+    /// Each response whose code does not depend on timing, as (call index, model case, code or 0).
     pub answers: Vec<(usize, String, i32)>,
-    /// The properties of each message as applications have seen it, by who got it and how.
+    /// The properties of each message as applications saw it, keyed by recipient and delivery path.
     pub views: BTreeMap<String, Properties>,
     /// How many requests had an unknown outcome.
     pub unknown: u32,
@@ -52,7 +52,7 @@ struct Player<'a, C> {
     model: Model,
     names: Names,
     report: Report,
-    /// The answers to sends, which transactions and recalls need, and the time of a timer.
+    /// The send responses, needed for transactions and recalls, and each timer's due time.
     receipts: BTreeMap<Message, (Send, Stored, i64)>,
     holdings: Vec<Holding>,
     /// The last record of each message that a group has pulled.
@@ -61,13 +61,13 @@ struct Player<'a, C> {
     positions: BTreeMap<(Group, Topic, usize), i64>,
     /// How far a group's retry topic (false) and its dead letters (true) have been read.
     side_positions: BTreeMap<(Group, bool), i64>,
-    /// The groups that have received by gRPC, and until when a front end may go by their earlier settings.
+    /// The groups that have consumed over gRPC, and until when a front end may use their stale settings.
     grpc_groups: BTreeMap<Group, i64>,
     /// The version of the last pull's subscription; 0 before the first pull.
     version: i64,
 }
 
-/// Plays the calls under names that begin with `prefix`, and removes these names afterwards.
+/// Runs the calls with topic and group names that start with `prefix`, and deletes those topics and groups afterwards.
 ///
 /// The prefix consists of letters and digits, ends with `-`, and must not have been used in the cluster before.
 pub async fn play<C: Cluster>(
@@ -157,8 +157,8 @@ impl<C: Cluster> Player<'_, C> {
         self.sleep(time_ms - self.now_ms()).await;
     }
 
-    /// Whether to ask again because a check fails for something that is due since that time. It pauses first. When
-    /// the patience is over, the failure counts.
+    /// Returns whether to retry a failed check of a result due at `due_ms`, after a backoff. Once the result is overdue
+    /// by `patience_ms`, returns the violation.
     async fn asks_again(&self, check: Judged, due_ms: i64) -> Judged<bool> {
         let Err(violation) = check else { return Ok(false) };
         let late_ms = self.now_ms() - due_ms.max(self.client.doubted_ms);
@@ -169,7 +169,7 @@ impl<C: Cluster> Player<'_, C> {
         Ok(true)
     }
 
-    /// Notes how an application has seen a message.
+    /// Records a message's properties as an application saw them.
     fn view(&mut self, how: String, record: &Record) {
         let mut properties = record.properties.clone();
         properties.insert("attempt".to_owned(), record.attempt.to_string());

@@ -19,7 +19,7 @@ const DELETE_TOPIC: i32 = 215;
 const RESET_OFFSET: i32 = 222;
 const GET_TOPIC_CONFIG: i32 = 351;
 const GET_GROUP_CONFIG: i32 = 352;
-/// For this long a gRPC front end may go by a group's earlier settings.
+/// How long a gRPC front end may use a group's stale settings.
 const SETTINGS_AGE_MS_MAX: i64 = 5_500;
 
 fn topic_request(name: &str, queues: usize, is_writable: bool, attributes: &str) -> Frame {
@@ -44,14 +44,14 @@ fn group_deletion(name: &str, with_offsets: bool) -> Frame {
 }
 
 impl<C: Cluster> Player<'_, C> {
-    /// A change that has no reason to fail. Returns when it had its effect.
+    /// Sends an admin request that must succeed. Returns the interval in which it took effect.
     async fn operate(&mut self, case: &str, request: &Frame) -> Judged<Span> {
         let outcome = self.client.insist(request).await?;
         self.model.must_succeed(case, &outcome)?;
         Ok(outcome.whole_span())
     }
 
-    /// A topic never gets fewer queues.
+    /// Creates or updates a topic. Never reduces its queue count.
     pub(super) async fn set_topic(&mut self, topic: Topic, mut settings: TopicSettings) -> Judged {
         let known = self.model.ends(topic).len();
         settings.queues = settings.queues.max(known);
@@ -71,7 +71,7 @@ impl<C: Cluster> Player<'_, C> {
     }
 
     pub(super) async fn delete_topic(&mut self, topic: Topic) -> Judged {
-        // Afterwards nobody could see whether these messages had arrived.
+        // Check arrivals first, because that is impossible after the deletion.
         self.await_arrivals(topic).await?;
         let span =
             self.operate("topic-deletion", &topic_deletion(&self.names.topic(topic))).await?;
@@ -101,7 +101,7 @@ impl<C: Cluster> Player<'_, C> {
         Ok(())
     }
 
-    /// Creates a topic or a group of its own with the attribute, looks at it and deletes it.
+    /// Creates a temporary topic or group with the attribute, reads it back and deletes it.
     pub(super) async fn attribute(&mut self, attribute: Attribute) -> Judged {
         let (Attribute { key, value, .. }, name) = (attribute, format!("{}a", self.names.prefix));
         let (create, show, delete) = if attribute.is_of_group {
@@ -130,7 +130,7 @@ impl<C: Cluster> Player<'_, C> {
         if let Target::Back(back) = target {
             let offset =
                 self.model.first_offset(topic, 0).max(ends.first().map_or(0, |end| end - back));
-            // The reset that follows decides, whatever becomes of this commit.
+            // The following reset overrides this commit, whatever its outcome.
             self.client.commit((group, topic), (0, offset)).await?;
             request = request.with("queueId", 0).with("offset", offset).with("isForce", false);
         }
@@ -145,7 +145,8 @@ impl<C: Cluster> Player<'_, C> {
         self.model.reset((group, topic), target, &ends, &outcome)
     }
 
-    /// Figures follow a message that has become visible with some delay. So wrong ones are asked for again.
+    /// Checks a group's consume statistics. They lag after a message becomes visible, so wrong values are queried
+    /// again.
     pub(super) async fn progress(&mut self, group: Group, topic: Topic) -> Judged {
         if self.model.obstacle(group, topic, Filter::All).is_some() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Producers' calls: sends, decisions about transactions, recalls.
+//! Producer calls: sends, transaction commits and rollbacks, and recalls.
 
 use super::Player;
 use crate::Cluster;
@@ -7,12 +7,12 @@ use crate::client::Outgoing;
 use crate::model::Judged;
 use crate::wire::record::Properties;
 
-/// Beyond the limits of brokers and proxies.
+/// A timer delay beyond the limits of brokers and proxies.
 const TOO_LATE_MS: i64 = 30 * 86_400_000;
 const NO_QUEUE: usize = 9;
 
 impl<C: Cluster> Player<'_, C> {
-    /// The message has the `inherited` properties, unless its own replace them.
+    /// Sends a message with the `inherited` properties, which its own properties override.
     pub(super) async fn send(&mut self, mut send: Send, inherited: Properties) -> Judged {
         let queues = self.model.ends(send.topic).len().max(1);
         send.queue = if send.kind == Kind::NoQueue { NO_QUEUE } else { send.queue % queues };
@@ -30,7 +30,7 @@ impl<C: Cluster> Player<'_, C> {
             }
             Kind::Cancel(timer) => {
                 let Some((_, _, due_ms)) = self.receipts.get(&timer) else { return Ok(()) };
-                // After that time it would be an ordinary message.
+                // After the timer's due time, the cancellation would be stored as an ordinary message.
                 if *due_ms < began_ms + TIMER_MS / 2 {
                     return Ok(());
                 }
@@ -81,7 +81,8 @@ impl<C: Cluster> Player<'_, C> {
         self.model.send(send, began_ms, &outcome)
     }
 
-    /// Only a remoting consumer has the properties, and can send the very object that it got.
+    /// Republishes a popped message. Only a remoting consumer has all properties and can resend the received object as
+    /// is.
     pub(super) async fn relay(&mut self, held: Held, copy: Message, topic: Topic) -> Judged {
         let holding = self.holding(held).filter(|holding| holding.pop.front == Front::Remoting);
         let (Some(holding), Some((send, ..))) = (holding, self.receipts.get(&held.message)) else {

@@ -1,14 +1,14 @@
-//! The frames of AMQP 0-9-1 that tests send and read. All but the opening are on channel 1.
+//! The AMQP 0-9-1 frames that tests send and read. All but the handshake use channel 1.
 
-/// The flag of a queue that is only looked at.
+/// The flag of a passive declare, which only inspects a queue.
 pub const PASSIVE: u8 = 1;
 /// The flag of a durable queue.
 pub const DURABLE: u8 = 2;
 /// The flag of an exclusive queue.
 pub const EXCLUSIVE: u8 = 4;
-/// The flag of a queue that goes with its last consumer.
+/// The flag of a queue that is deleted when its last consumer leaves.
 pub const AUTO_DELETE: u8 = 8;
-/// How many answers [`opening`] gets.
+/// The number of replies to [`opening`].
 pub const OPENING_ANSWERS: usize = 4;
 
 const FRAME_BYTES: u32 = 128 << 10;
@@ -19,28 +19,28 @@ pub type Arguments<'a> = &'a [(&'a str, &'a str)];
 /// A message from a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delivery {
-    /// Its delivery tag.
+    /// The delivery tag.
     pub tag: u64,
     /// The flag `redelivered`.
     pub is_again: bool,
-    /// Its properties, encoded.
+    /// The encoded message properties.
     pub header: Vec<u8>,
-    /// Its body.
+    /// The message body.
     pub body: Vec<u8>,
 }
 
 /// What a server sends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// It closes the channel or the connection with this code.
+    /// The server closes the channel or the connection with this code.
     Closed(u16),
-    /// The number of a published message, and whether it is taken.
+    /// A publisher confirm: the message's sequence number, and true for an ack or false for a nack.
     Confirm(u64, bool),
-    /// A message for a consumer, or the answer to a get.
+    /// A message for a consumer, or the reply to basic.get.
     Delivery(Delivery),
-    /// A message that has found no queue.
+    /// An unroutable message was returned.
     Returned,
-    /// A queue is declared, and so many messages wait in it.
+    /// A queue was declared and holds this many ready messages.
     Declared(u32),
     /// Another method, by its class and its number; or a heartbeat, with zeros.
     Other(u16, u16),
@@ -86,7 +86,7 @@ pub fn opening_with(properties: &[u8], mechanism: &str, response: &[u8]) -> Vec<
     [b"AMQP\0\0\x09\x01".to_vec(), start, tune, open, method(20, 10, &[&[0]])].concat()
 }
 
-/// Answers the server's close of channel 1, and opens it again.
+/// Confirms the server's close of channel 1, and reopens the channel.
 pub fn reopen() -> Vec<u8> {
     [method(20, 41, &[]), method(20, 10, &[&[0]])].concat()
 }
@@ -188,7 +188,7 @@ pub fn select_confirms() -> Vec<u8> {
     method(85, 10, &[&[0]])
 }
 
-/// Takes the payload of a frame.
+/// Consumes one frame from `input` and returns its payload.
 fn payload<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let ([_, _, _, size @ ..], rest) = input.split_first_chunk::<7>()?;
     let (payload, rest) = rest.split_at_checked(u32::from_be_bytes(*size) as usize)?;
@@ -197,7 +197,7 @@ fn payload<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(payload)
 }
 
-/// Takes a header and a body. `fields` begin with the delivery tag.
+/// Consumes a content header and body from `input`. `fields` start with the delivery tag.
 fn delivery(fields: &[u8], input: &mut &[u8]) -> Option<Delivery> {
     let (([_, _, _, _, size @ ..], header), mut body) =
         (payload(input)?.split_first_chunk::<12>()?, Vec::new());
@@ -216,7 +216,7 @@ fn delivery(fields: &[u8], input: &mut &[u8]) -> Option<Delivery> {
 /// The first event in a server's bytes, and its length; none if it is not complete.
 ///
 /// # Panics
-/// If it is malformed.
+/// If a frame is malformed.
 pub fn decode(input: &[u8]) -> Option<(Event, usize)> {
     let mut rest = input;
     let ([_, class, _, number], fields) =

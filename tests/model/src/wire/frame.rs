@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 const VERSION: i32 = 493;
 const FLAG_RESPONSE: i64 = 1;
 
-/// A request or an answer.
+/// A request or a response.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Frame {
     pub code: i32,
@@ -44,7 +44,7 @@ impl Frame {
         self.text(key).parse().ok()
     }
 
-    /// The bytes of a request, with the length in front.
+    /// Encodes a request, including its length prefix.
     pub fn encode(&self, opaque: i64) -> Vec<u8> {
         let language = if self.is_from_go { "GO" } else { "JAVA" };
         let header = json!({
@@ -57,7 +57,8 @@ impl Frame {
         [&total[..], &of_header, &header, &self.body].concat()
     }
 
-    /// An answer and its `opaque`, from the bytes behind the length. `None` for a broker's own request.
+    /// Decodes a response and its `opaque` from the bytes after the length prefix. Returns `None` for a
+    /// broker-initiated request.
     pub fn decode(bytes: &[u8]) -> Option<(i64, Frame)> {
         let (length, rest) = bytes.split_first_chunk()?;
         let (header, body) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;

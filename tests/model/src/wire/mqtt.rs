@@ -13,50 +13,50 @@ pub const PING: [u8; 2] = [0xc0, 0];
 /// A normal DISCONNECT.
 pub const DISCONNECT: [u8; 2] = [0xe0, 0];
 
-/// What a client says when it connects.
+/// A CONNECT packet.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Connect<'a> {
     /// The client id.
     pub client_id: &'a str,
-    /// Whether it starts a new session. One without a client id always does.
+    /// Whether to start a new session. A client without a client id always does.
     pub is_clean: bool,
     /// How long the session outlasts the connection.
     pub expiry_s: u32,
-    /// Zero for none.
+    /// The keep-alive interval. Zero disables it.
     pub keep_alive_s: u16,
-    /// The highest topic alias that it takes.
+    /// The highest topic alias that the client accepts.
     pub aliases_max: u8,
     /// Name and password.
     pub user: Option<(&'a str, &'a str)>,
-    /// The topic of its will, and the will's delay in seconds.
+    /// The will topic, and the will delay in seconds.
     pub will: Option<(&'a str, u32)>,
 }
 
 /// A PUBLISH in either direction.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Publish {
-    /// Its topic.
+    /// The topic name.
     pub topic: String,
-    /// Its payload.
+    /// The message payload.
     pub payload: Vec<u8>,
-    /// Its quality of service.
+    /// The quality of service level.
     pub qos: u8,
-    /// Its packet id, unless the quality is zero.
+    /// The packet id, unused if `qos` is zero.
     pub id: u16,
     /// The flag RETAIN.
     pub is_retained: bool,
     /// The flag DUP.
     pub is_dup: bool,
-    /// Its properties, encoded.
+    /// The encoded properties.
     pub properties: Vec<u8>,
 }
 
 /// What a server sends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Packet {
-    /// A CONNACK that accepts: whether the session was there.
+    /// A successful CONNACK, with its session present flag.
     Connected(bool),
-    /// A CONNACK that refuses, with its reason.
+    /// A CONNACK that rejects the connection, with its reason code.
     Refused(u8),
     /// A message.
     Publish(Publish),
@@ -79,7 +79,7 @@ fn counted(bytes: &[u8]) -> Vec<u8> {
     [&length[..], &[left as u8], bytes].concat()
 }
 
-/// The bytes behind a variable length, and those behind them.
+/// Splits off a field with a varint length prefix. Returns the field and the remaining bytes.
 fn split_counted(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_at(bytes.iter().position(|byte| *byte < 0x80)? + 1);
     rest.split_at_checked(length.iter().rfold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f)))
@@ -94,7 +94,7 @@ fn packet(first: u8, parts: &[&[u8]]) -> Vec<u8> {
 }
 
 impl Connect<'_> {
-    /// Its bytes. The payload of the will is the client id.
+    /// Encodes the packet. The will's payload is the client id.
     pub fn encode(&self) -> Vec<u8> {
         let (mut flags, mut payload) =
             (u8::from(self.is_clean || self.client_id.is_empty()) << 1, text(self.client_id));
@@ -128,7 +128,7 @@ impl Publish {
         }
     }
 
-    /// Its bytes.
+    /// Encodes the packet.
     pub fn encode(&self) -> Vec<u8> {
         let first = 0x30 | u8::from(self.is_dup) << 3 | self.qos << 1 | u8::from(self.is_retained);
         let id = &self.id.to_be_bytes()[..if self.qos > 0 { 2 } else { 0 }];
@@ -171,7 +171,7 @@ pub fn ack(first: u8, id: u16) -> Vec<u8> {
 /// The first packet of a server's bytes, and its length; none if it is not complete.
 ///
 /// # Panics
-/// If it is malformed.
+/// If the packet is malformed.
 pub fn decode(input: &[u8]) -> Option<(Packet, usize)> {
     let (&first, rest) = input.split_first()?;
     let (body, behind) = split_counted(rest)?;

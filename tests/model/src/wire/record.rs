@@ -13,9 +13,9 @@ pub struct Record {
     pub topic: String,
     pub queue: usize,
     pub offset: i64,
-    /// Its place in the log, by which it is sent back.
+    /// The log position, which identifies the message in a send-back request.
     pub position: i64,
-    /// How often the group has had it before.
+    /// The number of earlier deliveries to the consumer group.
     pub attempt: u32,
     pub body: String,
     pub properties: Properties,
@@ -42,7 +42,7 @@ pub fn encode_element(body: &str, properties: &Properties) -> Vec<u8> {
     bytes
 }
 
-/// The records in the body of an answer. `None` if one is cut short.
+/// Decodes the records in a response body. Returns `None` if a record is truncated.
 pub fn decode(mut bytes: &[u8]) -> Option<Vec<Record>> {
     let mut records = Vec::new();
     while !bytes.is_empty() {
