@@ -27,7 +27,7 @@ pub async fn captured<T>(work: impl Future<Output = T>) -> (T, Captured) {
 
 /// A failed write to standard output.
 #[derive(Debug, thiserror::Error)]
-#[error("the answer could not be written to standard output: {0}")]
+#[error("the result could not be written to standard output: {0}")]
 pub struct Unwritten(#[from] io::Error);
 
 impl Unwritten {

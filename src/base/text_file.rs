@@ -27,8 +27,9 @@ pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
     if let Some((encoding, mark_bytes)) = Encoding::for_bom(bytes).filter(|(of, _)| *of != UTF_8) {
         let text =
             encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark_bytes..]);
-        return text
-            .ok_or_else(|| no_text("it begins as UTF-16 and goes on otherwise; save it as UTF-8"));
+        return text.ok_or_else(|| {
+            no_text("it begins as UTF-16 but is not valid UTF-16; save it as UTF-8")
+        });
     }
     if bytes.contains(&0) {
         return Err(no_text(
