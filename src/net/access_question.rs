@@ -31,7 +31,7 @@ impl Questions {
         let bytes = u32::try_from(command.ext_fields.bytes() + command.body.len());
         let bytes = bytes.unwrap_or(u32::MAX).clamp(COUNTED_BYTES_MIN, WAITING_BYTES_MAX);
         let room = Arc::clone(&self.0).try_acquire_many_owned(bytes);
-        room.map_err(|_| "too many requests wait for the check of their signature; try again")
+        room.map_err(|_| "too many requests are waiting for signature verification; try again")
     }
 }
 

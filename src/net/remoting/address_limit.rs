@@ -47,7 +47,7 @@ impl AddressLimit {
             tracing::warn!(
                 %address,
                 client_connections_max = self.max,
-                "an address has its most connections; further ones are closed"
+                "an address reached its connection limit; further connections are closed"
             );
         }
     }

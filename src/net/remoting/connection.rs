@@ -308,7 +308,7 @@ impl Connection {
     fn complete(&self, answer: RemotingCommand) {
         let opaque = answer.opaque;
         if !self.pending.complete(answer) {
-            tracing::debug!(peer = %self.peer_addr, opaque, "an answer for which no caller waits");
+            tracing::debug!(peer = %self.peer_addr, opaque, "response matches no pending request");
         }
     }
 

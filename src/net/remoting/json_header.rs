@@ -132,7 +132,7 @@ impl Parser<'_> {
             is_over = self.object_ends()?;
         }
         if self.text[self.at..].iter().any(|byte| !byte.is_ascii_whitespace()) {
-            return self.fail("something follows it");
+            return self.fail("it has trailing data");
         }
         if !has_code {
             return self.fail("it has no code");
@@ -494,7 +494,7 @@ mod tests {
         assert_eq!(what(""), "it ends too early");
         assert_eq!(what("{}"), "it has no code");
         assert_eq!(what("[]"), "expected an object");
-        assert_eq!(what(r#"{"code":1}x"#), "something follows it");
+        assert_eq!(what(r#"{"code":1}x"#), "it has trailing data");
         assert_eq!(what(r#"{"code":99999999999}"#), "expected a 32-bit integer");
         assert_eq!(what(r#"{"code":1,"#), "it ends too early");
         assert_eq!(what(r#"{"code":1,"x":"#), "it ends too early");

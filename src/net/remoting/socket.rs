@@ -72,7 +72,7 @@ pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
 pub(super) fn set_ends_with_reset(stream: &Stream, is_reset: bool) {
     let linger = is_reset.then_some(std::time::Duration::ZERO);
     if let Err(error) = socket2::SockRef::from(tls::socket(stream)).set_linger(linger) {
-        tracing::debug!(%error, "cannot choose how a connection ends");
+        tracing::debug!(%error, "cannot set SO_LINGER on a connection");
     }
 }
 

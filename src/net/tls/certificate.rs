@@ -27,7 +27,7 @@ pub enum CertificateError {
     #[error("the certificate cannot be used: {0}")]
     Unusable(#[from] rustls::Error),
     /// Generating a self-signed certificate failed.
-    #[error("no certificate could be made: {0}")]
+    #[error("cannot generate a self-signed certificate: {0}")]
     Own(#[from] rcgen::Error),
 }
 

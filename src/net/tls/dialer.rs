@@ -99,7 +99,7 @@ impl Dialer {
         let connecting = Box::pin(connector.connect(name, buffered(stream)));
         let connected = connecting.await.map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
-                let reason = "the server ended the TLS handshake: has it TLS on this port?";
+                let reason = "the server ended the TLS handshake: is TLS enabled on this port?";
                 io::Error::new(error.kind(), reason)
             }
             kind => io::Error::new(kind, format!("the TLS handshake failed: {error}")),

@@ -39,7 +39,7 @@ pub(super) fn read(
                 Ok(key) => return Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into()),
                 Err(Refused::Password(reason)) => reason,
                 Err(Refused::Format) => {
-                    convert("the way in which this key is encrypted is not known")
+                    convert("the encryption scheme of this key is not supported")
                 }
             },
             None => "there is no private key in PEM".to_owned(),
