@@ -70,7 +70,7 @@ impl Reconfiguration {
         let takes_back = changes_goal && goal == current.voters;
         if current.is_changing() && (current.is_joint() || !takes_back) {
             return Err(format!(
-                "the members are being changed to {}: wait for that, or take it back by removing a learner",
+                "the members are being changed to {}: wait for that, or cancel it by removing a learner",
                 MemberName::list(&current.goal)
             ));
         }

@@ -202,7 +202,7 @@ impl ReplicaOptions {
             return refuse("the bound on uncommitted bytes must hold the largest entry");
         }
         if self.entries_per_turn_max == 0 || self.waiting_proposals_max == 0 {
-            return refuse("bounds of zero would let nothing through");
+            return refuse("the limits on entries and queued proposals must not be zero");
         }
         Ok(())
     }

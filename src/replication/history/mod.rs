@@ -236,7 +236,7 @@ impl Lineage {
         let fits = self.carry_out(&mut inner, verdict.clone());
         let name = MemberName(peer);
         if let Some(successor) = inner.fenced_by() {
-            return Err(format!("history {successor} has taken this member's place"));
+            return Err(format!("history {successor} has superseded this member's"));
         }
         if report.is_some_and(|report| report.is_fenced) {
             return Err(format!("member {name} is fenced"));

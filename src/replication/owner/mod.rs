@@ -382,7 +382,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
         }
         let sent_before = self.raft.raft.msgs.len();
         if let Err(error) = self.raft.step(message) {
-            tracing::debug!(group = %self.options.group, reason = %error, "message not taken");
+            tracing::debug!(group = %self.options.group, reason = %error, "message rejected");
         }
         let asks_vote =
             matches!(kind, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
@@ -470,7 +470,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             return;
         }
         if let Err(error) = self.raft.campaign() {
-            tracing::debug!(group = %self.options.group, reason = %error, "cannot stand now");
+            tracing::debug!(group = %self.options.group, reason = %error, "cannot campaign");
         }
         self.observe_role();
     }

@@ -53,7 +53,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
                 claims.settled = true;
                 tracing::debug!(
                     group = %self.options.group, asked = ?claims.remembered.keys(), ?standing,
-                    "no other member knows that this member's directory held more"
+                    "no peer reports a rollback of this member's data directory"
                 );
                 self.say_that_it_asks();
                 Ok(())

@@ -282,7 +282,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             "its dLegerPeers names other members than a peer's; correct the wrong file, and start \
              that member again"
         } else if self.memory.standing == Standing::New && self.founding() == Founding::Waits {
-            "it founds no group while a peer refuses it; correct dLegerPeers and dLegerGroup, or \
+            "it bootstraps no group while a peer refuses it; correct dLegerPeers and dLegerGroup, or \
              run raftmq init if the group is new"
         } else if self.peers.table().is_empty() {
             "its group exists, and dLegerPeers names no other member; list the group's members \

@@ -69,7 +69,7 @@ impl<D: Disk, S: Sequencer> Owner<D, S> {
             && let Some(transfer) = self.transfer.take()
         {
             tracing::warn!(
-                group = %self.options.group, to = %MemberName(transfer.to), "leadership was not taken over in time"
+                group = %self.options.group, to = %MemberName(transfer.to), "the leadership transfer timed out"
             );
             let refusal =
                 if self.leading.is_some() { Refusal::Overloaded } else { self.not_leader() };

@@ -254,7 +254,7 @@ impl Acceptor {
             }
             let parcel = wire::decode(frame).map_err(io::Error::other)?;
             if parcel.from() != peer.id || parcel.to() != self.identity.member {
-                return Err(io::Error::other("a message between other members"));
+                return Err(io::Error::other("message has the wrong sender or recipient"));
             }
             let Ok(place) = events.reserve().await else {
                 break; // The member stops.

@@ -48,7 +48,7 @@ pub(crate) enum DialError {
     Io(#[from] io::Error),
     #[error("no answer")]
     NoAnswer,
-    #[error("what answered there is not a raftmq member")]
+    #[error("the server at this address is not a raftmq member")]
     NotAMember,
     #[error("the peer refused the connection: {0}")]
     Refused(String),
@@ -109,7 +109,7 @@ pub(super) async fn run(
                 if last_failures.get(&address) != Some(&failure) {
                     tracing::warn!(
                         group = %identity.group, peer = %MemberName(peer.id), %address,
-                        reason = %failure, "cannot connect to peer, trying on"
+                        reason = %failure, "cannot connect to peer, retrying"
                     );
                     last_failures.insert(address, failure);
                 }

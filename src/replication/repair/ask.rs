@@ -43,7 +43,7 @@ pub(super) enum AskError {
     Mend(#[from] MendError),
     #[error("its log has no snapshot there")]
     NoSnapshot,
-    #[error("it cannot read it either")]
+    #[error("the peer cannot read the snapshot either")]
     SnapshotLost,
     #[error(transparent)]
     Log(#[from] LogError),

@@ -82,7 +82,7 @@ impl<D: Disk> Mender<D> {
             if throttle.is_due(text.clone()) {
                 tracing::warn!(
                     group = %self.identity.group, reason = %text,
-                    "no peer gives the damaged entries of the log; asking again"
+                    "no peer can supply the damaged entries of the log; retrying"
                 );
             }
             sleep(backoff.next()).await;
@@ -108,7 +108,7 @@ impl<D: Disk> Mender<D> {
                 Ok(()) => {
                     tracing::info!(
                         group = %self.identity.group, %position, peer = %MemberName(peer.id),
-                        "the snapshot at the log's start is renewed"
+                        "the snapshot at the log's start was restored from a peer"
                     );
                     return Vec::new();
                 }
@@ -225,7 +225,7 @@ pub(crate) async fn scrub<D: Disk>(reader: LogReader<D>, pace: ScrubPace) {
             let step = match reader.scrub(next, last, STEP_BYTES).await {
                 Ok(step) => step,
                 Err(error) => {
-                    tracing::warn!(%error, from = %next, "cannot look for damage in the log");
+                    tracing::warn!(%error, from = %next, "cannot scrub the log for corruption");
                     break;
                 }
             };
@@ -234,7 +234,7 @@ pub(crate) async fn scrub<D: Disk>(reader: LogReader<D>, pace: ScrubPace) {
             sleep(due.saturating_sub(began.elapsed())).await;
         }
         if let Err(error) = reader.check_snapshot().await {
-            tracing::warn!(%error, "cannot look at the snapshot at the log's start");
+            tracing::warn!(%error, "cannot verify the snapshot at the log's start");
         }
     }
 }

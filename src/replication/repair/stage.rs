@@ -202,7 +202,7 @@ impl<D: Disk> Stage<D> {
             first = damage.before.index.0 + 1,
             last = %damage.last(),
             reason = damage.reason,
-            "the log is damaged; this member takes part again when peers have given what is missing"
+            "the log is damaged; this member rejoins once it has fetched the missing entries from peers"
         );
         let source = Arc::new(Arc::clone(&log));
         let help = self.serving(listener, source, self.ask(&log, &damage)).await??;
@@ -232,7 +232,7 @@ impl<D: Disk> Stage<D> {
     ) -> Result<Opened<D>, StartError> {
         tracing::warn!(
             group = %self.identity.group, reason = %log.error(),
-            "this member takes part again when a peer has given the snapshot"
+            "this member rejoins once it has fetched the snapshot from a peer"
         );
         self.serving(listener, Arc::new(Arc::clone(&log)), self.ask_for_head(&log)).await?
     }
@@ -253,7 +253,7 @@ impl<D: Disk> Stage<D> {
                 match given {
                     Ok(opened) => {
                         let (group, peer) = (&self.identity.group, MemberName(peer.id));
-                        tracing::info!(%group, %position, %peer, "the log's first snapshot is renewed");
+                        tracing::info!(%group, %position, %peer, "the log's first snapshot is restored");
                         return Ok(opened);
                     }
                     Err(AskError::Log(error)) if error.fatal().is_some() => {
@@ -271,7 +271,7 @@ impl<D: Disk> Stage<D> {
             let tell = |reason: &str| {
                 tracing::warn!(
                     group = %self.identity.group, %position, reason,
-                    "no peer gives the snapshot at the log's start; asking again"
+                    "no peer can supply the snapshot at the log's start; retrying"
                 );
             };
             rounds.failed(&problems, tell).await;
@@ -309,7 +309,7 @@ impl<D: Disk> Stage<D> {
                 tracing::warn!(
                     group = %self.identity.group, file = %damage.file.display(),
                     position = %damage.before.position, reason,
-                    "no peer gives the missing entries of the log; asking again"
+                    "no peer can supply the missing entries of the log; retrying"
                 );
             };
             rounds.failed(&problems, tell).await;
