@@ -1,8 +1,8 @@
-//! The part of a group's log that only the archive has: where it begins, and the indexes that this member lacks of it.
+//! The part of a group's log that exists only in the archive: its start position, and rebuilding its missing indexes.
 //!
-//! A member keeps the indexes of the whole kept log. One that was given a snapshot, or has lost derived files, makes
-//! them again from the archive. Meanwhile its queues seem to begin too early, never too late, so no consumer skips a
-//! message.
+//! A member keeps indexes for the whole retained log. After installing a snapshot or losing derived files, it rebuilds
+//! them from the archive. Meanwhile it may report a queue's minimum offset too low, never too high, so no consumer
+//! skips a message.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,18 +21,18 @@ use super::store::extent::{ExtentBuilder, QueueKey};
 use super::store::log::CommittedLog as _;
 use super::view::GroupView;
 
-/// The index of an archived extent, while it is made again.
+/// An index rebuild in progress for an archived extent.
 pub struct Reindexing {
     shared: Arc<Shared>,
     builder: ExtentBuilder,
-    /// The run that has the extent.
+    /// The archive run that contains the extent.
     pub run: Arc<str>,
-    /// The extent's positions.
+    /// The extent's range of log positions.
     pub stretch: Range<Position>,
 }
 
 impl Shared {
-    /// The first position from which this member serves messages.
+    /// Returns the first position from which this member serves messages.
     pub(super) fn kept_from(&self, state: &State) -> Position {
         mistake!(HidesArchived => return state.min_position().max(self.log.first_position()));
         match self.reads_archive.load(Ordering::Acquire) && self.tiered.reaches_below() {
@@ -41,8 +41,8 @@ impl Shared {
         }
     }
 
-    /// As [`Shared::kept_from`], for a topic. No message waits in the archive, so the broker's own deliveries never
-    /// depend on it.
+    /// Like [`Shared::kept_from`], for one topic. Pending delayed and half messages are always in the local log, so
+    /// their delivery never depends on the archive.
     pub(super) fn kept_from_in(&self, state: &State, topic: &str) -> Position {
         match self.tiered.reaches_below() && WAITING_TOPICS.contains(&topic) {
             true => state.local_position().max(self.log.first_position()),
@@ -50,7 +50,7 @@ impl Shared {
         }
     }
 
-    /// The offset of a queue's first message at or above `bound`; `lowest` while an archived index is missing.
+    /// Returns the offset of a queue's first message at or above `bound`; `lowest` while an archived index is missing.
     pub(super) fn first_kept_offset(
         &self,
         queue: QueueKey<'_>,
@@ -67,13 +67,13 @@ impl Shared {
 }
 
 impl GroupView {
-    /// The first position from which members have to keep the log on their disks.
+    /// Returns the first position from which members have to keep the log on their disks.
     pub fn local_position(&self) -> Position {
         self.shared.state.read().local_position().max(self.shared.log.first_position())
     }
 
-    /// The store timestamp of the first entry from a position on that has one, within about `limit_bytes` of the local
-    /// log. In the archive it is that of the first message.
+    /// Returns the first entry timestamp at or after a position, scanning about `limit_bytes` of the local log. For an
+    /// archived position, returns the store timestamp of the first message.
     pub fn stored_ms_from(&self, position: Position, limit_bytes: usize) -> Option<i64> {
         let first = self.shared.log.first_position();
         if position < first
@@ -87,10 +87,11 @@ impl GroupView {
         parsed.map(|parsed| parsed.batch.store_timestamp_ms)
     }
 
-    /// The offset that the first message of a queue has, or will have, that was stored behind a position.
+    /// Returns the offset of a queue's first message stored after a log position, or the next offset if there is none
+    /// yet.
     ///
     /// # Errors
-    /// As [`GroupView::min_offset`].
+    /// Same as [`GroupView::min_offset`].
     pub fn offset_behind(
         &self,
         topic: &str,
@@ -102,32 +103,32 @@ impl GroupView {
         Ok(first.map_or(bounds.max, |first| first.clamp(bounds.min, bounds.max)))
     }
 
-    /// The bytes of the archived log of which this member has no index.
+    /// Returns the bytes of the archived log of which this member has no index.
     pub fn unindexed_bytes(&self) -> u64 {
         self.shared.extents.missing_bytes()
     }
 
-    /// Begins to make the newest missing index, if the state names the run for it.
+    /// Starts rebuilding the newest missing index, if the state records which archive run contains it.
     pub fn reindex(&self) -> Option<Reindexing> {
         self.reindex_below(Position(u64::MAX))
     }
 
-    /// Has the index of the archived extent at a position made again.
+    /// Marks the index of the archived extent at a position as missing, so that it is rebuilt.
     #[doc(hidden)]
     pub fn drop_archived_index(&self, position: Position) {
         self.shared.extents.mark_missing(position);
     }
 
-    /// Whether only the archive has the entry at a position.
+    /// Returns whether only the archive has the entry at a position.
     #[doc(hidden)]
     pub fn is_archived(&self, position: Position) -> bool {
         self.shared.tiered.is_archived(position)
     }
 
-    /// Checks that a search by key has seen all messages of a topic. No index has the keys of lost messages.
+    /// Checks that a search by key covers all messages of a topic. The keys of lost messages are in no index.
     ///
     /// # Errors
-    /// While such a message is not given up.
+    /// When the topic has a lost message whose loss has not been accepted.
     #[doc(hidden)]
     pub fn check_keys_are_indexed(&self, topic: &str) -> Result<(), StoreError> {
         let Some(created) = self.topic(topic).map(|it| it.created_position) else { return Ok(()) };
@@ -135,7 +136,7 @@ impl GroupView {
         awaited.first().map_or(Ok(()), |it| Err(StoreError::Damaged { position: it.position }))
     }
 
-    /// The lost messages that may lie in a block which nobody has given up.
+    /// Returns the lost messages that may be in an archive block whose loss has not been accepted.
     fn not_given_up(&self, topic: &str, created: Position) -> Vec<Lost> {
         let mut lost = self.shared.extents.lost_of(topic, created.max(self.min_position()));
         lost.retain(|it| {
@@ -147,7 +148,8 @@ impl GroupView {
         lost
     }
 
-    /// Where a reader at `offset` goes on, if `error` says that its first wanted message was given up.
+    /// Returns the offset at which a reader at `offset` resumes, if `error` refers to a message whose loss was
+    /// accepted.
     pub(super) fn behind_given_up(
         &self,
         queue: QueueKey<'_>,
@@ -173,7 +175,7 @@ impl GroupView {
             return None;
         }
         let mut behind = None;
-        // A missing index ends the search, and the next read meets it.
+        // A missing index ends the scan. The next read runs into that error.
         let _ = self.shared.extents.scan(queue, from, until, &mut |at, unit| {
             let is_given_up =
                 unit.position == failed || (behind.is_some() && tiered.is_given_up(unit.position));
@@ -183,7 +185,7 @@ impl GroupView {
         behind
     }
 
-    /// As [`GroupView::reindex`], among the extents that begin below a position.
+    /// Like [`GroupView::reindex`], among the extents that begin below a position.
     #[doc(hidden)]
     pub fn reindex_below(&self, position: Position) -> Option<Reindexing> {
         let builder = self.shared.extents.newest_missing_below(position)?;
@@ -199,7 +201,7 @@ impl Reindexing {
         self.builder.leave_out(lost);
     }
 
-    /// Takes the next entry. The first one begins at or before the extent.
+    /// Indexes the next entry. The first entry must start at or before the start of the extent.
     ///
     /// # Errors
     /// When the entry cannot be decrypted, or a record of it does not parse.
@@ -212,7 +214,7 @@ impl Reindexing {
         self.builder.take(&entry)
     }
 
-    /// Takes the index into use, when all entries that begin before the extent's end were taken.
+    /// Installs the rebuilt index. Call after adding all entries that start before the extent's end.
     pub fn finish(self) {
         self.shared.extents.fill(self.builder);
     }

@@ -1,7 +1,7 @@
-//! Reads the queues of topics with a retention of their own; see [`crate::state::KeptQueues`].
+//! Reads the queues of topics with per-topic retention; see [`crate::state::KeptQueues`].
 //!
-//! Invariant: a read at an offset that was compacted away goes on with the next message that exists. No way of reading
-//! finds a message that has expired.
+//! Invariant: a read at an offset that was compacted away continues at the next existing message. No read path returns
+//! an expired message.
 
 use std::sync::atomic::Ordering;
 
@@ -17,7 +17,7 @@ use crate::store::StoreError;
 use crate::store::extent::{QueueKey, Unit};
 use crate::store::log::CommittedLog as _;
 
-/// What the state says of the beginning of such a queue.
+/// The state that determines the minimum offset of a queue with per-topic retention.
 pub(super) struct KeptBounds {
     expired_below: i64,
     first_carried: i64,
@@ -25,24 +25,26 @@ pub(super) struct KeptBounds {
 }
 
 impl KeptBounds {
-    /// The queue's first offset, if `in_place` is the first one that lies where it was stored first.
+    /// Returns the queue's minimum offset. `in_place` is the first offset still stored at its original log position.
     pub(super) fn min_offset(&self, in_place: i64) -> i64 {
-        // If the topic had no rule for a while, the stretches no longer join the rest.
+        // If the topic had no retention rule for a while, a gap separates the rewritten ranges from the rest of the
+        // queue.
         let first = if in_place <= self.carried_until { self.first_carried } else { in_place };
         first.max(self.expired_below)
     }
 }
 
-/// Where the first message from an offset on is.
+/// The location of the first message at or after an offset.
 pub(super) enum Whereabouts {
-    /// In this stretch.
+    /// In this range of rewritten messages.
     Carried(Stretch),
-    /// Where it was stored first, from this offset on.
+    /// At its original log position, starting at this offset.
     InPlace(i64),
 }
 
 impl GroupView {
-    /// A start reads no stretch, because the archive may have it.
+    /// Returns whether startup is complete. Rewritten ranges are not read at startup, because they may be in the
+    /// archive.
     fn is_open(&self) -> bool {
         self.shared.reads_archive.load(Ordering::Acquire)
     }
@@ -65,8 +67,8 @@ impl GroupView {
         })
     }
 
-    /// Whether the state names messages that this member's log lacks. So it is after a snapshot, until the member has
-    /// applied the entries that carry them.
+    /// Returns whether the state refers to messages that this member's log lacks. This holds after a snapshot install,
+    /// until the member has applied the entries that rewrite those messages.
     pub fn lacks_kept_log(&self) -> bool {
         let state = self.shared.state.read();
         self.shared.kept_from(&state) > state.min_position()
@@ -81,7 +83,7 @@ impl GroupView {
         }
     }
 
-    /// The records of a stretch.
+    /// Reads the records of a rewritten range.
     pub(super) fn read_stretch(
         &self,
         queue: QueueKey<'_>,
@@ -100,7 +102,7 @@ impl GroupView {
         }
     }
 
-    /// The wanted messages of a stretch from an offset on.
+    /// Fetches the matching messages of a rewritten range, starting at an offset.
     pub(super) fn fetch_carried(
         &self,
         (queue, stretch): (QueueKey<'_>, Stretch),
@@ -122,7 +124,7 @@ impl GroupView {
         let (mut found, mut message_count, mut next_offset) = (BytesMut::new(), 0, offset);
         let mut first_offset = None;
         for (at, record) in from_offset(&stored, queue, offset) {
-            // A pop names its messages by their distances from the first, in 32 bits.
+            // POP encodes each message's offset as a 32-bit delta from the first.
             let distance = at - *first_offset.get_or_insert(at);
             let is_full =
                 message_count >= limits.messages || found.len() + record.bytes.len() > limits.bytes;
@@ -141,7 +143,7 @@ impl GroupView {
         Ok(Some(FetchResult { records: found.freeze(), message_count, ..nothing }))
     }
 
-    /// Up to a number of units of a stretch from an offset on.
+    /// Returns up to `count` index entries for a rewritten range, starting at `from`.
     pub(super) fn carried_units(
         &self,
         queue: QueueKey<'_>,
@@ -160,7 +162,8 @@ impl GroupView {
             .collect())
     }
 
-    /// Whether a record's topic has given it up before the log has. One in flight stays for its consumer.
+    /// Returns whether per-topic retention has expired a record that is still in the log. An unacked message stays
+    /// readable for its consumer.
     pub(super) fn has_expired(&self, record: &RecordView<'_>) -> bool {
         mistake!(ShowsExpired => return false);
         let state = self.shared.state.read();
@@ -169,10 +172,11 @@ impl GroupView {
             && !state.popped().has_message(record.topic, record.queue_id, record.queue_offset)
     }
 
-    /// The position of a message that has expired in its topic, if the log still has it where it was stored first.
+    /// Returns the original position of a message expired by per-topic retention, if the log still contains that
+    /// position.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt.
+    /// When an index is corrupt and cannot be rebuilt.
     pub fn expired_position(
         &self,
         topic: &str,
@@ -193,7 +197,7 @@ impl GroupView {
             .filter(|at| *at >= self.min_position()))
     }
 
-    /// Leaves out of a light queue's messages those that have expired in their own topic.
+    /// Filters out of a light queue's messages those that have expired in their own topic.
     pub(super) fn without_expired(&self, found: FetchResult) -> FetchResult {
         if found.status != FetchStatus::Found || self.shared.state.read().kept_queues().is_empty() {
             return found;
@@ -217,7 +221,7 @@ impl Wanted<'_> {
     }
 }
 
-/// The offset of a record in a queue, if it is in that queue.
+/// Returns the offset of a record in a queue, if it is in that queue.
 fn offset_in(record: &RecordView<'_>, queue: QueueKey<'_>) -> Option<i64> {
     if queue.is_light() {
         return light_queue::offset_in(record.properties, queue.topic);
@@ -226,7 +230,7 @@ fn offset_in(record: &RecordView<'_>, queue: QueueKey<'_>) -> Option<i64> {
         .then_some(record.queue_offset)
 }
 
-/// The records of one queue from an offset on, each with its offset.
+/// Returns the records of one queue from an offset on, each with its offset.
 pub(super) fn from_offset<'a>(
     stored: &'a [u8],
     queue: QueueKey<'_>,

@@ -1,10 +1,11 @@
-//! Carries messages: stores them again under their offsets, before retention removes their segment.
+//! Rewrites ("carries") live messages: appends them again with the same offsets, before retention deletes their
+//! segment.
 //!
-//! A queue is carried in the order of its offsets, one entry after the other. Each entry replaces whole stretches, or
-//! the oldest messages that are still in place, or both.
+//! A queue is rewritten in offset order, one entry at a time. Each entry replaces whole previously rewritten ranges, or
+//! the oldest messages still at their original positions, or both.
 //!
-//! Invariant: an entry is written only if its queue's stretches are still those that were read. A deletion leaves a
-//! queue only after every earlier message of its key: it is carried once, which puts it behind all of them in the log.
+//! Invariant: an entry is written only if its queue's rewritten ranges are unchanged since they were read. A tombstone
+//! outlives every earlier message of its key: it is rewritten once, which puts it after all of them in the log.
 
 use raft_log::Position;
 use raftmq_protocol::names::SCHEDULE_TOPIC;
@@ -23,40 +24,41 @@ use crate::state::{Carry, Command, LIGHT_QUEUE_ID, Stretch};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 
-/// The longest stretch of several messages. A pull reads a whole one, and the state has a piece for each.
+/// Maximum size of a rewritten range of several messages. A pull reads a whole range, and each range takes one state
+/// item.
 const STRETCH_BYTES_MAX: usize = if cfg!(any(test, madsim)) { 4 << 10 } else { 128 << 10 };
-/// A stretch that is shorter joins the one before it, even if its own segment stays.
+/// A rewritten range below this size is merged into the previous range, even if its own segment is not being deleted.
 const SHORT_BYTES: usize = STRETCH_BYTES_MAX / 4;
-/// The most that is read for one entry. Sends wait for a processor meanwhile.
+/// Maximum bytes read for one entry, because the read competes with sends for CPU.
 const READ_BYTES_MAX: usize = 2 * STRETCH_BYTES_MAX;
 
-/// The messages of a topic that stay.
+/// Selects which messages of a topic survive a rewrite.
 #[derive(Clone, Copy)]
 pub enum Keeps<'a> {
-    /// All that have not expired.
+    /// All unexpired messages.
     All,
-    /// Those whose offsets are accepted.
+    /// The messages whose offsets satisfy the predicate.
     Offsets(&'a dyn Fn(i64) -> bool),
-    /// The newest of each key.
+    /// The newest message of each key.
     Newest {
-        /// It has read at least all messages that were carried before.
+        /// The key table. It must cover at least all previously rewritten messages.
         table: &'a KeyTable,
-        /// Deletions that were stored later stay.
+        /// Tombstones stored at or after this time are kept.
         deleted_before_ms: i64,
     },
 }
 
-/// The next entry of a queue.
+/// The next rewrite entry to propose for a queue.
 pub struct Carried {
     /// What to propose.
     pub part: CarriedPart,
-    /// The offset from which the queue is to be carried on.
+    /// The offset at which rewriting continues.
     pub until: i64,
     /// The bytes that were read.
     pub read_bytes: usize,
     /// The bytes that are stored again.
     pub bytes: usize,
-    /// For [`KeyTable::forget`], when the entry is applied.
+    /// The dropped tombstones, to pass to [`KeyTable::forget`] once the entry is applied.
     pub deleted: Vec<(MessageKey, i64)>,
 }
 
@@ -69,7 +71,7 @@ struct Gatherer<'a> {
 }
 
 impl Gatherer<'_> {
-    /// Adds what stays of these records: all of that, or nothing if it does not fit beside the others.
+    /// Adds the surviving records of `source`, all or nothing. Returns false if they do not fit in the entry.
     fn add<'r>(
         &mut self,
         source: impl Iterator<Item = (i64, RecordView<'r>)>,
@@ -104,7 +106,7 @@ impl Gatherer<'_> {
             Keeps::Offsets(accepts) => return accepts(offset),
             Keeps::Newest { table, deleted_before_ms } => (table, deleted_before_ms),
         };
-        // A message from before the topic was compacted may have no key. It goes as it would have.
+        // A message sent before compaction was enabled may have no key. It expires under normal retention.
         let Some(key) = key_of(record.properties) else { return false };
         mistake!(CarriesOldestValues => return table.is_superseded(record, key));
         if table.is_superseded(record, key) {
@@ -121,7 +123,7 @@ impl Gatherer<'_> {
 }
 
 impl GroupView {
-    /// Reads the next entry that a queue needs from an offset on, before the log below a position may be removed.
+    /// Builds a queue's next rewrite entry, starting at `offset`, so that the log before `below` can be deleted.
     ///
     /// # Errors
     /// When the queue cannot be read now.
@@ -175,10 +177,11 @@ impl GroupView {
         Ok((until > from).then_some(Carried { part, until, read_bytes, bytes, deleted }))
     }
 
-    /// The bytes that a queue would have carried for the first time, from an offset on and below a position.
+    /// Returns the size of a queue's messages that would be rewritten for the first time, from `offset` on and before
+    /// the position `below`.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt.
+    /// When an index is corrupt and cannot be rebuilt.
     pub fn bytes_to_carry(
         &self,
         (topic, queue_id): (&str, i32),
@@ -211,7 +214,8 @@ impl GroupView {
         }
     }
 
-    /// The first offset of the first stretch below a position, or else of the messages that are in place.
+    /// Returns the first offset of the first rewritten range before `below`, or else the first offset not yet
+    /// rewritten.
     fn first_to_carry(&self, queue: QueueKey<'_>, offset: i64, below: Position) -> i64 {
         let state = self.shared.state.read();
         let Some(kept) = state.kept_queues().get(queue.topic, queue.queue_id) else {
@@ -221,7 +225,7 @@ impl GroupView {
         due.map_or(offset.max(kept.carried_until()), |stretch| stretch.first_offset)
     }
 
-    /// Gathers messages below a position. Returns the offset behind them if there were any, and the bytes read.
+    /// Collects messages stored before `below`. Returns the offset after the last one, if any, and the bytes read.
     fn gather_in_place(
         &self,
         (queue, bounds): (QueueKey<'_>, QueueBounds),
@@ -248,7 +252,7 @@ impl GroupView {
 }
 
 impl GroupSequencer {
-    /// Whether the topic that was read is not deleted. A gateway never reuses the name of a queue.
+    /// Returns whether the topic has not been deleted since it was read. A gateway never reuses a queue name.
     fn is_same_incarnation(&mut self, part: &CarriedPart) -> bool {
         if part.carry.queue_id == LIGHT_QUEUE_ID {
             return true;

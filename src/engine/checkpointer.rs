@@ -1,8 +1,8 @@
 //! Decides when the checkpoint of the state is saved.
 //!
-//! Invariant: a checkpoint is the state right behind an entry. Saves reach the store in order: at most one is
-//! under way, and one that began before a snapshot was restored is dropped. The interval is counted in bytes of
-//! log, because a restart replays those. Each checkpoint is sealed with the digest of the whole state.
+//! Invariant: a checkpoint is the state immediately after an entry. Saves reach the store in order: at most one is in
+//! progress, and a save that started before a snapshot restore is dropped. The interval is measured in log bytes,
+//! because a restart replays those. Each checkpoint is sealed with the digest of the whole state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,11 +16,12 @@ use crate::state::{Change, State};
 use crate::store::checkpoint::{CheckpointStore, StateDigest, Tally, seal};
 use crate::store::worker::Worker;
 
-/// Debug builds compare the digest of the changes with that of the whole state, if it has at most so many pieces.
+/// Maximum number of state items for which debug builds verify the incremental digest against a full one.
 const COMPARED_PIECES_MAX: u64 = 256;
-/// So many changes are taken from the state early. Short-lived pieces would otherwise pile up there until a save.
+/// Number of pending state changes that triggers an early drain. Short-lived items would otherwise pile up until a
+/// save.
 const UNTAKEN_CHANGES_MAX: usize = 4_096;
-/// So many new pieces are saved early, because each takes memory twice until then.
+/// Number of new state items that triggers an early save, because each is held in memory twice until saved.
 const UNSAVED_PIECES_MAX: usize = 16_384;
 
 pub(super) struct Checkpointer {
@@ -36,9 +37,10 @@ pub(super) struct Checkpointer {
     tally: Tally,
     /// Changes since the last save that were already taken from the state for a digest.
     changed: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    /// The same for pieces that the last save does not have. Their removal leaves nothing to save.
+    /// Like `changed`, for items created since the last save. Deleting such an item leaves nothing to save.
     created: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The last comparison found the digests equal. They need not be after a start from wrong pieces.
+    /// Whether the incremental and full digests last matched. They may differ after starting from an incorrect
+    /// checkpoint.
     was_whole: bool,
 }
 
@@ -79,14 +81,14 @@ impl Checkpointer {
         }
     }
 
-    /// Bounds the changes that the state holds.
+    /// Drains the state's pending changes if there are too many.
     pub(super) fn take_changes_if_many(&mut self, state: &RwLock<State>) {
         if state.read().changes_beside_topics() >= UNTAKEN_CHANGES_MAX {
             self.take_changes(&mut state.write());
         }
     }
 
-    /// The digest of the state, with all changes so far.
+    /// Returns the digest of the state, with all changes so far.
     pub(super) fn digest(&mut self, state: &mut State) -> StateDigest {
         self.take_changes(state);
         let digest = self.tally.digest();
@@ -100,7 +102,7 @@ impl Checkpointer {
         digest
     }
 
-    /// Whether enough log was applied, or enough state was added, since the last save.
+    /// Returns whether enough log was applied, or enough state was added, since the last save.
     pub(super) fn is_due(&self, applied_end: Position) -> bool {
         let enough = applied_end.0.saturating_sub(self.saved_at.0) >= self.interval_bytes
             || self.created.len() >= UNSAVED_PIECES_MAX;
@@ -139,7 +141,7 @@ impl Checkpointer {
         });
     }
 
-    /// Removes the checkpoint, because the state is not the group's.
+    /// Deletes the checkpoint, because this member's state has diverged from the group's.
     pub(super) fn forget(&mut self) {
         let mut store = self.store.lock();
         self.generation.fetch_add(1, Ordering::AcqRel);
@@ -163,7 +165,7 @@ impl Checkpointer {
     }
 }
 
-/// The whole state as the changes of a first checkpoint.
+/// Returns the whole state as the change set of an initial checkpoint.
 pub(super) fn sealed_whole(state: &mut State, applied: LogIndex) -> (Vec<Change>, Tally) {
     drop(state.take_changes());
     let mut everything = all_of(state);

@@ -1,9 +1,9 @@
 //! The keys of a compacted topic, each with the offset of its newest message.
 //!
-//! Only the leader needs them, to choose what it carries and to bound the live bytes. It reads them from the topic, so
-//! no entry, checkpoint or snapshot contains them.
+//! Only the leader needs the key table, to choose which messages to rewrite and to bound the live bytes. It builds the
+//! table by reading the topic, so no entry, checkpoint or snapshot contains it.
 //!
-//! Invariant: the table knows committed messages only. If it is behind, more is kept than needed, never less.
+//! Invariant: the table covers committed messages only. If it lags, compaction keeps more than needed, never less.
 
 use raft_log::Position;
 use raftmq_base::hash::FastMap;
@@ -34,12 +34,13 @@ impl Newest {
 
 #[derive(Default)]
 struct QueueKeys {
-    /// The offset behind the messages that were read.
+    /// The next offset to read.
     next_offset: i64,
     newest: FastMap<MessageKey, Newest>,
 }
 
-/// See the module. A key takes 33 bytes, in a hash table that is at least 7/16 full.
+/// Maps each key of a compacted topic to its newest offset. A key takes 33 bytes, in a hash table that is at least 7/16
+/// full.
 pub struct KeyTable {
     created_position: Position,
     /// By queue id.
@@ -53,32 +54,32 @@ pub(super) fn key_of(properties: &[u8]) -> Option<MessageKey> {
 }
 
 impl KeyTable {
-    /// An empty table for the topic that was created at this position.
+    /// Returns an empty table for the topic that was created at this position.
     pub fn new(created_position: Position) -> KeyTable {
         KeyTable { created_position, queues: Vec::new(), live_bytes: 0, value_bytes: 0 }
     }
 
-    /// The position at which its topic was created.
+    /// Returns the position at which its topic was created.
     pub fn created_position(&self) -> Position {
         self.created_position
     }
 
-    /// The number of keys.
+    /// Returns the number of keys.
     pub fn key_count(&self) -> usize {
         self.queues.iter().map(|queue| queue.newest.len()).sum()
     }
 
-    /// The bytes of the newest records of all keys.
+    /// Returns the bytes of the newest records of all keys.
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes
     }
 
-    /// The same without tombstones.
+    /// Returns the live bytes, excluding tombstones.
     pub fn value_bytes(&self) -> u64 {
         self.value_bytes
     }
 
-    /// The length of the newest body with the key that these properties have.
+    /// Returns the body length of the newest message with the key in `properties`.
     pub fn body_bytes(&self, queue_id: i32, properties: &[u8]) -> Option<usize> {
         Some(self.newest(queue_id, key_of(properties)?)?.body_bytes as usize)
     }
@@ -87,12 +88,12 @@ impl KeyTable {
         self.queues.get(usize::try_from(queue_id).ok()?)?.newest.get(&key).copied()
     }
 
-    /// Whether the table knows a later message with this key.
+    /// Returns whether the table knows a later message with this key.
     pub(super) fn is_superseded(&self, record: &RecordView<'_>, key: MessageKey) -> bool {
         self.newest(record.queue_id, key).is_some_and(|newest| newest.offset > record.queue_offset)
     }
 
-    /// Reads the next messages of a queue, unless it has read those below `until`. Returns their bytes.
+    /// Reads a queue's next messages into the table, unless it has reached `until`. Returns the bytes read.
     ///
     /// # Errors
     /// When the queue cannot be read now.
@@ -135,7 +136,7 @@ impl KeyTable {
         Ok(Some(fetched.records.len()))
     }
 
-    /// Forgets the keys whose deletions have left a queue, each with the offset of its deletion.
+    /// Removes the keys whose tombstones were dropped from a queue. `deleted` has each key with its tombstone's offset.
     pub fn forget(&mut self, queue_id: i32, deleted: &[(MessageKey, i64)]) {
         let Some(queue) = usize::try_from(queue_id).ok().and_then(|at| self.queues.get_mut(at))
         else {

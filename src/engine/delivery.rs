@@ -1,8 +1,8 @@
-//! Delivers messages that waited, from their delay level, as timers, or because a consumer did not acknowledge them.
+//! Delivers due messages: those of delay levels, timers, and unacked messages to redeliver.
 //!
-//! Invariant: one entry holds the messages and moves the level, or the progress of timers, on behind them. The entry
-//! is written only if the messages are due and the progress stands exactly where the proposal says, entries in flight
-//! included. So any leader may repeat a proposal whose outcome is unknown.
+//! Invariant: a single entry stores the messages and advances the cursor of the delay level or timers past them. The
+//! entry is written only if the messages are due and the cursor is exactly where the proposal expects, including
+//! in-flight entries. So any leader may retry a proposal whose outcome is unknown.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::write::{Advance, WriteError};
 use crate::state::{AckedBatch, Command};
 
 impl GroupSequencer {
-    /// The command for an advance, if the progress stands where the advance begins.
+    /// Returns the command that advances a delivery cursor, if the cursor is at the expected start.
     pub(super) fn guard_advance(
         &mut self,
         advance: &mut Advance,
@@ -38,14 +38,14 @@ impl GroupSequencer {
         Ok(vec![command])
     }
 
-    /// Whether these messages are unacknowledged, and no entry in flight may change that. So a message that is
-    /// acknowledged at this moment is either acknowledged or delivered again, and no message is copied twice.
+    /// Returns whether these messages are unacked and no in-flight entry may change that. So a message whose ack races
+    /// with its redelivery is either acked or redelivered, and none is requeued twice.
     fn is_popped(&self, batch: &AckedBatch) -> bool {
         [Key::of_batch(batch), Key::AnyBatch].iter().all(|key| !self.overlay.in_flight.has(*key))
             && self.shared.state.read().popped().are_in_flight(batch)
     }
 
-    /// The offset at which the level will stand after all entries in flight are applied.
+    /// Returns a delay level's next offset once all in-flight entries are applied.
     fn level_stands_at(&self, queue_id: i32) -> i64 {
         let in_flight = self.overlay.schedule(queue_id);
         in_flight.unwrap_or_else(|| self.shared.state.read().schedule().next(queue_id))

@@ -1,7 +1,7 @@
-//! Tells the broker of the effects of applied entries.
+//! Notifies the broker of the effects of applied entries.
 //!
-//! Invariant: a sink is called after readers can see the effect, once for each batch of entries. It runs on the
-//! task that applies entries, so it only takes notes and wakes other tasks.
+//! Invariant: a sink is called once per batch of entries, after the effect is visible to readers. It runs on the apply
+//! task, so it must only record the event and wake other tasks.
 
 use std::sync::Arc;
 
@@ -16,18 +16,18 @@ pub struct Arrival {
     pub max_offset: i64,
 }
 
-/// Is told of the effects of applied entries.
+/// A listener for the effects of applied entries.
 pub trait EffectsSink: Send + Sync + 'static {
-    /// Messages became visible; at most one arrival for each queue.
+    /// Called when messages become visible, with at most one arrival per queue.
     fn messages_arrived(&self, _arrivals: &[Arrival]) {}
 
-    /// Topics were created, changed or removed.
+    /// Called when topics were created, changed or removed.
     fn topics_changed(&self, _topics: &[Arc<str>]) {}
 
-    /// Groups were created, changed or removed.
+    /// Called when consumer groups were created, changed or removed.
     fn groups_changed(&self, _groups: &[Arc<str>]) {}
 
-    /// The whole state was replaced by a snapshot.
+    /// Called when a snapshot has replaced the whole state.
     fn state_replaced(&self) {}
 }
 

@@ -1,9 +1,9 @@
 //! A leader encrypts the payloads of its entries. So logs stay identical, and repairs and backups need no key.
 //!
-//! A leader goes on as the last encrypted entry was encrypted, until it is told that all members know another key. The
-//! first leader of a new group uses its own key at once.
+//! A leader keeps the key and cipher of the last encrypted entry until it is notified that all members have a new key.
+//! The first leader of a new group uses its configured key immediately.
 //!
-//! Invariant: a salt is drawn for each term, and a counter is used once in it.
+//! Invariant: each term has a random salt, and no counter value is reused with that salt.
 
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -17,7 +17,7 @@ use super::view::GroupView;
 /// Encrypts the payloads of one term.
 #[derive(Default)]
 pub(super) struct Encryptor {
-    /// None while payloads stay plain.
+    /// The active key and cipher, or `None` while payloads are unencrypted.
     pub(super) seal: Option<Seal>,
     salt: Option<Salt>,
     counter: u64,
@@ -38,14 +38,14 @@ impl Encryptor {
     }
 }
 
-/// A salt has to be unique, not secret. A term would not do: after a restore or a rollback, terms repeat. The hasher's
-/// keys come from the operating system, and in a simulation from its seed.
+/// Generates a salt, which must be unique but not secret. The Raft term is not enough: terms repeat after a restore or
+/// rollback. The hasher's keys come from the operating system, or from the seed in a simulation.
 fn draw_salt() -> Salt {
     let random = RandomState::new();
     (u128::from(random.hash_one(0)) << 64 | u128::from(random.hash_one(1))).to_be_bytes()
 }
 
-/// The store timestamp of an entry; none for Raft's own entries.
+/// Returns the store timestamp of an entry; `None` for Raft's own entries.
 ///
 /// # Errors
 /// When the entry is encrypted and cannot be decrypted.
@@ -59,7 +59,8 @@ pub fn store_timestamp_ms(keys: &Keys, entry: &StoredEntry) -> Result<Option<i64
 }
 
 impl GroupView {
-    /// Has this member encrypt so from its next entry on, until its term ends. Every member knows the key.
+    /// Sets the active key and cipher from this leader's next entry to the end of its term. Every member must have the
+    /// key.
     pub fn encrypt_with(&self, seal: Seal) {
         *self.shared.next_seal.lock() = Some(seal);
     }

@@ -1,7 +1,7 @@
 //! Fetches messages of a queue.
 //!
 //! Invariant: a fetch returns whole records as they were appended to the log, in queue order, below the queue's applied
-//! maximum. It ends before a damaged entry, and fails only if that entry holds its first message.
+//! maximum. It ends before a corrupt entry, and fails only if that entry holds its first message.
 
 use bytes::Bytes;
 use raft_log::Position;
@@ -32,13 +32,13 @@ pub struct FetchLimits {
 }
 
 impl FetchLimits {
-    /// The limits of a pull for that many messages, by the broker's rules.
+    /// Returns the limits of a pull for that many messages, by the broker's rules.
     pub fn of_pull(messages: usize, bytes: usize) -> FetchLimits {
         FetchLimits { messages, bytes, scanned: messages.max(800) }
     }
 }
 
-/// The messages that a reader wants.
+/// The filter that a fetch applies to messages.
 #[derive(Clone, Copy)]
 pub enum Wanted<'a> {
     /// All messages.
@@ -47,7 +47,7 @@ pub enum Wanted<'a> {
     Tags(&'a dyn Fn(i64) -> bool),
     /// Messages whose properties are accepted. This reads their records.
     Properties(&'a dyn Fn(&[u8]) -> bool),
-    /// Messages that an SQL92 filter selects. This reads the records that no reader with the same filter has read.
+    /// Messages that match an SQL92 filter. Only records without a cached result for this filter are evaluated.
     Selected(&'a PropertyFilter),
 }
 
@@ -64,16 +64,15 @@ pub enum FetchStatus {
     NoMessageInQueue,
     /// The offset is below the first message that is kept.
     OffsetTooSmall,
-    /// The offset is right behind the last message.
+    /// The offset is immediately after the last message.
     OffsetOverflowOne,
-    /// The offset is farther behind the last message.
+    /// The offset is beyond the queue's next offset.
     OffsetOverflowBadly,
     /// Retention removed the messages while they were being read.
     MessageWasRemoving,
     /// An operator has reset the group to another offset.
     OffsetReset,
-    /// Memory does not hold the messages, and it is not this reader's turn to read files. They are being read
-    /// ahead meanwhile.
+    /// The messages are not in memory, and this reader's file reads are throttled. Readahead has started.
     NotYet,
 }
 
@@ -82,7 +81,7 @@ impl FetchStatus {
     pub fn name(self) -> &'static str {
         match self {
             FetchStatus::Found => "FOUND",
-            // Clients are not told of `NotYet`.
+            // `NotYet` is not exposed to clients.
             FetchStatus::NoMatchedMessage | FetchStatus::NotYet => "NO_MATCHED_MESSAGE",
             FetchStatus::NoMatchedLogicQueue => "NO_MATCHED_LOGIC_QUEUE",
             FetchStatus::NoMessageInQueue => "NO_MESSAGE_IN_QUEUE",
@@ -112,10 +111,10 @@ pub struct FetchResult {
     pub max_offset: i64,
 }
 
-/// The position and length of a stretch of neighbouring records.
+/// The position and length of a range of adjacent records.
 type Span = (Position, usize);
 
-/// The units that a scan of the index selected.
+/// The messages that an index scan selected.
 #[derive(Default)]
 pub(super) struct Taken {
     pub(super) spans: SmallVec<[Span; 4]>,
@@ -126,10 +125,10 @@ pub(super) struct Taken {
 }
 
 impl GroupView {
-    /// The messages of a queue from `offset` on whose tag hash the filter accepts.
+    /// Returns the messages of a queue from `offset` on whose tag hash the filter accepts.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt from the log, or the log itself is damaged.
+    /// When an index is corrupt and cannot be rebuilt from the log, or the log itself is corrupt.
     pub fn fetch(
         &self,
         topic: &str,
@@ -142,10 +141,10 @@ impl GroupView {
         self.fetch_in_turn(topic, queue_id, offset, limits, wanted, &|_| true)
     }
 
-    /// As [`GroupView::fetch`], but asks `may_read` with the number of bytes before it reads records from files.
+    /// Like [`GroupView::fetch`], but reads records from files only if `may_read` allows that number of bytes.
     ///
     /// # Errors
-    /// As [`GroupView::fetch`].
+    /// Same as [`GroupView::fetch`].
     pub fn fetch_in_turn(
         &self,
         topic: &str,
@@ -162,7 +161,7 @@ impl GroupView {
         self.fetch_within((queue, bounds), offset, limits, wanted, may_read)
     }
 
-    /// As [`GroupView::fetch_in_turn`], from a queue that was looked up.
+    /// Like [`GroupView::fetch_in_turn`], from a queue that was looked up.
     pub(super) fn fetch_within(
         &self,
         (queue, bounds): (QueueKey<'_>, QueueBounds),
@@ -191,7 +190,7 @@ impl GroupView {
         if offset > max {
             return Ok(empty(FetchStatus::OffsetOverflowBadly, max, bounds));
         }
-        // Such a queue keeps a message until it is settled, whatever its topic does.
+        // An AMQP queue keeps a message until it is settled, regardless of its topic's retention.
         let is_of_amqp = || matches!(gateway::queue_of(topic), Some((Gateway::Amqp, _)));
         for _ in 0..2 {
             let found = match self.whereabouts(queue, offset) {
@@ -215,14 +214,15 @@ impl GroupView {
                     return Ok(self.without_expired(found));
                 }
                 Some(found) => return Ok(found),
-                // The index was damaged after its check, the log is damaged, or the messages were carried meanwhile.
+                // The index was corrupted after verification, the log is corrupt, or the messages were rewritten
+                // concurrently.
                 None => self.shared.extents.doubt(),
             }
         }
         Err(self.damage_at(queue, offset)?)
     }
 
-    /// The messages of a queue from an offset on; none if the log holds another record where the index points.
+    /// Reads a queue's messages starting at an offset. Returns `None` if the index points at the wrong record.
     fn find(
         &self,
         queue: QueueKey<'_>,
@@ -280,7 +280,7 @@ impl GroupView {
         }))
     }
 
-    /// The result if retention has removed the messages meanwhile.
+    /// Returns the result if retention has removed the messages meanwhile.
     pub(super) fn removed(
         &self,
         queue: QueueKey<'_>,
@@ -291,12 +291,12 @@ impl GroupView {
             true => self.any_light_queue(queue.topic)?.1.min,
             false => self.min_offset(queue.topic, queue.queue_id)?,
         };
-        // Retention never removed messages from the queue's first offset on.
+        // Retention can only have removed offsets below the queue's minimum.
         let is_gone = offset < min;
         Ok(is_gone.then(|| empty(FetchStatus::MessageWasRemoving, min, bounds)))
     }
 
-    /// The damage of the log at a message. Reading the whole entry starts its repair.
+    /// Returns the error for a corrupt message. Reading its whole entry triggers the repair.
     pub(super) fn damage_at(
         &self,
         queue: QueueKey<'_>,
@@ -340,18 +340,18 @@ impl GroupView {
         Ok(taken)
     }
 
-    /// Whether the records have to be read from files. If so, reading ahead begins.
+    /// Returns whether the records have to be read from files. If so, reading ahead begins.
     pub(super) fn is_in_files(&self, taken: &Taken) -> bool {
         let (Some((first, _)), Some((last, bytes))) = (taken.spans.first(), taken.spans.last())
         else {
             return false;
         };
-        // An index that was damaged after its check may list the records in any order.
+        // An index corrupted after verification may list the records in any order.
         let between = usize::try_from(last.0.saturating_sub(first.0)).unwrap_or(usize::MAX);
         self.shared.log.will_read(*first, between.saturating_add(*bytes))
     }
 
-    /// The records, up to the first damaged entry.
+    /// Returns the records, up to the first corrupt entry.
     fn read_intact(&self, taken: &mut Taken) -> Result<Bytes, StoreError> {
         loop {
             match self.shared.log.read_parts(&taken.spans) {
@@ -363,7 +363,7 @@ impl GroupView {
 }
 
 impl Taken {
-    /// Adds a unit; false if the limit of bytes does not allow it.
+    /// Adds an index entry. Returns false if that would exceed the byte limit.
     pub(super) fn add(&mut self, offset: i64, unit: Unit, limits: FetchLimits) -> bool {
         let size = unit.size as usize;
         if !self.messages.is_empty() && self.bytes + size > limits.bytes {
@@ -382,7 +382,7 @@ impl Taken {
         true
     }
 
-    /// Leaves out the messages from an entry on. False, and no change, if that would be all of them or none.
+    /// Drops the messages at or after `entry`. Returns false and changes nothing if that would drop all or none.
     fn end_before(&mut self, entry: Position) -> bool {
         let spans = self.spans.iter().take_while(|(position, _)| *position < entry).count();
         if spans == 0 || spans == self.spans.len() {
@@ -400,7 +400,7 @@ impl Taken {
         true
     }
 
-    /// Whether the records are those that the index named. The index file may have been damaged since its check.
+    /// Verifies that the records match the index, whose file may have been corrupted since it was last verified.
     fn are(&self, queue: QueueKey<'_>, records: &[u8]) -> bool {
         if queue.is_light() {
             return self.are_light(queue, records);
@@ -417,7 +417,7 @@ impl Taken {
         in_their_places && at == records.len() && first.topic == queue.topic
     }
 
-    /// As [`Taken::are`], for a light queue: the places are in the properties.
+    /// Like [`Taken::are`], for a light queue, whose offsets are stored in the message properties.
     fn are_light(&self, queue: QueueKey<'_>, mut records: &[u8]) -> bool {
         let in_their_places = self.messages.iter().all(|(offset, size)| {
             let Some((record, rest)) = records.split_at_checked(*size) else { return false };

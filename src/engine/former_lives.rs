@@ -1,11 +1,11 @@
-//! Keeps messages that waited out of a topic that was deleted and created again meanwhile.
+//! Prevents deferred messages from being delivered to a topic that was deleted and recreated in the meantime.
 //!
-//! Delayed messages, timers and half messages lie in system topics, which the deletion of their destination does not
-//! touch. Their position tells to which life of the destination they were sent. The leader decides when it writes the
-//! entry, because a topic may be deleted while a proposal waits for its turn.
+//! Delayed messages, timers and half messages are held in system topics, so they survive the deletion of their
+//! destination. Their log position identifies the incarnation of the destination to which they were sent. The leader
+//! checks this when it writes the entry, because a topic may be deleted while a proposal is queued.
 //!
-//! Invariant: a message that waited enters only the life of its topic to which it was sent. A timer of a former life
-//! is not stored again, so the position of a copy tells the life too.
+//! Invariant: a deferred message is delivered only to the topic incarnation to which it was sent. A timer for a stale
+//! incarnation is never rewritten, so a rewritten timer's position also identifies the incarnation.
 
 use std::net::SocketAddr;
 
@@ -18,19 +18,20 @@ use raftmq_protocol::record::RecordView;
 use super::sequencer::GroupSequencer;
 use super::write::{NewMessage, Records, Write, WriteError, Written};
 
-/// The life of its topic to which a message was sent.
+/// The incarnation of its topic to which a message was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Life {
-    /// The one that the topic has after all entries in flight.
+    /// The incarnation that is current once all in-flight entries are applied.
     Present,
-    /// One that ends before.
+    /// An incarnation that is deleted, or will be by an in-flight entry.
     Former,
-    /// Known once the deletion in flight is applied.
+    /// Unknown until an in-flight deletion is applied.
     Unsettled,
 }
 
-/// The `prepared_transaction_offset` that tells where a message began to wait. A committed message names the position
-/// of its half message. Any other has the negative of its first position, while it is carried or about to be delivered.
+/// Returns the `prepared_transaction_offset` that records where a deferred message was first stored. For a committed
+/// message, this is the position of its half message. For any other, it is the negated original position, set while the
+/// message is rewritten or about to be delivered.
 pub(super) fn wait_mark(record: &RecordView<'_>) -> i64 {
     match record.prepared_transaction_offset {
         0 => record.physical_offset.saturating_neg(),
@@ -39,7 +40,7 @@ pub(super) fn wait_mark(record: &RecordView<'_>) -> i64 {
 }
 
 impl NewMessage {
-    /// Like [`NewMessage::like`], for a delivery of a message that waited in `record`.
+    /// Like [`NewMessage::like`], for delivering the deferred message in `record`.
     pub fn that_waited(
         record: &RecordView<'_>,
         stored: &Bytes,
@@ -51,20 +52,20 @@ impl NewMessage {
         }
     }
 
-    /// The position at which the message began to wait, if it did.
+    /// Returns the position at which the message was first stored, if it was deferred.
     fn waited_at(&self) -> Option<Position> {
         let position = self.prepared_transaction_offset.unsigned_abs();
         (position > 0).then_some(Position(position))
     }
 
-    /// Removes what [`NewMessage::that_waited`] has noted.
+    /// Clears the position recorded by [`NewMessage::that_waited`].
     pub(super) fn forget_wait(&mut self) {
         self.prepared_transaction_offset = self.prepared_transaction_offset.max(0);
     }
 }
 
 impl GroupSequencer {
-    /// The life of its destination to which a message belongs that is about to be stored in `topic`.
+    /// Returns the destination incarnation of a message that is about to be stored in `topic`.
     pub(super) fn life_of(&mut self, topic: &str, message: &NewMessage) -> Life {
         mistake!(DeliversToNextLife => return Life::Present);
         let Some(waited_at) = message.waited_at() else { return Life::Present };
@@ -75,7 +76,7 @@ impl GroupSequencer {
         if !self.overlay.exists(id) {
             return Life::Former;
         }
-        // Read before the state, which may only be newer.
+        // Read the applied index first: the state read afterwards can only be newer.
         if self.overlay.deleted_by(id) > self.applied() {
             return Life::Unsettled;
         }
@@ -85,7 +86,7 @@ impl GroupSequencer {
         }
     }
 
-    /// Takes the messages for deleted topics out of a write, and has them counted as discarded.
+    /// Removes the messages for deleted topics from a write, and counts them as discarded.
     pub(super) fn drop_stale_incarnations(&mut self, write: &mut Write) -> Result<(), WriteError> {
         let (mut former, mut is_settled) = (0, true);
         for Records { topic, messages, .. } in &mut write.records {

@@ -1,9 +1,9 @@
-//! Tells a new group from one that an earlier release ran, while both are at feature level 0.
+//! Distinguishes a new group from one created by an earlier release, while both are at feature level 0.
 //!
-//! The first entry that a leader writes into a log says that this program founded the group. All members have that
-//! entry, whichever program they run, so neither an election nor a restart loses the fact.
+//! The first payload that a leader writes to a log has a marker showing that this version bootstrapped the group. All
+//! members store that entry, whatever version they run, so the marker survives elections and restarts.
 //!
-//! Invariant: the mark is no part of the state. Earlier programs skip it, and have the same state.
+//! Invariant: the bootstrap marker is not part of the state. Earlier versions skip it and reach the same state.
 
 use super::view::GroupView;
 use crate::state::payload;
@@ -11,11 +11,11 @@ use crate::store::StoreError;
 use crate::store::log::CommittedLog as _;
 
 impl GroupView {
-    /// Whether this program founded the group, and its feature level was never raised. False after retention has
-    /// removed the first entry.
+    /// Returns whether this version bootstrapped the group and the feature level was never raised. False once retention
+    /// has deleted the first entry.
     ///
     /// # Errors
-    /// When the log is damaged at its beginning.
+    /// When the log is corrupt at its beginning.
     pub fn is_new(&self) -> Result<bool, StoreError> {
         let (level, is_empty) = self.with_state(|state| (state.level(), state.is_untouched()));
         if level > 0 || is_empty {
@@ -23,7 +23,7 @@ impl GroupView {
         }
         let log = &self.shared.log;
         let mut next = Some(log.first_position());
-        // Each election before the first proposal has left an entry without a payload.
+        // Each election before the first proposal left a no-op entry.
         while let Some(position) = next {
             let Some(entry) = log.entries_from(position, 1)?.into_iter().next() else { break };
             if !entry.payload.is_empty() {

@@ -1,10 +1,10 @@
-//! The leader's part in MQTT and AMQP: it stores the steps of the gateways, and leads messages into their queues.
+//! The leader's part in MQTT and AMQP: it persists the gateways' updates ("steps") and routes messages to their queues.
 //!
-//! Messages are routed when they get their place in the log. So a delayed message or a transaction reaches those who
-//! subscribe when it is delivered, and a leader routes although it has no gateway itself.
+//! Messages are routed when they are sequenced into the log. So a delayed or transactional message reaches the
+//! subscribers present at delivery time, and a leader routes even if it runs no gateway itself.
 //!
-//! Invariant: the routes are those of the rows behind all entries in flight. A record names a gateway's queue only if
-//! that gateway or a route has put it there.
+//! Invariant: the routes reflect the gateways' stored rows, including in-flight entries. A record lists a gateway queue
+//! only if that gateway or a route added it.
 
 use std::collections::BTreeSet;
 
@@ -25,13 +25,13 @@ use super::write::{GatewayMessage, GatewayStep, Records, WriteError};
 use crate::state::{ChangeRows, Command, Kind, Row, State, level};
 use crate::store::StoreError;
 
-/// The queues with which a gateway's own topic is created.
+/// Number of queues with which a gateway's own topic is created.
 const DEFAULT_QUEUES: i32 = 4;
 
 /// The routes of both gateways in one term.
 pub(super) struct Routing {
     term: Term,
-    /// Whether a gateway has ever stored anything. Until then, no message is looked at.
+    /// Whether a gateway has ever stored anything. Until then, routing is skipped.
     pub(super) is_used: bool,
     routes: [Routes; 2],
 }
@@ -59,7 +59,7 @@ impl Routing {
         }
     }
 
-    /// The queues of a gateway whose routes match an MQTT topic.
+    /// Returns the queues of a gateway whose routes match an MQTT topic.
     fn queues(&self, gateway: Gateway, origin: &str) -> impl Iterator<Item = String> + use<> {
         let (routes, mut ids) = (&self.routes[gateway as usize], BTreeSet::new());
         match gateway {
@@ -81,7 +81,7 @@ fn routes_of(state: &State, gateway: Gateway) -> Routes {
     routes
 }
 
-/// The properties with these light queues, and without the given ones.
+/// Returns the message properties with `queues` as the light queue list, and with the properties in `without` removed.
 fn naming(message: &[u8], queues: &[String], without: &[&str]) -> Bytes {
     let without = [&[INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET], without].concat();
     let mut message = properties::without(message, &without);
@@ -103,19 +103,20 @@ impl GroupSequencer {
         let own = named.split(',').filter(|queue| !queue.is_empty() && !gateway::is_queue(queue));
         if !routed.is_empty() {
             let fed = own.clone().filter(|queue| feeds.takes(topic, queue)).map(str::to_owned);
-            // Consumers of AMQP trust a header, such as its user id, so only that gateway writes one.
+            // AMQP consumers trust the header, including its user id, so only the AMQP gateway may write one.
             let of_amqp = [gateway::AMQP_EXCHANGE, gateway::AMQP_ROUTING_KEY, gateway::AMQP_HEADER];
             let with_routes = naming(message, &Vec::from_iter(fed.chain(routed)), &of_amqp);
             match light_queue::wanted(&with_routes).map(drop) {
                 Ok(()) => return *message = with_routes,
-                // It began to wait before any gateway was used. Later ones are refused when they are sent.
+                // The message was deferred before any gateway was in use. Later messages are rejected at send time.
                 Err(error) => tracing::warn!(topic, %error, "a message reaches no MQTT client"),
             }
         }
         *message = naming(message, &Vec::from_iter(own.map(str::to_owned)), &[]);
     }
 
-    /// Whether a message of a topic may have this MQTT topic. Who may send to one topic must not speak for another.
+    /// Returns whether a message in `topic` may claim the MQTT topic `origin`. A producer for one topic must not
+    /// impersonate another topic.
     fn may_reach(&self, topic: &str, origin: &str) -> bool {
         let first = gateway::first_level(origin);
         let is_unclaimed = || !self.shared.topics.read().contains_key(first);
@@ -124,7 +125,8 @@ impl GroupSequencer {
             && (first == topic || (topic == gateway::MQTT_TOPIC && is_unclaimed()))
     }
 
-    /// Applies a step's rows to the routes, and turns its messages into records that name their light queues.
+    /// Applies a gateway update's rows to the routes, and converts its messages into records that list their light
+    /// queues.
     pub(super) fn guard_step(
         &mut self,
         step: &mut GatewayStep,
@@ -148,7 +150,7 @@ impl GroupSequencer {
         {
             queues.retain(|id| !step.ended_queues.contains(id));
             if !self.will_exist(&topic) && *topic != *gateway::COPIES_TOPIC {
-                // The topic was deleted after the check. A moment later the message would have gone here too.
+                // The topic was deleted after the check. A slightly later message would also go to the default topic.
                 topic = gateway.default_topic().into();
             }
             let id = self.known_topic(&topic);
@@ -160,7 +162,7 @@ impl GroupSequencer {
             let mut names = Vec::from_iter(queues.iter().map(|id| gateway.queue(*id)));
             if let Some(origin) = properties::get(&message.properties, gateway::ORIGIN_TOPIC) {
                 names.extend(self.routing.queues(Gateway::Mqtt, origin));
-                // The gateway for AMQP has followed its bindings itself.
+                // The AMQP gateway has already resolved its own bindings.
                 if gateway == Gateway::Mqtt {
                     names.extend(self.routing.queues(Gateway::Amqp, origin));
                 }
@@ -176,17 +178,18 @@ impl GroupSequencer {
         Ok(commands)
     }
 
-    /// Undoes a step that was too large. A gateway has one step in flight, so the applied state has its former routes.
+    /// Reverts the routes after an oversized gateway update. A gateway has only one update in flight, so the applied
+    /// state has the previous routes.
     pub(super) fn roll_routes_back(&mut self, gateway: Gateway) {
         self.routing.routes[gateway as usize] = routes_of(&self.shared.state.read(), gateway);
     }
 }
 
 impl GroupView {
-    /// The messages of a gateway's queue from an offset on.
+    /// Returns the messages of a gateway's queue from an offset on.
     ///
     /// # Errors
-    /// As [`GroupView::fetch`].
+    /// Same as [`GroupView::fetch`].
     pub fn fetch_for_gateway(
         &self,
         queue: &str,
@@ -196,10 +199,10 @@ impl GroupView {
         self.fetch_within(self.any_light_queue(queue)?, offset, limits, Wanted::All, &|_| true)
     }
 
-    /// The position of the first message that a gateway's queue keeps from an offset on.
+    /// Returns the position of the first message that a gateway's queue keeps from an offset on.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt.
+    /// When an index is corrupt and cannot be rebuilt.
     pub fn position_for_gateway(
         &self,
         queue: &str,

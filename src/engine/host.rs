@@ -1,7 +1,7 @@
-//! The services of the machine that a broker uses.
+//! The host services that a broker uses.
 //!
-//! Invariant: a broker reaches disk, derived files, memory and the end of its process only through [`Host`]. So
-//! several brokers can live in one process, each on a machine of its own.
+//! Invariant: a broker accesses disk, derived files and memory, and exits, only through [`Host`]. So several brokers
+//! can run in one process, each on its own simulated machine.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -27,12 +27,12 @@ pub struct DiskSpace {
     pub free_bytes: u64,
 }
 
-/// A machine, as a broker uses it.
+/// A broker's interface to its host machine.
 pub trait Host {
-    /// Its disk.
+    /// The host's disk type.
     type Disk: Disk;
 
-    /// The disk with the log and the indexes of the extents.
+    /// Returns the disk with the log and the indexes of the extents.
     fn disk(&self) -> Self::Disk;
 
     /// Opens the store for the state's checkpoint. The caller must hold the log's lock.
@@ -58,7 +58,7 @@ pub trait Host {
     /// Cores that this process may use.
     fn cores(&self) -> u64;
 
-    /// A name that changes with every loss of power; empty if there is none.
+    /// Returns a boot id that changes with every power loss, or an empty string if there is none.
     fn boot(&self) -> String;
 
     /// Returns a function that tells how full the disk of a directory is, in percent.
@@ -69,7 +69,7 @@ pub trait Host {
         |_| None
     }
 
-    /// The disk that holds a directory, or will hold it once it is made; none if that is unknown.
+    /// Returns the id of the device that holds a directory, or will hold it once created; `None` if unknown.
     fn disk_of(&self, _directory: &Path) -> Option<u64> {
         None
     }
@@ -79,7 +79,7 @@ pub trait Host {
         |timestamp_ms| hour_in(&TimeZone::UTC, timestamp_ms)
     }
 
-    /// The handler that ends the process when the member cannot continue.
+    /// Returns the handler that ends the process when the member cannot continue.
     fn on_fatal(&self) -> FatalHandler;
 }
 
@@ -102,7 +102,7 @@ impl Host for ThisMachine {
         Worker::start("store")
     }
 
-    /// One gibibyte if the system does not tell.
+    /// Falls back to 1 GiB if the system does not report its memory.
     fn memory_bytes(&self) -> u64 {
         let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"));
@@ -110,13 +110,13 @@ impl Host for ThisMachine {
         kib.map_or(1 << 30, |kib| kib << 10)
     }
 
-    /// One if the system does not tell.
+    /// Falls back to one core if the system does not report a count.
     fn cores(&self) -> u64 {
         std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64)
     }
 
-    /// The kernel generates this name at every boot. So a directory that moved to another machine also has another
-    /// boot name, as it must.
+    /// The kernel generates this id at every boot. So a data directory moved to another machine also sees a different
+    /// boot id, as required.
     fn boot(&self) -> String {
         let drawn = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
         drawn.trim().to_owned()
@@ -153,7 +153,7 @@ impl Host for ThisMachine {
     }
 }
 
-/// The hour of the day in a time zone; zero for a time that no calendar can represent.
+/// Returns the hour of the day in a time zone; zero for a time that no calendar can represent.
 fn hour_in(zone: &TimeZone, timestamp_ms: i64) -> u8 {
     let Ok(moment) = Timestamp::from_millisecond(timestamp_ms) else { return 0 };
     u8::try_from(zone.to_datetime(moment).hour()).unwrap_or(0)
@@ -165,7 +165,7 @@ fn used_percent(directory: &Path) -> u8 {
     // Space that is reserved for root counts as used, because this process cannot use it.
     let used = stat.f_blocks.saturating_sub(stat.f_bfree);
     let usable = used + stat.f_bavail;
-    // Otherwise retention would remove more messages while it waits for the room of the last ones.
+    // Count pending deletions as free space. Otherwise retention would delete more messages while they complete.
     let being_freed = raft_log::bytes_being_freed(directory) / stat.f_frsize.max(1);
     let percent = (used.saturating_sub(being_freed) * 100).checked_div(usable).unwrap_or(0);
     u8::try_from(percent.min(100)).unwrap_or(100)

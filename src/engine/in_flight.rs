@@ -1,6 +1,6 @@
-//! What the entries that are proposed and not yet applied will change, as far as guards ask for it.
+//! Tracks what proposed but unapplied entries will change, as far as write guards (preconditions) need it.
 //!
-//! Invariant: all of it belongs to one term.
+//! Invariant: all tracked changes belong to one term.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hasher as _;
@@ -17,19 +17,19 @@ use super::write::Input;
 pub(crate) enum Key {
     /// A message with this dedup key is stored.
     Message(MessageKey),
-    /// A batch of popped messages, by its hash. Two batches with one hash count as one, which only delays a revival.
+    /// A batch of popped messages, by its hash. A hash collision only delays a redelivery.
     Batch(u64),
-    /// Any such batch may end.
+    /// Any batch of popped messages may be removed.
     AnyBatch,
-    /// A mirror's progress, by the topic's number in the overlay and the queue.
+    /// A mirror's progress, by overlay topic id and queue id.
     Mirror(u32, i32),
-    /// An input is marked, by its pipeline's number and its offset.
+    /// A pipeline input is marked as processed, by pipeline number and offset.
     Input(usize, i64),
     /// A transaction's producers are asked for its outcome.
     Checked(i64),
     /// A transaction ends.
     Ended(i64),
-    /// A given-up transaction is opened again, by the offset of its given-up message.
+    /// An abandoned transaction is resumed, by the offset of its abandoned message.
     Resumed(i64),
 }
 
@@ -45,7 +45,7 @@ impl Key {
     }
 }
 
-/// See the module.
+/// The keys that in-flight entries change.
 #[derive(Default)]
 pub(crate) struct InFlight {
     last: FastMap<Key, LogIndex>,
@@ -59,7 +59,7 @@ impl InFlight {
         self.order.push_back((entry, key));
     }
 
-    /// The last entry that changes it.
+    /// Returns the last in-flight entry that changes `key`.
     pub(crate) fn entry_of(&self, key: Key) -> Option<LogIndex> {
         self.last.get(&key).copied()
     }

@@ -1,17 +1,17 @@
 //! Lease time: the clock by which a leader measures the leases of queue locks.
 //!
-//! Wall clocks jump, and those of two leaders differ. By a wall clock, a lease could end while its client still
-//! consumes, or last for days after its client is gone. So a leader goes on from the lease time that the log
-//! holds when its term begins, at the speed of its monotonic clock.
+//! Wall clocks jump, and differ between leaders. By wall clock, a lease could expire while its client still consumes,
+//! or last for days after its client is gone. So a leader starts its term from the lease time recorded in the log, and
+//! advances it by its monotonic clock.
 //!
-//! Invariant: between two grants in the log, lease time advances by no more than the time that passed, whichever
-//! member leads. So no lease ends early. While no member leads, lease time stands still. A leader that leads for
-//! as long as a lease lasts has seen the end of every lease that was not renewed.
+//! Invariant: between two grants in the log, lease time advances by at most the real elapsed time, whichever member
+//! leads. So no lease expires early. Lease time pauses while there is no leader. Once a leader has served for one lease
+//! duration, every unrenewed lease has expired.
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// See the module. It runs only while this member leads.
+/// The clock for queue lock leases. It runs only while this member is the leader.
 #[derive(Debug, Default)]
 pub(super) struct LeaseClock {
     term: Mutex<Option<Term>>,
@@ -37,7 +37,7 @@ impl LeaseClock {
         *self.term.lock() = None;
     }
 
-    /// The lease time; none while this member does not lead.
+    /// Returns the lease time; `None` while this member does not lead.
     pub(super) fn now_ms(&self) -> Option<i64> {
         mistake!(LeasesByWallClock => return Some(raftmq_base::clock::now_ms()));
         let Term { began_at, from_ms } = (*self.term.lock())?;

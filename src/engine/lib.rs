@@ -1,8 +1,7 @@
 //! The replicated state of a broker group, as its broker uses it: writes in, committed messages out.
 //!
-//! Processors hand [`Write`]s to the replica and read through a [`GroupView`]. Between the two, the
-//! [`GroupSequencer`] gives messages their places in the log, and the [`GroupMachine`] makes committed entries
-//! visible.
+//! Request processors submit [`Write`]s to the replica and read through a [`GroupView`]. In between, the
+//! [`GroupSequencer`] assigns offsets and log positions, and the [`GroupMachine`] applies committed entries.
 //!
 //! Invariant: readers see only messages that are committed and applied, and every member shows the same messages
 //! under the same offsets.

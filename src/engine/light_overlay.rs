@@ -1,4 +1,4 @@
-//! The offsets of light queues behind the entries in flight, and within the entry under construction.
+//! The next offsets of light queues, including in-flight entries and the entry under construction.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,29 +9,29 @@ use raftmq_protocol::{gateway, light_queue, lite_topic};
 use super::state::State;
 use super::write::NewMessage;
 
-/// The most bytes that the number of a record takes in a command.
+/// Maximum encoded size of a record number in a command.
 pub(super) const NUMBER_BYTES_MAX: usize = 5;
 
-/// Changed queues are compared with the applied state only when there are at least this many.
+/// Minimum number of changed queues before the overlay is pruned against the applied state.
 const CHANGED_MIN: usize = 1024;
 
 /// The light queues that the leader changed in its term.
 #[derive(Default)]
 pub(super) struct LightOverlay {
-    /// The next offset of each; none for those that an entry forgets.
+    /// Each queue's next offset, or `None` if an entry removes the queue.
     pub(crate) changed: FastMap<Arc<str>, Option<i64>>,
-    /// The number of queues at which those that the applied state knows are removed.
+    /// The size at which queues that match the applied state are pruned from `changed`.
     changed_max: usize,
-    /// Entries in flight have new queues begin here.
+    /// The start offset of new queues once in-flight entries are applied.
     begin: i64,
 }
 
-/// Next offsets of light queues behind messages that are not placed yet.
+/// Tentative next offsets of light queues, counting messages not yet added to an entry.
 #[derive(Default)]
 pub(super) struct Ahead(pub(crate) FastMap<Box<str>, i64>);
 
 impl LightOverlay {
-    /// The offset that the next message of a queue gets.
+    /// Returns the offset that the next message of a queue gets.
     pub(crate) fn next(&self, queue: &str, state: &State) -> i64 {
         let known = match self.changed.get(queue) {
             Some(changed) => *changed,
@@ -52,18 +52,18 @@ impl LightOverlay {
         self.changed.insert(Arc::from(queue), next);
     }
 
-    /// The queues of the lite topics below a topic, so many at most.
+    /// Returns up to `queues_max` queues of the lite topics under a parent topic.
     pub(super) fn below(&self, parent: &str, queues_max: usize, state: &State) -> Vec<String> {
         let prefix = lite_topic::queue(parent, "");
         let known = state.light_queues().with_prefix(&prefix);
-        // The first messages of some may be in flight.
+        // Include queues whose first messages are still in flight.
         let changed = self.changed.iter();
         let changed = changed.filter(|(name, next)| next.is_some() && name.starts_with(&prefix));
         let names: BTreeSet<&Arc<str>> = known.chain(changed.map(|(name, _)| name)).collect();
         names.into_iter().take(queues_max).map(|name| name.to_string()).collect()
     }
 
-    /// Notes that an entry forgets queues.
+    /// Records that an entry removes these queues.
     pub(super) fn forget(&mut self, queues: &[String], state: &State) {
         for queue in queues {
             self.begin = self.begin.max(self.next(queue, state));
@@ -72,8 +72,8 @@ impl LightOverlay {
     }
 }
 
-/// Gives the messages of an entry their offsets again, in the order in which the log has them. Indexes need that.
-/// Together the messages keep their offsets, so the entry keeps its length.
+/// Reassigns the light queue offsets of an entry's messages in log order, as the indexes require. The set of offsets is
+/// unchanged, so the entry keeps its length.
 pub(super) fn renumber(messages: &mut [&mut NewMessage]) {
     let mut next: FastMap<Box<str>, i64> = FastMap::default();
     for message in &*messages {

@@ -1,7 +1,7 @@
 //! Light queues: the leader assigns their offsets, and readers see them as topics with one queue.
 //!
-//! Invariant: the offsets that the leader writes into a message continue its light queues, entries in flight included.
-//! In each light queue, offsets and positions rise together.
+//! Invariant: the offsets that the leader assigns in a light queue are consecutive, including in-flight entries. In
+//! each light queue, offsets and positions increase together.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,22 +21,22 @@ use crate::state::{Command, LIGHT_QUEUE_ID, level};
 use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 
-/// The most light queues that one entry forgets. The others wait for the next removal of a segment.
+/// Maximum number of light queues that one entry removes. The rest wait for the next segment deletion.
 const FORGOTTEN_MAX: usize = 10_000;
 
-/// The light queues that the messages of a topic enter.
+/// The kinds of light queues to which a topic's messages are dispatched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Feeds {
     None,
-    /// Only those of the gateways, which the following ones feed too.
+    /// Only gateway queues. The following variants include these too.
     Gateways,
-    /// Those of the lite topics below it.
+    /// The queues of the topic's lite topics.
     LiteTopics,
     All,
 }
 
 impl GroupSequencer {
-    /// The light queues that messages of a topic enter now.
+    /// Returns the kinds of light queues to which a topic currently dispatches.
     pub(super) fn feeds(&self, topic: &str) -> Feeds {
         let is_enabled = self.shared.has_light_queues.load(Ordering::Acquire);
         let level = || self.overlay.level(&self.shared.state.read());
@@ -54,8 +54,8 @@ impl GroupSequencer {
         }
     }
 
-    /// Writes into messages the gateways' queues that they enter, and their offsets in all light queues. Returns the
-    /// most bytes that the entry's command for them takes.
+    /// Routes messages to gateway queues and writes their light queue offsets into their properties. Returns an upper
+    /// bound on the bytes that this adds to the entry's commands.
     pub(super) fn address(
         &self,
         topic: &str,
@@ -70,7 +70,7 @@ impl GroupSequencer {
         self.number(topic, feeds, messages, ahead)
     }
 
-    /// As [`GroupSequencer::address`], for messages that name all of their queues.
+    /// Like [`GroupSequencer::address`], for messages that are already routed.
     pub(super) fn number(
         &self,
         topic: &str,
@@ -96,7 +96,8 @@ impl GroupSequencer {
         bytes
     }
 
-    /// Takes messages that have their offsets into their light queues. Returns the numbers of those that enter any.
+    /// Advances the overlay's light queues past these messages. Returns the indexes of the messages that go to any
+    /// light queue.
     pub(super) fn enter_light_queues(&mut self, topic: &str, messages: &[NewMessage]) -> Vec<u32> {
         let mut entering = Vec::new();
         let feeds = self.feeds(topic);
@@ -116,13 +117,13 @@ impl GroupSequencer {
         entering
     }
 
-    /// The command that forgets light queues without a message from a position on.
+    /// Returns the command that removes light queues with no message at or after `position`.
     pub(super) fn forget_light_queues(&self, position: Position) -> Option<Command> {
         let state = self.shared.state.read();
         let idle = state.light_queues().idle_below(position, usize::MAX);
         let idle = idle.filter(|(name, _)| !state.is_in_use(name)).take(FORGOTTEN_MAX);
         let idle = idle.filter(|(name, queue)| {
-            // Otherwise a message is in flight, or the queue is forgotten already.
+            // Skip queues that have a message in flight or are already being removed.
             let changed = self.overlay.light_queues.changed.get(&**name);
             changed.is_none_or(|next| *next == Some(queue.next))
         });
@@ -130,8 +131,8 @@ impl GroupSequencer {
         (!names.is_empty()).then(|| Command::forget_light_queues(names))
     }
 
-    /// The command that forgets the lite topics below a topic that is deleted, at the levels at which the deletion
-    /// itself does not.
+    /// Returns the command that removes a deleted topic's lite topics, at feature levels where the deletion itself does
+    /// not.
     pub(super) fn forget_lite_topics(&self, parent: &str) -> Option<Command> {
         let state = self.shared.state.read();
         if !(level::LITE_TOPICS..level::WHOLE_DELETIONS).contains(&self.overlay.level(&state)) {
@@ -143,18 +144,18 @@ impl GroupSequencer {
 }
 
 impl Feeds {
-    /// The light queues that a message names and enters.
+    /// Returns the light queues that a message lists, if it may be dispatched to all of them.
     fn queues<'a>(
         self,
         topic: &str,
         message: &'a [u8],
     ) -> Option<impl Iterator<Item = &'a str> + Clone> {
-        // Messages that began to wait before there were light queues may name anything.
+        // Messages deferred before light queues were enabled may have an invalid queue list.
         let queues = light_queue::wanted(message).ok()??;
         queues.clone().all(|queue| self.takes(topic, queue)).then_some(queues)
     }
 
-    /// Whether a message of a topic enters a queue that it names.
+    /// Returns whether a message of `topic` may be dispatched to `queue`.
     pub(super) fn takes(self, topic: &str, queue: &str) -> bool {
         match self {
             Feeds::None => false,
@@ -166,7 +167,7 @@ impl Feeds {
 }
 
 impl Shared {
-    /// Whether clients may address a light queue, or a group with such a name.
+    /// Returns whether clients may address a light queue, or a group with such a name.
     fn knows_light(&self, name: &str) -> bool {
         if !light_queue::is_light(name) {
             return false;
@@ -181,23 +182,24 @@ impl Shared {
 }
 
 impl GroupView {
-    /// Has messages enter the light queues that they name, and clients read from them.
+    /// Enables dispatching to light queues, and reading from them.
     pub fn enable_light_queues(&self) {
         self.shared.has_light_queues.store(true, Ordering::Release);
     }
 
-    /// Whether light queues are enabled. The group's feature level may still be too low.
+    /// Returns whether light queues are enabled. The group's feature level may still be too low.
     pub fn has_light_queues(&self) -> bool {
         self.shared.has_light_queues.load(Ordering::Acquire)
     }
 
-    /// Whether clients that name this topic mean a light queue. A topic may have such a name since before there were
-    /// light queues; then they mean the topic.
+    /// Returns whether a topic name refers to a light queue. An ordinary topic of that name, created before light
+    /// queues were enabled, takes precedence.
     pub fn is_light_queue(&self, name: &str) -> bool {
         self.shared.knows_light(name) && !self.shared.topics.read().contains_key(name)
     }
 
-    /// A light queue as a topic with one queue. Every valid name is one: a consumer may wait for the first message.
+    /// Presents a light queue as a topic with one queue. Any valid name resolves, so a consumer can wait for the first
+    /// message.
     pub(super) fn light_topic(&self, name: &str) -> Option<Arc<TopicRef>> {
         self.shared.knows_light(name).then(|| {
             Arc::new(TopicRef {
@@ -208,13 +210,13 @@ impl GroupView {
         })
     }
 
-    /// The settings of a group that consumes light queues only. Such groups need not be created: the MQTT proxy has
-    /// one for each of its clients.
+    /// Returns the settings of a group that consumes light queues only. Such groups need not be created: the MQTT proxy
+    /// has one for each of its clients.
     pub(super) fn light_group(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
         self.shared.knows_light(group).then(|| Arc::new(SubscriptionGroupConfig::new(group)))
     }
 
-    /// A light queue and its bounds.
+    /// Returns a light queue and its bounds.
     pub(super) fn light_queue<'a>(
         &self,
         name: &'a str,
@@ -226,7 +228,7 @@ impl GroupView {
         self.any_light_queue(name).map(Some)
     }
 
-    /// As [`GroupView::light_queue`], also for the queues that clients cannot name.
+    /// Like [`GroupView::light_queue`], but includes internal queues that clients cannot address.
     pub(super) fn any_light_queue<'a>(
         &self,
         name: &'a str,
@@ -243,10 +245,10 @@ impl GroupView {
         };
         let max = known.next;
         let min = if bound <= known.first_position {
-            // Retention has removed none of its messages.
+            // Retention has removed none of the queue's messages.
             known.first
         } else if known.last_position < bound {
-            // It has removed all of them.
+            // Retention has removed all of the queue's messages.
             max
         } else {
             let first = self.shared.first_kept_offset(key, bound, known.first)?;
@@ -257,7 +259,7 @@ impl GroupView {
     }
 }
 
-/// Whether a record is the message at an offset of a queue.
+/// Returns whether a record is the message at an offset of a queue.
 pub(super) fn is_at(record: &Outline<'_>, queue: QueueKey<'_>, offset: i64) -> bool {
     if queue.is_light() {
         return light_queue::places(record.properties).any(|place| place == (queue.topic, offset));

@@ -1,7 +1,7 @@
 //! Finds messages by store time, position and key.
 //!
-//! Invariant: a position that a client names is used only if a record below the applied end begins there and
-//! names that position itself. A message found by the hash of a key is returned only if it has the key.
+//! Invariant: a client-supplied position is used only if an applied record starts there and has that position in its
+//! header. A message found by key hash is returned only if it really has the key.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use crate::store::StoreError;
 use crate::store::extent::{QueueKey, Unit, store_timestamp_ms};
 use crate::store::log::CommittedLog as _;
 
-/// The longest part of a record up to the end of its store timestamp.
+/// Maximum number of bytes from the start of a record to the end of its store timestamp.
 const STORE_TIME_END: usize = 76;
 /// A record begins with its length.
 const SIZE_BYTES: u32 = 4;
@@ -40,11 +40,11 @@ pub struct KeyQuery<'a> {
     pub topic: &'a str,
     /// A word of `KEYS`, or the unique key.
     pub key: &'a str,
-    /// The most messages to return.
+    /// Maximum number of messages to return.
     pub messages: usize,
-    /// Messages stored before this time are left out.
+    /// Messages stored before this time are skipped.
     pub begin_ms: i64,
-    /// Messages stored after this time are left out.
+    /// Messages stored after this time are skipped.
     pub end_ms: i64,
 }
 
@@ -55,15 +55,15 @@ pub struct KeyQueryResult {
     pub records: Vec<Bytes>,
     /// Store timestamp of the last indexed message.
     pub last_store_timestamp_ms: i64,
-    /// Position behind the last indexed message.
+    /// Position after the last indexed message.
     pub last_position: Position,
 }
 
 impl GroupView {
-    /// The offset for a store time, within the queue's bounds.
+    /// Returns the offset for a store time, within the queue's bounds.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt, or the log does not have the records.
+    /// When an index is corrupt and cannot be rebuilt, or the log does not have the records.
     pub fn offset_by_time(
         &self,
         topic: &str,
@@ -74,7 +74,7 @@ impl GroupView {
         let Some((queue, QueueBounds { min, max })) = self.queue(topic, queue_id)? else {
             return Ok(0);
         };
-        // Binary search for the first offset in min..max whose store time is behind the boundary.
+        // Binary search for the first offset in min..max whose store time is after the boundary.
         let (mut low, mut high) = (min, max);
         while low < high {
             let middle = low + (high - low) / 2;
@@ -97,11 +97,11 @@ impl GroupView {
         })
     }
 
-    /// The store time of the message at an offset, or of the next one if it was compacted away; none when the message
-    /// is not kept.
+    /// Returns the store time of the message at an offset, or of the next one if it was compacted away; `None` when the
+    /// message is not kept.
     ///
     /// # Errors
-    /// As [`GroupView::offset_by_time`].
+    /// Same as [`GroupView::offset_by_time`].
     pub fn store_time(
         &self,
         topic: &str,
@@ -116,10 +116,10 @@ impl GroupView {
         }
     }
 
-    /// The queue's bounds, and up to a number of its index units from an offset on.
+    /// Returns the queue's bounds, and up to a number of its index entries from an offset on.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt.
+    /// When an index is corrupt and cannot be rebuilt.
     pub fn units(
         &self,
         topic: &str,
@@ -148,30 +148,30 @@ impl GroupView {
         Ok((bounds, units))
     }
 
-    /// The position at which an entry of the log begins.
+    /// Returns the position at which an entry of the log begins.
     pub fn position_of(&self, index: LogIndex) -> Option<Position> {
         self.shared.log.position_of(index)
     }
 
-    /// The term of an entry of the log; none when the entry is not kept.
+    /// Returns the term of an entry of the log; `None` when the entry is not kept.
     ///
     /// # Errors
-    /// When the log is damaged there.
+    /// When the log is corrupt there.
     pub fn term_of(&self, index: LogIndex) -> Result<Option<Term>, StoreError> {
         let Some(position) = self.position_of(index) else { return Ok(None) };
         let entries = self.shared.log.entries_from(position, 1)?;
         Ok(entries.first().map(|entry| entry.term))
     }
 
-    /// The record at a position, if a visible record begins there and can be read now.
+    /// Returns the record at a position, if a visible record begins there and can be read now.
     pub fn message_at(&self, position: Position) -> Option<Bytes> {
         self.read_message_at(position).ok().flatten()
     }
 
-    /// The record at a position, if a visible record begins there.
+    /// Returns the record at a position, if a visible record begins there.
     ///
     /// # Errors
-    /// When the log is damaged there, so that nobody can tell.
+    /// When the log is corrupt at that position.
     pub fn read_message_at(&self, position: Position) -> Result<Option<Bytes>, StoreError> {
         let visible = self.min_position()..self.max_position();
         let read = |bytes: u32| {
@@ -198,7 +198,7 @@ impl GroupView {
     /// Messages with a key, newest first.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt, or a message that may have the key is damaged.
+    /// When an index is corrupt and cannot be rebuilt, or a message that may have the key is corrupt.
     pub fn query_keys(&self, query: KeyQuery<'_>) -> Result<KeyQueryResult, StoreError> {
         let mut result = KeyQueryResult {
             records: Vec::new(),
@@ -206,13 +206,13 @@ impl GroupView {
             last_position: self.max_position(),
         };
         let Some(topic) = self.topic(query.topic) else { return Ok(result) };
-        // A carried message is indexed under the time at which it was carried, and also where it lay before.
+        // A rewritten message is indexed twice: under the time of the rewrite, and at its previous position.
         let is_carried =
             self.with_state(|state| state.kept_queues().carried_bytes(query.topic) > 0);
         let range = (query.begin_ms, if is_carried { i64::MAX } else { query.end_ms });
         let mut places = BTreeSet::new();
         let mut is_new = |bytes: &Bytes| !is_carried || places.insert(place_of(bytes));
-        // The search goes on after a miss, so that the archive is asked for all blocks at once.
+        // Continue after a cache miss, so that all needed blocks are requested from the archive at once.
         let (mut damage, mut missed) = (None, 0);
         self.shared.extents.find_key(query.topic, query.key, range, &mut |position| {
             if result.records.len() + missed >= query.messages {
@@ -237,8 +237,8 @@ impl GroupView {
         self.shared.extents.doubt();
     }
 
-    /// The store time of a message, or another time on the same side of `timestamp_ms`. Each step of a search would
-    /// otherwise fetch a block from the archive.
+    /// Returns the store time of a message, or another time on the same side of `timestamp_ms`. Each step of a search
+    /// would otherwise fetch a block from the archive.
     fn time_to_compare(
         &self,
         queue: QueueKey<'_>,
@@ -259,7 +259,7 @@ impl GroupView {
             let unit = self.shared.extents.unit(queue, offset).ok().flatten();
             unit.is_some_and(|unit| self.shared.tiered.is_given_up(unit.position))
         };
-        // No message follows an offset at the end of its queue that was compacted away or given up.
+        // If the tail of the queue was compacted away or lost, no message follows this offset.
         let is_past_last = || {
             matches!(self.whereabouts(queue, offset), Whereabouts::InPlace(next) if next > offset)
                 || is_given_up()
@@ -267,7 +267,7 @@ impl GroupView {
         Ok(self.store_time_of(queue, offset)?.or_else(|| is_past_last().then_some(i64::MAX)))
     }
 
-    /// A message that was given up has the time of the next one.
+    /// Returns a message's store time. For a message whose loss was accepted, returns that of the next message.
     fn store_time_of(
         &self,
         queue: QueueKey<'_>,
@@ -296,7 +296,7 @@ impl GroupView {
         for _ in 0..2 {
             let Some(unit) = self.shared.extents.unit(queue, offset)? else { return Ok(None) };
             if queue.is_light() {
-                // Its place is in its properties.
+                // A light queue's offset is stored in the record's properties.
                 let record = self.shared.look_up(unit.position, unit.size as usize)?;
                 match RecordView::parse(&record) {
                     Ok(record) if is_at(&Outline::from(&record), queue, offset) => {
@@ -311,7 +311,7 @@ impl GroupView {
             if place.is_some_and(|(queue_id, at, _)| (queue_id, at) == (queue.queue_id, offset)) {
                 return Ok(store_timestamp_ms(&head));
             }
-            // Either the index was damaged after its check, or the log is damaged.
+            // Either the index was corrupted after verification, or the log is corrupt.
             self.shared.extents.doubt();
         }
         Err(self.damage_at(queue, offset)?)

@@ -1,7 +1,7 @@
-//! Keeps the bytes that searches have read from the archive.
+//! Caches the bytes that searches have read from the archive.
 //!
-//! A request that misses a block is repeated from its start. A search by key, or by time in many queues, may need more
-//! blocks than the cache of blocks holds, and would never end. It needs only a few bytes of each.
+//! A request restarts after a block cache miss. A search by key, or by time in many queues, may need more blocks than
+//! the block cache holds, and would never finish. It needs only a few bytes of each block.
 //!
 //! Invariant: the bytes at an archived position never change.
 
@@ -14,15 +14,15 @@ use crate::shared::Shared;
 use crate::store::StoreError;
 use crate::store::log::CommittedLog as _;
 
-/// Twice the usual limit of a frame, and so of an answer.
+/// Cache capacity: twice the usual size limit of a frame, and therefore of a response.
 const BYTES_MAX: usize = 32 << 20;
-/// About what a part takes beside its bytes.
+/// Approximate memory overhead per cached range.
 const OVERHEAD_BYTES: usize = 128;
 
 /// A position and a length.
 type Part = (Position, usize);
 
-/// See the module. The oldest part is evicted first.
+/// A FIFO cache of byte ranges read from the archive.
 #[derive(Default)]
 pub(super) struct LookupCache {
     parts: BTreeMap<Part, Bytes>,

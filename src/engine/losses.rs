@@ -1,7 +1,7 @@
-//! Names the messages in archived blocks that cannot be read.
+//! Identifies the messages lost in unreadable archive blocks.
 //!
-//! Queue offsets have no gaps. So the states at two snapshots say which offsets lie between them, and those that no
-//! intact entry has are lost.
+//! Queue offsets have no gaps, so two snapshots determine which offsets were written between them. Those found in no
+//! intact entry are lost.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -21,22 +21,22 @@ pub struct Lost {
     pub topic: String,
     /// The queue.
     pub queue_id: i32,
-    /// Their offsets.
+    /// The offsets of the lost messages.
     pub offsets: Range<i64>,
-    /// The last position of the first gap in the log that may have held them.
+    /// The last position of the first log gap that may have held these messages.
     pub position: Position,
-    /// The last positions of the later gaps that may have held some of them.
+    /// The last positions of later gaps that may have held some of these messages.
     pub later_gaps: Vec<Position>,
-    /// They had been carried there, so no index has them.
+    /// Whether these were rewritten messages, which are in no queue index.
     pub is_carried: bool,
 }
 
-/// Follows the log between two snapshots.
+/// Scans the log between two snapshots for lost messages.
 pub struct Losses {
     /// The state at the second snapshot.
     after: State,
     queues: BTreeMap<(String, i32), Expected>,
-    /// The stretches of the log without intact entries.
+    /// The log ranges without intact entries.
     gaps: Vec<Range<Position>>,
     /// The end of the last intact entry.
     passed: Position,
@@ -44,7 +44,7 @@ pub struct Losses {
     lost: Vec<Lost>,
 }
 
-/// The offsets of a queue that are still to come, from a position on.
+/// The offsets of a queue that the scan still expects, starting at a position.
 struct Expected {
     offsets: Range<i64>,
     from: Position,
@@ -92,15 +92,15 @@ impl Losses {
         }
     }
 
-    /// The next block cannot be read.
+    /// Records that the next block is unreadable.
     pub fn skip(&mut self) {
         self.is_in_gap = true;
     }
 
-    /// Takes the next intact entry.
+    /// Processes the next intact entry.
     ///
     /// # Errors
-    /// When it cannot be decrypted, or a record of it does not parse.
+    /// When the entry cannot be decrypted, or one of its records does not parse.
     pub fn take(&mut self, keys: &Keys, entry: StoredEntry) -> Result<(), StoreError> {
         self.end_gap(entry.position);
         self.passed = entry.end();
@@ -119,7 +119,7 @@ impl Losses {
         Ok(())
     }
 
-    /// The lost messages. `end` is the position of the second snapshot.
+    /// Returns the lost messages. `end` is the position of the second snapshot.
     pub fn finish(mut self, end: Position) -> Vec<Lost> {
         self.end_gap(end);
         for (queue, next) in
@@ -152,7 +152,8 @@ impl Losses {
         }
     }
 
-    /// A queue is at an offset, so the expected ones before it are lost. Records of a topic's former life do not count.
+    /// Advances a queue to `offset` and records the skipped offsets as lost. Ignores records of a topic's earlier
+    /// incarnation.
     fn reach(&mut self, queue: (String, i32), offset: i64, at: Position) {
         let Some(expected) = self.queues.get_mut(&queue).filter(|it| it.from <= at) else { return };
         let offsets = expected.offsets.start..offset;

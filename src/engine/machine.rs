@@ -1,11 +1,11 @@
 //! Applies committed entries to the group.
 //!
-//! Invariant: each entry takes these steps in order. Its records are indexed. The state takes it in. The member
-//! that proposed it counts the stored messages and answers the callers. Once for a batch of entries, requests
-//! that wait for messages are woken.
+//! Invariant: each entry goes through these steps in order. Its records are indexed. It is applied to the state. The
+//! member that proposed it counts the stored messages and replies to the callers. Long polls are woken once per batch
+//! of entries.
 //!
-//! An entry that does not fit the state is void, on this member as on every other. An entry of a newer version
-//! stops the member: if the member skipped the entry, its state would differ from the others'.
+//! An entry that is inconsistent with the state is void: every member ignores it. An entry from a newer version stops
+//! the member, because skipping it would make the member's state diverge.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -34,10 +34,10 @@ use crate::store::extent::{RecordFacts, RecordSink};
 use crate::store::log::LogEntry;
 use crate::traffic::{Gathered, TopicTraffic, Traffic};
 
-/// The most topic names that are remembered.
+/// Maximum number of cached topic names.
 const NAMES: usize = 1 << 16;
 
-/// Applies committed entries; see the module.
+/// The state machine, which applies committed entries.
 pub struct GroupMachine {
     shared: Arc<Shared>,
     checkpointer: Checkpointer,
@@ -52,7 +52,7 @@ pub struct GroupMachine {
     decrypted_with: Option<Seal>,
 }
 
-/// An entry under examination: its records go to the collector, and then the state checks whether they fit.
+/// An entry being validated: its records are collected, then checked against the state.
 struct Candidate<'a> {
     runs: &'a mut RunCollector,
     keys: &'a mut KeyCollector,
@@ -73,15 +73,15 @@ enum NoEffect {
     Misfit(#[from] Misfit),
 }
 
-/// Groups an entry's records into runs of one queue.
+/// Groups an entry's records into runs of consecutive offsets in one queue.
 pub(super) struct RunCollector {
-    /// The runs of topics, and behind them those of light queues.
+    /// The runs of ordinary queues, followed by those of light queues.
     runs: Vec<QueueRun>,
     /// The messages that enter light queues, before they are gathered into runs.
     light: Vec<QueueRun>,
-    /// The counts of each run.
+    /// The traffic counters of each run.
     gathered: Vec<(Arc<TopicTraffic>, Gathered)>,
-    /// The topics for which timers wait, and how many timers follow each other for the same one.
+    /// The destination topics of the entry's timers, each with its number of consecutive timers.
     timers: Vec<(Arc<str>, u64)>,
     names: FastMap<Arc<str>, Arc<TopicTraffic>>,
     traffic: Arc<Traffic>,
@@ -110,7 +110,7 @@ impl GroupMachine {
         }
     }
 
-    /// Indexes an entry and applies it to the state, if it fits the state.
+    /// Indexes an entry and applies it, if it is consistent with the state.
     fn take_in(&mut self, entry: &LogEntry) -> Result<ApplyOutcome, NoEffect> {
         self.runs.clear();
         self.keys.clear();
@@ -155,7 +155,7 @@ impl GroupMachine {
             self.shared.log.forget_below(position);
         }
         if let Some(position) = compact_to {
-            // A start finds the keys again in the local log.
+            // Match what a restart would do: it rebuilds the window from the local log only.
             self.shared.dedup.update(|window| window.forget_below(position));
         }
         for command in &payload.batch.commands {
@@ -176,7 +176,7 @@ impl GroupMachine {
         ApplyOutcome { compact_to }
     }
 
-    /// Leaves a void entry out, as every other member does.
+    /// Skips a void entry, as every other member does.
     fn leave_out(&mut self, entry: &LogEntry, reason: &NoEffect) {
         tracing::error!(
             index = %entry.index, position = %entry.position, %reason,
@@ -260,8 +260,8 @@ impl Machine for GroupMachine {
                 (ApplyOutcome::default(), false)
             }
         };
-        // The mark comes before the entry counts as applied: an applied entry without a mark is reported as one
-        // that fits.
+        // Record the digest before publishing the applied index: an applied entry without a digest is reported as
+        // valid.
         let opens_term = entry.payload.is_empty();
         if is_marked(entry.index, opens_term) || !fits {
             let digest = self.checkpointer.digest(&mut self.shared.state.write());
@@ -360,8 +360,8 @@ impl Machine for GroupMachine {
 impl Drop for GroupMachine {
     fn drop(&mut self) {
         if self.is_distrusted() {
-            // Entries that the wrong state found void may have been right. The indexes without these entries are
-            // removed before the state, because only the state knows which indexes they are.
+            // The diverged state may have voided valid entries. Delete the indexes that omit those entries before the
+            // checkpoint, because only the state identifies those indexes.
             return match self.shared.extents.forget_files_of(&self.shared.log.void_stretches()) {
                 Ok(()) => self.checkpointer.forget(),
                 Err(error) => tracing::error!(%error, "indexes of a wrong state cannot be removed"),
@@ -447,7 +447,7 @@ impl RunCollector {
         self.timers.clear();
     }
 
-    /// The runs of the records so far. The next record is of another entry.
+    /// Returns the runs collected so far, and resets the collector for the next entry.
     pub(super) fn take_runs(&mut self) -> Vec<QueueRun> {
         self.gather_light_queues();
         let runs = std::mem::take(&mut self.runs);
@@ -497,7 +497,7 @@ impl RunCollector {
         }
     }
 
-    /// Forgets each of the changed topics that the state no longer has.
+    /// Drops the traffic counters of changed topics that no longer exist.
     fn forget_gone(&mut self, changed: &[Arc<str>], shared: &Shared) {
         for topic in changed {
             if shared.topics.read().get(topic).is_none() {

@@ -1,10 +1,10 @@
 //! Digests of a member's state at agreed entries, so that members can compare their states.
 //!
-//! All members note the digest of their state behind the same entries, and the log needs no record of it: behind
-//! each entry that opens a term, and behind one entry in [`EVERY`]. A member also notes the digest behind an
-//! entry that it found void; a member that applied this entry has another state.
+//! All members record their state digest (a "mark") after the same entries, so no log record is needed: after each
+//! term's first entry, and after one entry in [`EVERY`]. A member also records a digest after an entry that it found
+//! void; any member that applied that entry has a different state.
 //!
-//! Invariant: a mark holds the digest of the state right behind its entry.
+//! Invariant: a mark holds the digest of the state immediately after its entry.
 
 use std::collections::VecDeque;
 
@@ -14,36 +14,36 @@ use tokio::sync::watch;
 
 use crate::store::checkpoint::StateDigest;
 
-/// One entry in this many is marked.
+/// Number of entries between periodic state digests.
 const EVERY: u64 = if cfg!(madsim) { 64 } else { 4096 };
-/// The number of marks that are kept. The leader may ask a follower about entries that it applied some time ago.
+/// Number of digests kept. The leader may query a follower about entries applied some time ago.
 const KEPT: usize = 64;
 
-/// The digest of the state behind a marked entry.
+/// The state digest recorded after an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark {
     /// The entry.
     pub index: LogIndex,
     /// Its term.
     pub term: Term,
-    /// Whether the entry opens its term.
+    /// Whether this is the first entry of its term.
     pub opens_term: bool,
     /// The digest of the state.
     pub digest: StateDigest,
 }
 
-/// What a member knows of its state behind an entry.
+/// The result of looking up a member's state digest after an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     /// The state had this digest.
     Marked(StateDigest),
-    /// The entry fitted the state. No digest was noted.
+    /// The entry was valid and applied. No digest was recorded.
     Fits,
     /// The entry is not applied yet, or was applied too long ago.
     Unknown,
 }
 
-/// The marks of one member.
+/// One member's recent state digests.
 pub(super) struct Marks {
     marks: Mutex<VecDeque<Mark>>,
     newest: watch::Sender<LogIndex>,
@@ -55,7 +55,7 @@ impl Default for Marks {
     }
 }
 
-/// Whether the digest is noted behind an entry that fits the state.
+/// Returns whether a state digest is recorded after this entry even if it is not void.
 pub(super) fn is_marked(index: LogIndex, opens_term: bool) -> bool {
     opens_term || index.0.is_multiple_of(EVERY)
 }
@@ -81,12 +81,12 @@ impl Marks {
         self.newest.subscribe()
     }
 
-    /// The newest mark behind an entry that opens a term.
+    /// Returns the newest digest recorded after the first entry of a term.
     pub(super) fn newest_term(&self) -> Option<Mark> {
         self.marks.lock().iter().rev().find(|mark| mark.opens_term).copied()
     }
 
-    /// The verdict on an entry, on a member that has applied the log up to `applied`.
+    /// Looks up the digest after an entry, on a member that has applied the log up to `applied`.
     pub(super) fn verdict(&self, index: LogIndex, applied: LogIndex) -> Verdict {
         let marks = self.marks.lock();
         if let Some(mark) = marks.iter().rev().find(|mark| mark.index == index) {

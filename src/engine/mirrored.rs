@@ -1,7 +1,7 @@
-//! Stores the copies that a mirror brings from a queue of another cluster.
+//! Stores records mirrored from a queue of another cluster.
 //!
-//! Invariant: one entry holds the copies and moves the mirror's progress behind them. It is written only if the
-//! progress stands exactly where the write says, and no entry in flight moves it. So a mirror may repeat a request
+//! Invariant: a single entry stores the records and advances the mirror's progress past them. It is written only if the
+//! progress is exactly where the write expects, and no in-flight entry changes it. So a mirror may retry a request
 //! whose outcome is unknown, at any leader.
 
 use std::ops::Range;
@@ -18,7 +18,8 @@ impl GroupSequencer {
         Key::Mirror(self.known_topic(&records.topic), records.queue_id)
     }
 
-    /// Moves the progress on. A queue without messages also begins so that the copies keep their offsets.
+    /// Returns the commands that advance the mirror's progress. An unused queue also gets a start offset, so that
+    /// mirrored records keep their offsets.
     pub(super) fn guard_mirror(
         &mut self,
         origin: &str,

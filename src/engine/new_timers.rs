@@ -1,32 +1,32 @@
-//! When the timers are due that the leader stored last.
+//! Tracks the due times of the timers that the leader stored most recently.
 //!
-//! The leader reads which timers wait, and delivers some of them a moment later. It must not pass over a timer that was
-//! stored in between and is due earlier. On a busy machine something is always stored in between.
+//! The leader reads the pending timers and delivers some of them a moment later. It must not skip a timer that was
+//! stored in between and is due earlier. On a busy broker, something is always stored in between.
 //!
-//! Invariant: of the timers behind `forgotten`, each one that is due before all later ones is here.
+//! Invariant: every timer after `forgotten` that is due before all later-stored timers is tracked.
 
 use std::collections::VecDeque;
 
-/// The most timers that are remembered. They take 1 MiB.
+/// Maximum number of tracked timers, which take 1 MiB.
 const TIMERS_MAX: usize = 1 << 16;
 
-/// See the module. Timers are numbered in the order in which they were stored.
+/// A monotonic queue of due times. Timers are numbered in the order in which they were stored.
 pub(super) struct NewTimers {
-    /// The number of each timer, and when it is due. Both rise.
+    /// Each timer's number and due time, both increasing.
     earliest: VecDeque<(u64, i64)>,
     /// The number of the last timer.
     last: u64,
-    /// The number of the last timer of which nothing is known.
+    /// The number of the last untracked timer.
     forgotten: u64,
 }
 
 impl NewTimers {
-    /// Begins behind the timers that are stored already.
+    /// Starts tracking after the `stored` existing timers.
     pub(super) fn behind(stored: u64) -> NewTimers {
         NewTimers { earliest: VecDeque::new(), last: stored, forgotten: stored }
     }
 
-    /// The next timer is stored.
+    /// Records a newly stored timer.
     pub(super) fn add(&mut self, due_ms: i64) {
         self.last += 1;
         while self.earliest.back().is_some_and(|(_, later_ms)| *later_ms >= due_ms) {
@@ -38,14 +38,16 @@ impl NewTimers {
         }
     }
 
-    /// When the first of the timers behind the first `known` is due. With `None` that is forgotten.
+    /// Returns the earliest due time of the timers stored after the first `known`, or `None` if they are not all
+    /// tracked.
     pub(super) fn first_behind(&self, known: u64) -> Option<i64> {
         let first = self.earliest.partition_point(|(number, _)| *number <= known);
         let due_ms = self.earliest.get(first).map_or(i64::MAX, |(_, due_ms)| *due_ms);
         (known >= self.forgotten).then_some(due_ms)
     }
 
-    /// Whether all timers behind the first `known` are due at that time or later. `stored` is how many there are.
+    /// Returns whether all timers stored after the first `known` are due at or after `due_ms`. `stored` is the total
+    /// count.
     pub(super) fn are_due_from(&self, due_ms: i64, known: u64, stored: u64) -> bool {
         stored == self.last && self.first_behind(known).is_some_and(|first_ms| first_ms >= due_ms)
     }

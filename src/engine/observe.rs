@@ -10,8 +10,7 @@ use raftmq_replication::observe::{self, Place};
 
 use crate::store::log::LogEntry;
 
-/// States are looked at every so many entries: at the same ones on every member, so that each look can
-/// be compared.
+/// Number of entries between state digests. Every member samples the same indexes, so the digests are comparable.
 const DIGEST_EVERY: u64 = 32;
 
 thread_local! {
@@ -28,7 +27,7 @@ pub fn state(index: LogIndex, digest: impl FnOnce() -> u32) {
     }
 }
 
-/// All entries applied since this was last asked, in the order of time.
+/// Returns the entries applied since the last call, in chronological order.
 pub fn take_applied() -> Vec<(Place, LogEntry)> {
     let entry = |Committed { index, term, position, payload_position, payload }| LogEntry {
         index,
@@ -40,7 +39,7 @@ pub fn take_applied() -> Vec<(Place, LogEntry)> {
     observe::take_applied().into_iter().map(|(place, applied)| (place, entry(applied))).collect()
 }
 
-/// All states looked at since this was last asked, in the order of time.
+/// Returns the state digests recorded since the last call, in chronological order.
 pub fn take_digests() -> Vec<(Place, LogIndex, u32)> {
     DIGESTS.take()
 }

@@ -1,4 +1,4 @@
-//! The timers that wait in the oldest part of the log, which retention is about to remove.
+//! Finds pending timers in the oldest part of the log, which retention is about to delete.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,23 @@ use super::view::GroupView;
 use super::write::TimersRead;
 use crate::store::StoreError;
 
-/// Timers below a position.
+/// The pending timers stored before a log position.
 pub struct OldTimers {
-    /// What was applied.
+    /// The applied timer state at the time of the scan.
     pub read: TimersRead,
-    /// The first of them, in the order of the log.
+    /// The oldest matching timers, in log order.
     pub timers: Vec<WaitingTimer>,
-    /// Whether these are all.
+    /// Whether `timers` is complete.
     pub are_all: bool,
-    /// Bytes of all timers that wait, wherever in the log.
+    /// Total size of all pending timers, anywhere in the log.
     pub waiting_bytes: u64,
 }
 
 impl GroupView {
-    /// Up to `count_max` timers that wait below a position.
+    /// Returns up to `count_max` pending timers stored before `position`.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt.
+    /// When an index is corrupt and cannot be rebuilt.
     pub async fn timers_below(
         &self,
         position: Position,

@@ -1,7 +1,7 @@
-//! Opens a broker group: finds the state from which a start goes on.
+//! Opens a broker group: recovers the state from which replay starts.
 //!
-//! Invariant: the state belongs to an entry that the log holds, or to the entry right before the log begins.
-//! Replication replays the entries behind it. A checkpoint is used only if this holds for it.
+//! Invariant: the recovered state corresponds to an entry in the log, or to the entry just before the log's start.
+//! Replication replays the later entries. A checkpoint is used only if it meets this condition.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ use crate::store::worker::Worker;
 
 /// A snapshot of the state at a segment's boundary.
 pub struct StateSnapshot {
-    /// The last entry it contains.
+    /// The last entry included in the snapshot.
     pub index: LogIndex,
     /// The bytes that [`raftmq_replication::machine::Machine::snapshot`] gave.
     pub state: Bytes,
@@ -50,7 +50,7 @@ pub struct GroupOptions {
     pub log: Arc<dyn CommittedLog>,
     /// Index of the log's last entry.
     pub last_index: LogIndex,
-    /// The newest snapshot; none while the log still has its first entry.
+    /// The newest snapshot; `None` while the log still has its first entry.
     pub snapshot: Option<StateSnapshot>,
     /// Keeps the index files of the extents.
     pub files: Arc<dyn DerivedFiles>,
@@ -60,17 +60,17 @@ pub struct GroupOptions {
     pub checkpoint: Box<dyn CheckpointStore>,
     /// Bytes of log between two checkpoints. A restart replays about as much.
     pub checkpoint_interval_bytes: u64,
-    /// Limits of the keys of messages in topics that deduplicate.
+    /// Limits of the deduplication window.
     pub dedup: DedupLimits,
     /// The thread that writes derived files.
     pub worker: Arc<Worker>,
-    /// Is told of the effects of applied entries.
+    /// The listener for the effects of applied entries.
     pub sink: Arc<dyn EffectsSink>,
 }
 
 impl GroupOptions {
-    /// The usual parts of a group: its log, and in `dir` the indexes of the extents and the checkpoint. A thread
-    /// of their own writes those files.
+    /// Builds the default options for a log, with the extent indexes and the checkpoint in `dir`. A dedicated thread
+    /// writes those files.
     ///
     /// # Errors
     /// When the derived files or the log's snapshots cannot be read.
@@ -84,10 +84,10 @@ impl GroupOptions {
         GroupOptions::of_any_log(log, host, dir, extent_bytes, sink)
     }
 
-    /// As [`GroupOptions::of_log`], for a log on another kind of disk than the host's.
+    /// Like [`GroupOptions::of_log`], for a log on another kind of disk than the host's.
     ///
     /// # Errors
-    /// As [`GroupOptions::of_log`].
+    /// Same as [`GroupOptions::of_log`].
     pub fn of_any_log(
         log: &Log<impl Disk>,
         host: &impl Host,
@@ -114,20 +114,20 @@ impl GroupOptions {
     }
 }
 
-/// What a group needs if its log is encrypted or has tiers.
+/// Options for a log that is encrypted or uses tiered storage.
 #[derive(Clone, Default)]
 pub struct StorageOptions {
     /// The master keys that this member knows.
     pub keys: Arc<Keys>,
-    /// Its configured key and cipher.
+    /// This member's configured key and cipher.
     pub seal: Option<Seal>,
-    /// Passes former keys between members.
+    /// Exchanges previous master keys between members.
     pub former_keys: Option<Arc<dyn FormerKeys>>,
     /// The archive, if one is configured.
     pub archive: Option<Arc<dyn ArchivedLog>>,
 }
 
-/// The newest snapshot from which the log goes on. Damaged snapshots are skipped.
+/// Returns the newest snapshot from which the log can be replayed. Corrupt snapshots are skipped.
 ///
 /// # Errors
 /// When the snapshots cannot be read.
@@ -157,27 +157,26 @@ pub fn newest_snapshot<D: Disk>(
 
 /// The three parts of an open group.
 pub struct Group {
-    /// The replica uses it to give proposals their places in the log.
+    /// Used by the replica to turn proposals into log entries.
     pub sequencer: GroupSequencer,
-    /// The replica uses it to apply committed entries.
+    /// Used by the replica to apply committed entries.
     pub machine: GroupMachine,
-    /// Request processors read through it.
+    /// The read interface for request processors.
     pub view: GroupView,
 }
 
 /// Opens a group.
 ///
 /// # Errors
-/// When the log or the derived files cannot be read, or when the log begins behind every snapshot and
-/// checkpoint.
+/// When the log or the derived files cannot be read, or when the log begins after every snapshot and checkpoint.
 pub fn open(options: GroupOptions) -> Result<Group, StoreError> {
     open_with(options, StorageOptions::default())
 }
 
-/// As [`open`], with keys and an archive.
+/// Like [`open`], with keys and an archive.
 ///
 /// # Errors
-/// As [`open`], and when a key is missing.
+/// Same as [`open`], or when a key is missing.
 pub fn open_with(mut options: GroupOptions, storage: StorageOptions) -> Result<Group, StoreError> {
     let StorageOptions { keys, seal, former_keys, archive } = storage;
     let tiered = Arc::new(TieredLog::new(options.log, archive));
@@ -293,8 +292,8 @@ fn initial_state(options: &mut GroupOptions) -> Result<(State, LogIndex, Tally),
     Ok((state, snapshot.index, tally))
 }
 
-/// The state of the checkpoint, if the log can be replayed from there. A checkpoint of a newer version is an
-/// error and is not rebuilt: the older program could skip entries that the newer one wrote into the log.
+/// Returns the checkpoint's state, if the log can be replayed from it. A checkpoint from a newer version is an error
+/// and is not rebuilt, because this version could skip entries that the newer one wrote.
 fn usable(
     checkpoint: Checkpoint,
     options: &GroupOptions,
@@ -324,7 +323,7 @@ fn usable(
     Ok(None)
 }
 
-/// The position behind an entry. If the log begins behind that entry: the log's start.
+/// Returns the end position of an entry, or the log's start if the entry precedes the log.
 fn end_of(log: &dyn CommittedLog, index: LogIndex) -> Result<Position, StoreError> {
     let Some(position) = log.position_of(index) else { return Ok(log.first_position()) };
     let entries = log.entries_from(position, 1)?;

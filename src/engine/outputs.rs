@@ -1,10 +1,11 @@
-//! The leader stores the output of an input once, however often the input is delivered.
+//! Exactly-once pipelines: the leader stores the output for an input message once, however often that input is
+//! delivered.
 //!
 //! The first attempt wins, so a consumer that was replaced and still runs needs no fencing.
 //!
-//! Invariant: one entry holds outputs and marks their inputs. An output that is left out is answered when a later or
-//! the same entry is applied, and only if its input is done then. So no former leader, reset or void entry lets an
-//! output pass for stored.
+//! Invariant: a single entry stores outputs and marks their inputs as done. A skipped duplicate output is acknowledged
+//! only once the same or a later entry is applied, and only if its input is then done. So no deposed leader, offset
+//! reset or void entry can cause an unstored output to be reported as stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,10 +20,11 @@ use super::sequencer::GroupSequencer;
 use super::write::{Guard, Input, Stored, Write, WriteError, Written};
 use crate::state::{Command, InputState, Kind, MarkInputs, Pipeline, PipelineInputs};
 
-/// An upper bound for what a mark adds to an entry beside its pipeline, the command's own bytes included.
+/// Upper bound on the bytes that marking one input adds to an entry, excluding its pipeline and including the command
+/// overhead.
 const MARK_BYTES: usize = 40;
 
-/// The inputs that one entry marks.
+/// The pipeline inputs that one entry marks as done.
 #[derive(Default)]
 pub(super) struct Marks(BTreeMap<Pipeline, BTreeSet<i64>>);
 
@@ -36,7 +38,8 @@ impl Marks {
     }
 }
 
-/// An upper bound for what these marks add to an entry. It has the command even without any, so that it is not empty.
+/// Returns an upper bound on the bytes that marking these inputs adds to an entry. The command is written even without
+/// inputs, so that the entry is not empty.
 pub(super) fn mark_bytes(inputs: &[Option<Input>]) -> usize {
     MARK_BYTES.max(inputs.iter().flatten().map(|it| it.pipeline.encoded_len() + MARK_BYTES).sum())
 }
@@ -56,7 +59,7 @@ impl GroupSequencer {
         }
     }
 
-    /// Whether an input is done or will be. Fails if the state can no longer tell.
+    /// Returns whether an input is done, including by in-flight entries. Fails if the state no longer tracks the input.
     fn is_done(&mut self, input: &Input) -> Result<bool, WriteError> {
         let (key, state) = (self.overlay.in_flight.key_of(input), self.shared.state.read());
         let topic = state.topics().get(&input.pipeline.topic);
@@ -71,7 +74,7 @@ impl GroupSequencer {
         }
     }
 
-    /// Leaves out the messages whose inputs are done. The answer still covers all messages.
+    /// Drops the output messages whose inputs are already done. The response still covers all messages.
     pub(super) fn drop_done_outputs(
         &mut self,
         write: &mut Write,
@@ -98,7 +101,7 @@ impl GroupSequencer {
             };
             let stored = if let Written::Stored(stored) = &written { Some(stored) } else { None };
             if !done.iter().all(is_done) {
-                // Ordinary messages of a batch are stored by now, and a repetition is the producer's choice.
+                // The batch's ordinary messages are already stored, so the producer must decide whether to retry.
                 return Err(stored.map_or(WriteError::Stale, |_| Refusal::Unknown.into()));
             }
             shared.output_copies.fetch_add(done.len() as u64, Ordering::Relaxed);

@@ -17,19 +17,19 @@ use crate::state::{Command, Kind, QueueBegin, State, Timers, level};
 /// The topics, delay levels, transactions and timers that the leader changed in its term.
 #[derive(Default)]
 pub(super) struct Overlay {
-    /// Retention in flight gives up the messages below.
+    /// In-flight retention deletes the messages before this position.
     retained: Position,
     /// The feature level to which an entry of this term raises the group.
     level: u32,
     ids: FastMap<Arc<str>, u32>,
     topics: Vec<TopicOverlay>,
-    /// The offsets at which delay levels will stand, by queue id.
+    /// The next offsets of delay levels after in-flight entries, by queue id.
     schedule: FastMap<i32, i64>,
     pub(super) in_flight: InFlight,
     pub(super) light_queues: LightOverlay,
-    /// The timers as they will be, once an entry of this term was to change them.
+    /// The timer state after in-flight entries. Copied from the applied state on first use in this term.
     timers: Option<Timers>,
-    /// The queues that take messages, of the topics to which an entry of this term gives a mapping.
+    /// The writable queues of the static topics whose mapping was set in this term.
     led_queues: BTreeMap<String, BTreeSet<i32>>,
 }
 
@@ -38,18 +38,18 @@ struct TopicOverlay {
     name: Arc<str>,
     exists: bool,
     write_queue_nums: i32,
-    /// Next offsets by queue id; none where the applied state has the right one.
+    /// Next offsets by queue id; `None` where the applied state has the right one.
     next: Vec<Option<i64>>,
-    /// An entry of this term deleted or created the topic, and no earlier life of the topic counts. Its queues
-    /// begin at zero, whatever the applied state says.
+    /// An entry of this term deleted or created the topic, and offsets of earlier incarnations do not carry over. Its
+    /// queues start at zero, regardless of the applied state.
     fresh: bool,
-    /// An entry of this term created the topic, so the applied state may still show a former one.
+    /// An entry of this term created the topic, so the applied state may still show an earlier incarnation.
     created: bool,
     /// The last entry of this term that deletes the topic.
     deleted_by: LogIndex,
-    /// By queue id: whether the present topic has got messages in this term.
+    /// By queue id: whether the current incarnation has received messages in this term.
     used: Vec<bool>,
-    /// The next queue for messages that name no queue.
+    /// Round-robin counter for messages that specify no queue.
     turn: u32,
 }
 
@@ -58,7 +58,7 @@ impl Overlay {
         *self = Overlay::default();
     }
 
-    /// The topic's number in the overlay.
+    /// Returns the topic's number in the overlay.
     pub(super) fn topic(&mut self, topic: &str, state: impl FnOnce() -> Option<i32>) -> u32 {
         if let Some(id) = self.ids.get(topic) {
             return *id;
@@ -81,7 +81,7 @@ impl Overlay {
         id
     }
 
-    /// The feature level after all entries in flight are applied.
+    /// Returns the feature level after all entries in flight are applied.
     pub(super) fn level(&self, state: &State) -> u32 {
         self.level.max(state.level())
     }
@@ -90,18 +90,18 @@ impl Overlay {
         self.topics[id as usize].exists
     }
 
-    /// The last entry of this term that deletes a topic; zero if there is none.
+    /// Returns the last entry of this term that deletes a topic; zero if there is none.
     pub(super) fn deleted_by(&self, id: u32) -> LogIndex {
         self.topics[id as usize].deleted_by
     }
 
-    /// Whether an entry of this term moves a static topic's queue to another group. Its consumers go on there as soon
-    /// as they have read all that is here, so no message may follow.
+    /// Returns whether an entry of this term moves a static topic's queue to another group. Consumers switch groups as
+    /// soon as they drain this queue, so no further message may be appended.
     pub(super) fn has_moved(&self, topic: &str, queue_id: i32) -> bool {
         self.led_queues.get(topic).is_some_and(|led| !led.contains(&queue_id))
     }
 
-    /// The queue for a message: the queue that the message names, or the next in turn.
+    /// Returns the requested queue, or the next in round-robin order if none is requested.
     pub(super) fn queue_id(&mut self, id: u32, wanted: i32) -> i32 {
         if wanted >= 0 {
             return wanted;
@@ -112,7 +112,7 @@ impl Overlay {
         (topic.turn % queues).cast_signed()
     }
 
-    /// The number of queues that a topic will have for writing, if it will exist.
+    /// Returns the number of queues that a topic will have for writing, if it will exist.
     pub(super) fn write_queues(&self, id: u32) -> Option<i32> {
         self.exists(id).then_some(self.topics[id as usize].write_queue_nums)
     }
@@ -141,7 +141,7 @@ impl Overlay {
         first
     }
 
-    /// Whether [`Command::begin_queue`] will have an effect behind all entries in flight.
+    /// Returns whether [`Command::begin_queue`] will have an effect after all entries in flight.
     pub(super) fn can_begin(&mut self, id: u32, begin: QueueBegin<'_>, state: &State) -> bool {
         let (topics, queue_id) = (state.topics(), begin.queue_id);
         let next = self.assign(id, queue_id, 0, &|topic, id| topics.next_offset(topic, id));
@@ -151,17 +151,17 @@ impl Overlay {
         topic.exists && is_unused && begin.offset > next && self.level(state) >= level::QUEUE_BEGINS
     }
 
-    /// The offset at which a delay level will stand, if an entry of this term moves it.
+    /// Returns a delay level's next offset, if an entry of this term advances it.
     pub(super) fn schedule(&self, queue_id: i32) -> Option<i64> {
         self.schedule.get(&queue_id).copied()
     }
 
-    /// The timers after all entries in flight are applied.
+    /// Returns the timers after all entries in flight are applied.
     pub(super) fn timers(&mut self, state: &State) -> &mut Timers {
         self.timers.get_or_insert_with(|| state.timers().clone())
     }
 
-    /// Number of messages that all queues of a topic together will have had.
+    /// Returns the number of messages ever stored in a topic, including in-flight entries.
     pub(super) fn stored(&self, topic: &str, state: &State) -> u64 {
         let applied = state.topics().get(topic).map_or(&[][..], |topic| topic.queues.as_slice());
         let changed = self.ids.get(topic).map(|id| &self.topics[*id as usize].next[..]);
@@ -173,7 +173,7 @@ impl Overlay {
         (0..applied.len().max(changed.len())).map(|at| next(at).cast_unsigned()).sum()
     }
 
-    /// Whether a transaction will be open after all entries in flight are applied.
+    /// Returns whether a transaction will be open after all entries in flight are applied.
     pub(super) fn is_open(&self, transaction: i64, state: &State) -> bool {
         // Retention also ends transactions whose half messages were in flight when it was proposed.
         let open = state.transactions().get(transaction);
@@ -181,12 +181,13 @@ impl Overlay {
             && !self.in_flight.has(Key::Ended(transaction))
     }
 
-    /// Whether a given-up transaction will have been opened again. `given_up` is the offset of its given-up message.
+    /// Returns whether an abandoned transaction is resumed, including by in-flight entries. `given_up` is the offset of
+    /// its abandoned message.
     pub(super) fn is_resumed(&self, given_up: i64, state: &State) -> bool {
         state.transactions().is_resumed(given_up) || self.in_flight.has(Key::Resumed(given_up))
     }
 
-    /// Notes what a command of an entry will change.
+    /// Applies a proposed command to the overlay.
     pub(super) fn command(&mut self, command: &Command, entry: LogIndex, state: &State) {
         let continues = self.level(state) >= level::CONTINUES_QUEUES;
         let known = |topic: &str| state.topics().get(topic).map(|t| t.config.write_queue_nums);
@@ -271,7 +272,7 @@ impl Overlay {
             Some(Kind::Retain(retain)) => {
                 self.retained = self.retained.max(Position(retain.position));
             }
-            // No later write depends on these, or their guard has noted them.
+            // No later write depends on these commands, or their guard has already recorded their effect.
             None
             | Some(
                 Kind::UpsertGroup(_)

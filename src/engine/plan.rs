@@ -14,20 +14,20 @@ use super::outputs::Marks;
 use super::write::{GroupPending, NewMessage, Records, Reply, Stored, Written};
 use crate::state::{Command, CommandBatch, Kind, payload};
 
-/// An upper bound for the encoded store timestamp of a batch and the mark of a first entry, and for the length prefix
-/// of one command.
+/// Upper bound on the encoded size of a batch's store timestamp plus the bootstrap marker, and of one command's length
+/// prefix.
 const BATCH_OVERHEAD_BYTES: usize = 16;
 
-/// See the module.
+/// The log entry under construction.
 pub(super) struct Plan {
     pub(super) commands: Vec<Command>,
     command_bytes: usize,
     pub(super) sends: Vec<PlannedSend>,
     pub(super) records_bytes: usize,
     record_count: usize,
-    /// The inputs that the entry marks, if it has that command.
+    /// The pipeline inputs that the entry marks as done, if it has that command.
     marks: Option<Marks>,
-    /// Carried records, which have an entry to themselves.
+    /// Rewritten records, which need an entry of their own.
     pub(super) carried: Option<Vec<u8>>,
     /// The replies that belong to no send.
     pub(super) replies: Vec<Reply>,
@@ -37,9 +37,9 @@ pub(super) struct PlannedSend {
     pub(super) records: Records,
     pub(super) reply: Option<Reply>,
     pub(super) first_offset: i64,
-    /// The numbers of the messages that enter light queues.
+    /// The indexes of the messages that are dispatched to light queues.
     pub(super) entering: Vec<u32>,
-    /// The ordinal of the queue. Sends are laid out queue by queue, so that one pull reads one stretch of the
+    /// The queue's ordinal in the entry. Sends are grouped by queue, so that a pull reads one contiguous range of the
     /// log.
     pub(super) ordinal: u32,
 }
@@ -58,7 +58,7 @@ impl Plan {
         }
     }
 
-    /// Whether `bytes` more would exceed a bound, on their own (`alone`) or together with the planned content.
+    /// Returns whether `bytes` more would exceed a bound, on their own (`alone`) or together with the planned content.
     pub(super) fn exceeds(&self, bytes: usize, bound: usize, alone: bool) -> bool {
         let planned = match (alone, self.is_empty()) {
             (true, _) => BATCH_OVERHEAD_BYTES,
@@ -73,7 +73,8 @@ impl Plan {
         self.sends.is_empty() && self.commands.is_empty() && self.marks.is_none()
     }
 
-    /// Leaves room for the command that marks inputs. It comes last, behind the creation of the outputs' topics.
+    /// Reserves space for the command that marks inputs as done. That command comes after those that create the output
+    /// topics.
     pub(super) fn marks(&mut self, bytes: usize) -> &mut Marks {
         self.command_bytes += bytes;
         self.marks.get_or_insert_default()
@@ -96,7 +97,7 @@ impl Plan {
         self.commands.push(command);
     }
 
-    /// Writes the entry behind what `payload` has: nothing, or room for an envelope.
+    /// Appends the encoded entry to `payload`, which is empty or holds space for an encryption envelope.
     pub(super) fn write(
         mut self,
         slot: &Slot<'_>,
@@ -151,7 +152,7 @@ impl Plan {
     }
 }
 
-/// The command that names the records of an entry that enter light queues.
+/// Returns the command that lists which of an entry's records are dispatched to light queues.
 fn entering_light_queues(sends: &[PlannedSend]) -> Option<Command> {
     let (mut records, mut before) = (Vec::new(), 0);
     for send in sends {
@@ -167,7 +168,7 @@ pub(super) fn encoded_bytes(command: &Command) -> usize {
 }
 
 impl PlannedSend {
-    /// The messages that enter light queues.
+    /// Returns the messages that enter light queues.
     fn entering(&mut self) -> impl Iterator<Item = &mut NewMessage> {
         let PlannedSend { records, entering, .. } = self;
         let numbered = (0..).zip(&mut records.messages);

@@ -1,4 +1,4 @@
-//! Keeps a timer from being due before the entry that stores it.
+//! Ensures that a timer is due after the timestamp of the entry that stores it.
 
 use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::properties::{self, TIMER_OUT_MS};
@@ -6,8 +6,8 @@ use raftmq_protocol::timer;
 
 use super::write::Records;
 
-/// Makes timers due later than `stored_at_ms`, the store timestamp of their entry. A timer may be due while its
-/// proposal still waits for its turn. It then leaves as soon as it is stored.
+/// Moves overdue timers to just after `stored_at_ms`, their entry's store timestamp. A timer may become due while its
+/// proposal is queued; it then fires as soon as it is stored.
 pub(super) fn postpone(Records { topic, queue_id, messages }: &mut Records, stored_at_ms: i64) {
     if **topic != *TIMER_TOPIC {
         return;

@@ -1,6 +1,6 @@
-//! Applies entries to a state alone, for the commands that read a log without a broker.
+//! Applies entries to a standalone state, for offline tools that read a log without a broker.
 //!
-//! Invariant: an entry is void here exactly if it is void on the members, because their code gathers and checks it.
+//! Invariant: an entry is void here if and only if it is void on the members, because the same code validates it.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use crate::store::log::LogEntry;
 /// Parses decrypted entries.
 pub struct EntryParser(RunCollector);
 
-/// What an entry says.
+/// The decoded content of an entry.
 pub struct ParsedEntry {
     /// Its commands and records.
     pub payload: Payload,
-    /// Its new messages by queue. Carried messages are not new.
+    /// The entry's new messages by queue, excluding rewritten messages.
     pub runs: Vec<QueueRun>,
     position: Position,
 }

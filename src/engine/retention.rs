@@ -8,7 +8,7 @@ use raft_log::Position;
 /// A segment of the log that is no longer written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SegmentAge {
-    /// Position behind the segment.
+    /// Position after the segment.
     pub end: Position,
     /// Store timestamp of its newest message, or a later time.
     pub newest_ms: i64,
@@ -23,7 +23,7 @@ pub struct RetentionSettings {
     pub max_used_percent: u8,
     /// Percentage of the disk in use from which segments are removed whatever their age.
     pub forced_percent: u8,
-    /// The most segments that are removed at once.
+    /// Maximum number of segments that are removed at once.
     pub segments_max: usize,
 }
 
@@ -36,7 +36,7 @@ pub struct DiskUse {
     pub is_time: bool,
 }
 
-/// The position at which the log should begin, if a segment may be removed. `segments` are those that are no
+/// Returns the position at which the log should begin, if a segment may be removed. `segments` are those that are no
 /// longer written, oldest first.
 pub fn retain_position(
     segments: &[SegmentAge],

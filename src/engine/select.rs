@@ -1,10 +1,10 @@
 //! Fetches messages of a queue by their properties.
 //!
-//! The index does not contain properties, so the records themselves are examined, where they are in the log. What an
-//! SQL92 filter selects among them is remembered ([`Verdicts`](super::verdicts::Verdicts)).
+//! The index has no properties, so the records are examined in place in the log. SQL92 filter results are cached
+//! ([`Verdicts`](super::verdicts::Verdicts)).
 //!
-//! Invariant: the number of bytes that one fetch examines is bounded, whether or not it finds messages. The next
-//! fetch continues behind them.
+//! Invariant: the bytes that one fetch examines are bounded, whether or not it finds messages. The next fetch resumes
+//! where it stopped.
 
 use std::ops::Range;
 
@@ -20,18 +20,17 @@ use crate::store::StoreError;
 use crate::store::extent::QueueKey;
 use crate::store::log::CommittedLog as _;
 
-/// Bytes of records that are read from the log at once. From files, one fetch examines no more than this, which is
-/// as much as a fetch of all messages reads.
+/// Bytes of records per log read. A fetch from files examines at most this much, the same as an unfiltered fetch reads.
 const STRETCH_BYTES: usize = 256 << 10;
 /// Bytes of records in memory that one fetch examines.
 const SCANNED_BYTES_MAX: usize = 4 << 20;
-/// If the next selected message is farther away in the queue, it is looked up in the index by itself.
+/// Offset distance from which the next matching message gets its own index lookup instead of a continued scan.
 const NEAR: i64 = 64;
 
 /// The messages that were selected so far.
 pub(super) struct Chosen {
     records: SmallVec<[Bytes; 4]>,
-    /// Their offsets, up to the one behind the last message that was examined.
+    /// The matching offsets, and the offset after the last examined message.
     selected: Selected,
     bytes: usize,
     /// The limits of the fetch are reached.
@@ -39,7 +38,7 @@ pub(super) struct Chosen {
 }
 
 impl GroupView {
-    /// The places of messages that are known to be selected. They end where the verdicts end.
+    /// Returns the locations of the messages that are cached as matching, up to the end of the cached results.
     pub(super) fn take_selected(
         &self,
         queue: QueueKey<'_>,
@@ -62,7 +61,7 @@ impl GroupView {
                 }
                 !is_full && offsets.peek().is_some_and(|next| next - at < NEAR)
             })?;
-            // Retention may have removed the others meanwhile.
+            // Retention may have removed the remaining messages concurrently.
             if is_full || after == next {
                 return Ok(taken);
             }
@@ -71,7 +70,7 @@ impl GroupView {
         Ok(taken)
     }
 
-    /// Selects messages on which there is no verdict yet, and remembers the verdicts.
+    /// Evaluates the filter on messages without a cached result, and caches the results.
     pub(super) fn select_new(
         &self,
         queue: QueueKey<'_>,
@@ -88,7 +87,7 @@ impl GroupView {
         found
     }
 
-    /// Selects messages. None if the log holds another record where the index points.
+    /// Filters messages by their properties. Returns `None` if the index points at the wrong record.
     pub(super) fn select(
         &self,
         queue: QueueKey<'_>,
@@ -146,13 +145,13 @@ impl GroupView {
 }
 
 impl Chosen {
-    /// Nothing yet, from an offset on.
+    /// Creates an empty selection that starts at `offset`.
     pub(super) fn from(offset: i64) -> Chosen {
         let selected = Selected { until: offset, ..Selected::default() };
         Chosen { records: SmallVec::new(), selected, bytes: 0, is_full: false }
     }
 
-    /// Examines neighbouring records. False if one of them is not the message that is next in `messages`.
+    /// Examines adjacent records. False if one of them is not the message that is next in `messages`.
     fn choose(
         &mut self,
         queue: QueueKey<'_>,
@@ -161,7 +160,7 @@ impl Chosen {
         limits: FetchLimits,
         accepts: &dyn Fn(&[u8]) -> bool,
     ) -> bool {
-        // Neighbouring records that are wanted are returned as one slice.
+        // Adjacent records that are wanted are returned as one slice.
         let mut run = 0..0;
         let mut at = 0;
         while at < records.len() {

@@ -20,12 +20,12 @@ use super::plan::Plan;
 use super::shared::Shared;
 use super::write::{GroupPending, Write};
 
-/// Gives writes their places in the log; see the module.
+/// Batches writes into entries and assigns their offsets and log positions.
 pub struct GroupSequencer {
     pub(super) shared: Arc<Shared>,
     pub(super) overlay: Overlay,
     pub(super) routing: Routing,
-    /// The last entry that was applied when this term began, or the last one that carries messages.
+    /// The last entry applied when this term began, or else the last entry that rewrites messages.
     pub(super) carried_by: LogIndex,
     last_store_timestamp_ms: i64,
     /// The next entry is the first one with a payload in the group's log.
@@ -33,7 +33,7 @@ pub struct GroupSequencer {
     encryptor: Encryptor,
     /// Ordinal of each queue in the entry under construction, in order of appearance.
     pub(super) ordinals: FastMap<u64, u32>,
-    /// The highest ordinal in that entry.
+    /// The highest queue ordinal in the entry under construction.
     pub(super) last_ordinal: u32,
 }
 
@@ -52,7 +52,7 @@ impl GroupSequencer {
         }
     }
 
-    /// Index of the last applied entry.
+    /// Returns the index of the last applied entry.
     pub(super) fn applied(&self) -> LogIndex {
         LogIndex(self.shared.applied.load(Ordering::Acquire))
     }
@@ -62,7 +62,7 @@ impl GroupSequencer {
         self.overlay.exists(id)
     }
 
-    /// The topic's number in the overlay, whether the topic exists or not.
+    /// Returns the topic's number in the overlay, whether the topic exists or not.
     pub(super) fn known_topic(&mut self, topic: &str) -> u32 {
         let shared = &self.shared;
         self.overlay.topic(topic, || {
@@ -70,7 +70,7 @@ impl GroupSequencer {
         })
     }
 
-    /// The store timestamp of the entry under construction.
+    /// Returns the store timestamp of the entry under construction.
     pub(super) fn store_timestamp_ms(&self, slot: &Slot<'_>) -> i64 {
         self.last_store_timestamp_ms.max(slot.now_ms)
     }
@@ -126,7 +126,7 @@ impl Sequencer for GroupSequencer {
         let mut plan = Plan::new(queue.len());
         self.ordinals.clear();
         self.last_ordinal = 0;
-        // Before any read of the state, which then contains every entry that is forgotten here.
+        // Prune before reading the state, so that the state includes every pruned entry.
         self.overlay.in_flight.forget_applied(self.applied());
         while plan.carried.is_none()
             && queue.pop_front_if(|write| self.take(&mut plan, write, slot)).is_some()

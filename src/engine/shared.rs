@@ -1,7 +1,7 @@
-//! Data that the sequencer, the machine and the views of one group share.
+//! Data shared by a group's sequencer, state machine and views.
 //!
-//! Invariant: only the machine changes it. For each entry, the machine adds the records to the extents first and
-//! to the state afterwards. So every offset below a queue's next offset is indexed.
+//! Invariant: only the state machine modifies this data. It adds each entry's records to the extent indexes before the
+//! state, so every offset below a queue's next offset is indexed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub struct TopicRef {
     pub name: Arc<str>,
     /// Its settings.
     pub config: Arc<TopicConfig>,
-    /// The position at which the topic's present life began.
+    /// The position at which the topic's current incarnation was created.
     pub created_position: Position,
 }
 
@@ -42,29 +42,29 @@ pub(super) struct Shared {
     /// A copy of the state's topics. Every send and pull looks topics up here, so that lookups never wait for an
     /// entry that is being applied.
     pub(super) topics: RwLock<FastMap<Arc<str>, Arc<TopicRef>>>,
-    /// The same for the rules of those topics that have any.
+    /// A copy of the per-topic rules, for the same reason as `topics`.
     pub(super) rules: RwLock<BTreeMap<Arc<str>, Arc<TopicRules>>>,
-    /// Outputs that this member left out as leader, because their inputs were done.
+    /// Number of duplicate pipeline outputs that this member dropped as leader.
     pub(super) output_copies: AtomicU64,
     pub(super) extents: Extents,
     pub(super) log: Arc<VoidingLog>,
-    /// The layer of that log that knows the archive.
+    /// The layer of `log` that reads from the archive.
     pub(super) tiered: Arc<TieredLog>,
     pub(super) lookups: Mutex<LookupCache>,
-    /// False while the group is being opened: a start never waits for the archive.
+    /// False while the group is being opened: startup never waits for the archive.
     pub(super) reads_archive: AtomicBool,
     pub(super) keys: Arc<Keys>,
-    /// This member's key and cipher at its start.
+    /// This member's configured key and cipher at startup.
     pub(super) configured_seal: Option<Seal>,
-    /// How this leader is to encrypt from its next entry on, if otherwise than so far.
+    /// A pending change of key or cipher, effective from this leader's next entry.
     pub(super) next_seal: Mutex<Option<Seal>>,
     /// Counters of the messages that pass through this member.
     pub(super) traffic: Arc<Traffic>,
     /// The keys of messages in topics that deduplicate.
     pub(super) dedup: Dedup,
-    /// What SQL92 filters selected.
+    /// Cached results of SQL92 filters.
     pub(super) verdicts: Verdicts,
-    /// When the timers are due that this leader stored. None before the first one of its term.
+    /// Due times of the timers that this leader stored. `None` until the first timer of its term.
     pub(super) new_timers: Mutex<Option<NewTimers>>,
     pub(super) lease_clock: LeaseClock,
     /// Digests of the state that are compared with those of other members.
@@ -75,7 +75,7 @@ pub(super) struct Shared {
     pub(super) has_light_queues: AtomicBool,
     /// Index of the last applied entry.
     pub(super) applied: AtomicU64,
-    /// Position behind the last applied entry.
+    /// Position after the last applied entry.
     pub(super) applied_end: AtomicU64,
 }
 

@@ -51,7 +51,7 @@ const EXTENT_BYTES: u64 = 4 << 10;
 /// Limits that no fetch of a test reaches.
 const ALL: FetchLimits = FetchLimits { messages: 1_000, bytes: 1 << 20, scanned: 1_000 };
 
-/// Most tests propose in the released shapes, and so cover their conversion too.
+/// Most tests propose through the released API's types, and so also cover their conversion.
 impl From<Proposal> for Write {
     fn from(proposal: Proposal) -> Write {
         let write = proposal.to_write();
@@ -78,7 +78,7 @@ impl Disk {
         }
     }
 
-    /// The same log without any derived file.
+    /// Returns the same log without any derived file.
     fn log_only(&self) -> Disk {
         Disk { log: self.log.clone(), snapshot: self.snapshot.clone(), ..Disk::new() }
     }
@@ -271,7 +271,7 @@ impl Node {
         (bounds.min, bounds.max)
     }
 
-    /// Everything a consumer could see: bounds and bodies of each queue.
+    /// Returns everything a consumer could see: bounds and bodies of each queue.
     fn visible(&self) -> Vec<VisibleQueue> {
         let (topics, _) = self.group.view.topics();
         let queues = topics.iter().flat_map(|topic| (0..4).map(move |q| (&topic.name, q)));
@@ -316,7 +316,7 @@ fn bodies(records: &Bytes) -> Vec<String> {
         .collect()
 }
 
-/// A body that fills about a quarter of an extent.
+/// Returns a body that fills about a quarter of an extent.
 fn long(name: &str) -> String {
     format!("{name:-<900}")
 }

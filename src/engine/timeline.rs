@@ -1,9 +1,9 @@
 //! The timers that are due next, in memory.
 //!
-//! However many timers wait, a leader holds only those of the next seconds, and no more than a bound of these. It finds
-//! them by their indexes, which say when each timer is due, and reads no message for that.
+//! However many timers are pending, the leader holds only a bounded number of those due in the next seconds. It finds
+//! them in the index, which stores due times, without reading any message.
 //!
-//! Invariant: up to `until`, the timeline has every timer that waited when [`Timeline::read`] returned.
+//! Invariant: up to `until`, the timeline has every timer that was pending when [`Timeline::read`] returned.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -17,14 +17,14 @@ use crate::state::{TimerPlace, TimerProgress};
 use crate::store::StoreError;
 use crate::store::extent::Unit;
 
-/// The most timers in the timeline. They take about 10 MB.
+/// Maximum number of timers in the timeline. They take about 10 MB.
 const TIMERS_MAX: usize = 1 << 17;
-/// How far ahead the timeline reaches at least, unless it is full.
+/// Minimum lookahead of the timeline, unless it is full.
 const AHEAD_MIN_MS: i64 = 5_000;
-/// How far ahead it reaches after it was extended.
+/// Lookahead of the timeline after an extension.
 const AHEAD_MS: i64 = 30_000;
 
-/// See the module.
+/// The leader's in-memory window of the timers that are due next.
 pub struct Timeline {
     waiting: BTreeMap<TimerPlace, Source>,
     until: TimerPlace,
@@ -34,22 +34,22 @@ pub struct Timeline {
     timers_max: usize,
 }
 
-/// The queue and the offset at which a timer waits.
+/// The queue id and offset of a pending timer.
 type Source = (i32, i64);
 
 /// How far a queue of the timer topic was scanned.
 #[derive(Debug, Clone, Copy, Default)]
 struct Queue {
-    /// All timers below this offset have left.
+    /// No timer below this offset is pending.
     first: i64,
-    /// The timeline has the timers below this offset, as far as it reaches.
+    /// Timers below this offset have been scanned, and loaded if they are within the lookahead.
     scanned: i64,
 }
 
-/// A timer that waits.
+/// A pending timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WaitingTimer {
-    /// Its place in the order of delivery.
+    /// The timer's sort key in delivery order.
     pub place: TimerPlace,
     /// The queue of the timer topic.
     pub queue_id: i32,
@@ -74,12 +74,12 @@ impl Timeline {
         }
     }
 
-    /// The waiting timers in the order of delivery.
+    /// Returns the waiting timers in the order of delivery.
     pub fn timers(&self) -> impl Iterator<Item = WaitingTimer> + '_ {
         self.timers_behind(TimerPlace::default())
     }
 
-    /// The waiting timers behind a place in the order of delivery.
+    /// Iterates over the pending timers after `place`, in delivery order.
     pub fn timers_behind(&self, place: TimerPlace) -> impl Iterator<Item = WaitingTimer> + '_ {
         let behind = self.waiting.range((Bound::Excluded(place), Bound::Unbounded));
         behind.map(|(place, (queue_id, offset))| WaitingTimer {
@@ -89,10 +89,10 @@ impl Timeline {
         })
     }
 
-    /// Brings the timeline up to date, and makes it reach some time ahead of `now_ms`. Returns what was applied.
+    /// Refreshes the timeline and extends it beyond `now_ms`. Returns the applied timer state that it read.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt. The timeline is empty then.
+    /// When an index is corrupt and cannot be rebuilt. The timeline is empty then.
     pub async fn read(&mut self, view: &GroupView, now_ms: i64) -> Result<TimersRead, StoreError> {
         let (read, ends) = view.timers_and_ends();
         let outcome = self.read_until(view, &read, &ends, now_ms).await;
@@ -135,7 +135,8 @@ impl Timeline {
         Ok(())
     }
 
-    /// Takes the timers of a stretch of a queue that wait, up to the timeline's end. Those up to `above` are known.
+    /// Loads the pending timers in an offset range of a queue, up to the timeline's end. Timers up to `above` are
+    /// already loaded.
     async fn scan(
         &mut self,
         view: &GroupView,
@@ -184,7 +185,7 @@ impl Timeline {
     }
 }
 
-/// The offset behind the last message of a queue.
+/// Returns the offset after the last message of a queue.
 fn end_of(ends: &[i64], queue_id: i32) -> i64 {
     ends.get(queue_id as usize).copied().unwrap_or(0)
 }

@@ -1,11 +1,11 @@
-//! Timers in the log: a leader delivers them, stores them again, or recalls them.
+//! Timers in the log: the leader delivers, rewrites or recalls (cancels) them.
 //!
-//! A leader first reads which timers wait, and then proposes to deliver some. Meanwhile, more may have been stored. An
-//! entry that moved the progress on over one of them would lose it.
+//! The leader first reads the pending timers, then proposes to deliver some. More may have been stored in between. An
+//! entry that advanced the delivery cursor past one of those would lose it.
 //!
-//! Invariant: no entry passes over a timer that its leader has not read. A timer is due later than the entry that
-//! stores it, and store timestamps never go back. So timers behind the entries that were read are due later than the
-//! last of these. A delivery goes farther only if the timers that were stored since are due later too ([`NewTimers`]).
+//! Invariant: no entry skips a timer that its leader has not read. A timer is due after the timestamp of the entry that
+//! stores it, and timestamps never decrease. So unread timers are due after the last entry that was read. A delivery
+//! goes beyond that time only if the timers stored since are also due later ([`NewTimers`]).
 
 use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::timer;
@@ -18,11 +18,11 @@ use crate::state::TimerPlace;
 use crate::store::StoreError;
 use crate::store::extent::Unit;
 
-/// Index units that are scanned at once. Entries are not applied meanwhile.
+/// Maximum index entries per scan step, because a scan blocks applying log entries.
 const UNITS_AT_ONCE: i64 = 4_096;
 
 impl GroupView {
-    /// What is applied now of timers, and where each queue of the timer topic ends.
+    /// Returns the applied timer state, and the end offset of each queue of the timer topic.
     pub(super) fn timers_and_ends(&self) -> (TimersRead, Vec<i64>) {
         let state = self.shared.state.read();
         let queues = state.topics().get(TIMER_TOPIC).map(|topic| topic.queues.as_slice());
@@ -35,7 +35,7 @@ impl GroupView {
         (read, ends)
     }
 
-    /// Calls `visit` with the offsets and index units of a stretch of a queue of the timer topic.
+    /// Calls `visit` with the offsets and index entries of a range of a queue of the timer topic.
     pub(super) async fn scan_timers(
         &self,
         queue_id: i32,
@@ -51,20 +51,20 @@ impl GroupView {
                 visit(offset, unit);
                 true
             })?;
-            // Retention may have removed the others meanwhile.
+            // Retention may have removed the remaining timers concurrently.
             if after < some && self.min_offset(TIMER_TOPIC, queue_id)? <= after {
                 return Err(self.damage_at(queue, after)?);
             }
             next = after;
             if next < end {
-                // A long scan would keep others from running.
+                // Yield, so that a long scan does not starve other tasks.
                 tokio::task::yield_now().await;
             }
         }
         Ok(())
     }
 
-    /// The latest time up to which a delivery passes over no timer that was stored since `read`.
+    /// Returns the latest due time that can be delivered without skipping a timer stored since `read`.
     pub fn may_deliver_until(&self, read: &TimersRead) -> i64 {
         match &*self.shared.new_timers.lock() {
             Some(new) => new.first_behind(read.stored).unwrap_or(read.store_timestamp_ms),
@@ -72,7 +72,7 @@ impl GroupView {
         }
     }
 
-    /// How many timers wait.
+    /// Returns the number of pending timers.
     pub fn timers_waiting(&self) -> u64 {
         let stored = self.timers_and_ends().0.stored;
         self.shared.state.read().timers().waiting(stored)
@@ -80,7 +80,7 @@ impl GroupView {
 }
 
 impl GroupSequencer {
-    /// Whether an advance begins where the timers will stand, and passes over none that was not read.
+    /// Returns whether an advance starts at the timer cursor, including in-flight entries, and skips no unread timer.
     pub(super) fn timers_stand(&mut self, advance: &TimersAdvance) -> bool {
         let TimersAdvance { read, until, recalled, .. } = advance;
         let state = self.shared.state.read();
@@ -99,7 +99,7 @@ impl GroupSequencer {
             && timers.recalled_until(until) == *recalled
     }
 
-    /// Notes when messages are due that are about to be placed in the timer topic.
+    /// Records the due times of messages about to be stored in the timer topic.
     pub(super) fn note_timers(&mut self, records: &Records) {
         if *records.topic != *TIMER_TOPIC {
             return;
@@ -110,7 +110,7 @@ impl GroupSequencer {
         records.messages.iter().for_each(|message| new.add(timer::due_of(&message.properties)));
     }
 
-    /// Whether none of these timers will have left.
+    /// Returns whether all these timers are still pending after the in-flight entries.
     pub(super) fn all_wait(&mut self, timers: &[TimerPlace]) -> bool {
         let state = self.shared.state.read();
         let progress = self.overlay.timers(&state).progress();

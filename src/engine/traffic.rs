@@ -1,8 +1,8 @@
 //! Counts the messages that pass through a broker: stored messages by topic while it leads, pulled messages by
 //! consumer group and topic.
 //!
-//! Invariant: the code that counts holds its counters already. A table is locked only when a name is seen for the
-//! first time, once for a pull, and to read figures. The tables hold only topics and groups that exist.
+//! Invariant: the hot path holds its counters directly. A table is locked only for a new name, once per pull, and to
+//! read statistics. The tables hold only topics and groups that exist.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,9 +59,9 @@ pub struct TopicTraffic {
     pub topic: Arc<str>,
     /// Messages stored.
     pub put: Flow,
-    /// Messages for the topic that began to wait for their delivery time.
+    /// Timers scheduled for the topic.
     pub timers_begun: AtomicU64,
-    /// Messages for the topic whose delivery time came.
+    /// Timers delivered to the topic.
     pub timers_delivered: AtomicU64,
     sizes: [AtomicU64; SIZE_BUCKETS],
 }
@@ -76,7 +76,7 @@ impl TopicTraffic {
         }
     }
 
-    /// The sizes of the stored messages.
+    /// Returns the sizes of the stored messages.
     pub fn sizes(&self) -> Snapshot {
         let counts = self.sizes.iter().map(|bucket| bucket.load(Ordering::Relaxed));
         histogram::snapshot(&SIZE_BOUNDS, counts, self.put.totals().bytes)
@@ -121,7 +121,7 @@ impl Default for Traffic {
 }
 
 impl Traffic {
-    /// The counters of a topic; creates them if there are none.
+    /// Returns the counters of a topic; creates them if there are none.
     pub fn of_topic(&self, topic: &str) -> Arc<TopicTraffic> {
         let mut topics = self.topics.write();
         if let Some(known) = topics.get(topic) {
@@ -140,7 +140,7 @@ impl Traffic {
         traffic
     }
 
-    /// The counters of a topic, if there are any.
+    /// Returns the counters of a topic, if there are any.
     pub fn known(&self, topic: &str) -> Option<Arc<TopicTraffic>> {
         self.topics.read().get(topic).cloned()
     }
@@ -162,7 +162,7 @@ impl Traffic {
         self.topics.write().remove(topic);
     }
 
-    /// The counters of a group in a topic; creates them if there are none. Group and topic must exist.
+    /// Returns the counters of a group in a topic; creates them if there are none. Group and topic must exist.
     pub fn of_group(&self, group: &str, topic: &str) -> Arc<GroupTraffic> {
         if let Some(known) = self.groups.read().get(group).and_then(|topics| topics.get(topic)) {
             return Arc::clone(known);
@@ -181,22 +181,22 @@ impl Traffic {
         Arc::clone(made)
     }
 
-    /// The counters of a topic, if a message was stored in it.
+    /// Returns the counters of a topic, if a message was stored in it.
     pub fn topic(&self, topic: &str) -> Option<Arc<TopicTraffic>> {
         self.topics.read().get(topic).cloned()
     }
 
-    /// The counters of a group in a topic, if the group pulled from the topic.
+    /// Returns the counters of a group in a topic, if the group pulled from the topic.
     pub fn group(&self, group: &str, topic: &str) -> Option<Arc<GroupTraffic>> {
         self.groups.read().get(group).and_then(|topics| topics.get(topic)).cloned()
     }
 
-    /// All topics, by name.
+    /// Returns all topics, by name.
     pub fn topics(&self) -> Vec<Arc<TopicTraffic>> {
         self.topics.read().values().cloned().collect()
     }
 
-    /// All groups, each with each of its topics, by name.
+    /// Returns all groups, each with each of its topics, by name.
     pub fn groups(&self) -> Vec<Arc<GroupTraffic>> {
         let groups = self.groups.read();
         let mut all: Vec<_> = groups.values().flat_map(FastMap::values).cloned().collect();

@@ -10,7 +10,7 @@ use super::sequencer::GroupSequencer;
 use super::write::{Records, TransactionChange, WriteError};
 use crate::state::{Command, Kind};
 
-/// Stands for an offset that is not known yet. No other offset takes more bytes when it is encoded.
+/// A placeholder for an offset that is not yet assigned. No real offset has a longer encoding.
 const ANY_OFFSET: i64 = i64::MAX;
 
 impl GroupSequencer {
@@ -60,7 +60,8 @@ impl GroupSequencer {
                 Command::keep_transaction(*transaction, ANY_OFFSET)
             }
             TransactionChange::Check { transactions, check_after_ms } => {
-                // Each check brings a transaction closer to being given up, so one that is proposed twice counts once.
+                // Each status check counts toward abandoning the transaction, so a check proposed twice must count
+                // once.
                 let is_repeated = |transaction| {
                     let known = state.transactions().get(transaction);
                     known.is_some_and(|it| it.checks > 0 && it.check_at_ms > now_ms)

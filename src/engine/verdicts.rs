@@ -1,11 +1,11 @@
-//! Which messages an SQL92 filter selected, for all who ask again.
+//! A shared cache of SQL92 filter results.
 //!
-//! The index does not contain properties, so a filter has to read each message in the log. But a stored message never
-//! changes, and neither does the verdict on it. So consumers with the same expression share the verdicts, and only the
-//! first one that comes to a message reads it.
+//! The index has no properties, so a filter must read each message from the log. A stored message never changes, and
+//! neither does its filter result. So consumers with the same expression share the results, and only the first
+//! evaluates each message.
 //!
-//! Invariant: a verdict is what the filter says of the message's checked record. Verdicts take at most [`BLOCKS_MAX`]
-//! blocks of memory, and to forget them changes no result.
+//! Invariant: a cached result comes from evaluating the filter on the verified record. The cache holds at most
+//! [`BLOCKS_MAX`] blocks, and eviction never changes a fetch result.
 
 use std::ops::Range;
 
@@ -17,15 +17,15 @@ use smallvec::SmallVec;
 
 use crate::store::extent::QueueKey;
 
-/// The messages of a block: neighbours in their queue.
+/// Number of consecutive queue offsets per cache block.
 const BLOCK_MESSAGES: i64 = 4_096;
 const WORDS: usize = BLOCK_MESSAGES as usize / 64;
-/// The most blocks that are remembered. They take 9 MiB and have the verdicts on 67 million messages.
+/// Maximum number of cached blocks. They take 9 MiB and cover 67 million messages.
 const BLOCKS_MAX: usize = 1 << 14;
-/// The most blocks that one search goes through.
+/// Maximum number of blocks that one search goes through.
 const BLOCKS_AT_ONCE: i64 = 1 << 10;
 
-/// A filter, and the queue in which it selects.
+/// A filter and the queue to which it is applied.
 pub(super) struct Selection<'a> {
     pub filter: &'a PropertyFilter,
     key: SelectionKey,
@@ -34,35 +34,34 @@ pub(super) struct Selection<'a> {
 /// A cryptographic hash of the expression and the queue, because clients choose expressions and names of topics.
 type SelectionKey = [u8; 16];
 
-/// The messages that a filter selects in a stretch of a queue.
+/// The messages that a filter selects in a range of a queue.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Selected {
-    /// Their offsets, which rise.
+    /// The matching offsets, ascending.
     pub offsets: SmallVec<[i64; 32]>,
-    /// The offset behind the stretch.
+    /// The end of the evaluated range, exclusive.
     pub until: i64,
 }
 
-/// See the module.
+/// The cache of SQL92 filter results.
 #[derive(Default)]
 pub(super) struct Verdicts {
     known: Mutex<Known>,
 }
 
-/// The blocks that were used last, and those that were used before. When there are too many new ones, the others are
-/// forgotten.
+/// Two generations of cache blocks. When the new generation is full, the old one is evicted.
 #[derive(Default)]
 struct Known {
     new: FastMap<BlockKey, Box<Block>>,
     old: FastMap<BlockKey, Box<Block>>,
 }
 
-/// A selection, and the number of the block in the queue.
+/// A cache key: the hash of filter and queue, and the block number.
 type BlockKey = (SelectionKey, i64);
 
-/// The verdicts on neighbouring messages.
+/// The filter results for a block of consecutive messages.
 struct Block {
-    /// The messages that have a verdict, by their numbers in the block.
+    /// The range within the block that has cached results.
     known: Range<usize>,
     selected: [u64; WORDS],
 }
@@ -80,8 +79,7 @@ impl<'a> Selection<'a> {
 }
 
 impl Verdicts {
-    /// The messages that are known to be selected, up to `max` of them, in the part of `offsets` on which the verdicts
-    /// are known.
+    /// Returns up to `max` matching offsets from the cached prefix of `offsets`.
     pub fn known(&self, selection: &Selection<'_>, offsets: Range<i64>, max: usize) -> Selected {
         let mut selected = Selected { offsets: SmallVec::new(), until: offsets.start };
         let mut known = self.known.lock();
@@ -108,7 +106,7 @@ impl Verdicts {
         selected
     }
 
-    /// Remembers which messages of a stretch that begins at `from` were selected.
+    /// Caches the filter results for the range that starts at `from`.
     pub fn note(&self, selection: &Selection<'_>, from: i64, selected: &Selected) {
         let mut known = self.known.lock();
         let mut offsets = &selected.offsets[..];
@@ -126,7 +124,7 @@ impl Verdicts {
         }
     }
 
-    /// Forgets all verdicts, because the log was replaced.
+    /// Clears the cache, because the log was replaced.
     pub fn clear(&self) {
         *self.known.lock() = Known::default();
     }
@@ -156,7 +154,7 @@ impl Known {
 }
 
 impl Block {
-    /// Adds the verdicts on the messages in `places`. Verdicts that they do not continue are forgotten.
+    /// Adds the results for the range `places`. Existing results that are not contiguous with it are dropped.
     fn add(&mut self, places: Range<usize>, selected: impl Iterator<Item = usize>) {
         if places.start > self.known.end || places.end < self.known.start {
             *self = Block { known: places.clone(), selected: [0; WORDS] };
@@ -165,7 +163,7 @@ impl Block {
         selected.for_each(|place| self.selected[place / 64] |= 1 << (place % 64));
     }
 
-    /// The places of selected messages.
+    /// Iterates over the in-block indexes of matching messages.
     fn selected_in(&self, places: Range<usize>) -> impl Iterator<Item = usize> + '_ {
         let words = places.start / 64..places.end.div_ceil(64);
         let in_word = |word: usize| {
@@ -180,7 +178,7 @@ impl Block {
     }
 }
 
-/// The number of an offset's block, and the place in it.
+/// Returns an offset's block number and its index in that block.
 fn place_of(offset: i64) -> (i64, usize) {
     (offset.div_euclid(BLOCK_MESSAGES), offset.rem_euclid(BLOCK_MESSAGES) as usize)
 }
@@ -195,7 +193,7 @@ mod tests {
 
     const QUEUE: QueueKey<'_> = QueueKey { topic: "t", queue_id: 0, created: Position(7) };
 
-    /// What a filter selects that wants every third message.
+    /// Returns the results of a filter that matches every third message.
     fn thirds(offsets: Range<i64>) -> Selected {
         let until = offsets.end;
         Selected { offsets: offsets.filter(|offset| offset % 3 == 0).collect(), until }

@@ -1,7 +1,7 @@
 //! Queries that request processors run on a group.
 //!
-//! Invariant: answers contain applied entries and nothing else. No call waits for the disk while it holds a lock
-//! that the applying task needs.
+//! Invariant: results reflect applied entries only. No call waits for the disk while holding a lock that the apply task
+//! needs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,63 +46,64 @@ impl GroupView {
         GroupView { shared }
     }
 
-    /// Counters of the messages that pass through this member.
+    /// Returns the counters of the messages that pass through this member.
     pub fn traffic(&self) -> &Traffic {
         &self.shared.traffic
     }
 
-    /// How many keys of messages are known, and for how long copies are recognised.
+    /// Returns the deduplication statistics: key count and effective window.
     pub fn dedup(&self) -> DedupFigures {
         self.shared.dedup.figures()
     }
 
-    /// Index of the last applied entry.
+    /// Returns the index of the last applied entry.
     pub fn applied(&self) -> LogIndex {
         LogIndex(self.shared.applied.load(Ordering::Acquire))
     }
 
-    /// Position behind the last applied entry.
+    /// Returns the position after the last applied entry.
     pub fn max_position(&self) -> Position {
         Position(self.shared.applied_end.load(Ordering::Acquire))
     }
 
-    /// The first position from which messages are kept.
+    /// Returns the first position from which messages are kept.
     pub fn min_position(&self) -> Position {
         self.shared.kept_from(&self.shared.state.read())
     }
 
-    /// Runs a query on the state. Applying entries waits meanwhile, so the query should be short.
+    /// Runs a query on the state. This blocks applying entries, so the query should be short.
     pub fn with_state<T>(&self, query: impl FnOnce(&State) -> T) -> T {
         query(&self.shared.state.read())
     }
 
-    /// A topic, or a light queue as a topic. The lookup of a topic never waits for an entry that is being applied.
+    /// Returns a topic, or a light queue as a topic. The lookup of a topic never waits for an entry that is being
+    /// applied.
     pub fn topic(&self, topic: &str) -> Option<Arc<TopicRef>> {
         let known = self.shared.topics.read().get(topic).cloned();
         known.or_else(|| self.light_topic(topic))
     }
 
-    /// The rules of a topic, if it has any.
+    /// Returns the rules of a topic, if it has any.
     pub fn rules(&self, topic: &str) -> Option<Arc<TopicRules>> {
         self.shared.rules.read().get(topic).cloned()
     }
 
-    /// Whether any topic has rules.
+    /// Returns whether any topic has rules.
     pub fn has_rules(&self) -> bool {
         !self.shared.rules.read().is_empty()
     }
 
-    /// The topics that have rules, by name.
+    /// Returns the topics that have rules, by name.
     pub fn all_rules(&self) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
         self.shared.rules.read().clone()
     }
 
-    /// How many outputs this member has left out as leader, because their inputs were done.
+    /// Returns the number of duplicate pipeline outputs that this member dropped as leader.
     pub fn output_copies(&self) -> u64 {
         self.shared.output_copies.load(Ordering::Relaxed)
     }
 
-    /// All topics by name, and their version.
+    /// Returns all topics by name, and their version.
     pub fn topics(&self) -> (Vec<TopicRef>, DataVersion) {
         let state = self.shared.state.read();
         let topics = state.topics().iter().map(|(name, topic)| TopicRef {
@@ -113,28 +114,28 @@ impl GroupView {
         (topics.collect(), state.topics().version())
     }
 
-    /// How many topics there are.
+    /// Returns how many topics there are.
     pub fn topic_count(&self) -> usize {
         self.shared.state.read().topics().count()
     }
 
-    /// Version of the topics.
+    /// Returns the version of the topics.
     pub fn topics_version(&self) -> DataVersion {
         self.shared.state.read().topics().version()
     }
 
-    /// The settings of a consumer group.
+    /// Returns the settings of a consumer group.
     pub fn group(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
         let known = self.shared.state.read().groups().get(group).cloned();
         known.or_else(|| self.light_group(group))
     }
 
-    /// The offset to which an operator reset a consumer group in a queue, until the group has taken it up.
+    /// Returns the offset of an operator's pending reset, until the consumer group pulls from there.
     pub fn reset(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         self.shared.state.read().offsets().reset(group, topic, queue_id)
     }
 
-    /// The settings of a consumer group, and the offset as of [`GroupView::reset`].
+    /// Returns a consumer group's settings, and its pending reset as in [`GroupView::reset`].
     pub fn group_in_queue(
         &self,
         group: &str,
@@ -149,7 +150,7 @@ impl GroupView {
         Some((config.or_else(|| self.light_group(group))?, reset))
     }
 
-    /// All groups by name, and their version.
+    /// Returns all groups by name, and their version.
     pub fn groups(&self) -> (Vec<NamedGroup>, DataVersion) {
         let state = self.shared.state.read();
         let groups =
@@ -157,17 +158,17 @@ impl GroupView {
         (groups.collect(), state.groups().version())
     }
 
-    /// Committed offset of a group in a queue.
+    /// Returns the committed offset of a group in a queue.
     pub fn offset(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         self.shared.state.read().offsets().get(group, topic, queue_id)
     }
 
-    /// Committed offsets of a group in a topic.
+    /// Returns the committed offsets of a group in a topic.
     pub fn progress(&self, group: &str, topic: &str) -> QueueProgress {
         self.shared.state.read().offsets().progress(group, topic).cloned().unwrap_or_default()
     }
 
-    /// All committed offsets, and their version.
+    /// Returns all committed offsets, and their version.
     pub fn offsets(&self) -> (Vec<GroupProgress>, DataVersion) {
         let state = self.shared.state.read();
         let offsets = state.offsets().iter().filter(|(group, ..)| !mirror::is_progress(group));
@@ -175,12 +176,12 @@ impl GroupView {
         (offsets.collect(), state.offsets_version())
     }
 
-    /// Topics in which a group committed offsets.
+    /// Returns the topics in which a group committed offsets.
     pub fn topics_of_group(&self, group: &str) -> Vec<Arc<str>> {
         self.shared.state.read().offsets().topics_of(group).cloned().collect()
     }
 
-    /// Groups that committed offsets in a topic.
+    /// Returns the groups that committed offsets in a topic.
     pub fn groups_of_topic(&self, topic: &str) -> Vec<Arc<str>> {
         let state = self.shared.state.read();
         state
@@ -191,7 +192,7 @@ impl GroupView {
             .collect()
     }
 
-    /// Offset that the queue's next message gets; zero for a queue or topic that does not exist.
+    /// Returns the offset that the queue's next message gets; zero for a queue or topic that does not exist.
     pub fn max_offset(&self, topic: &str, queue_id: i32) -> i64 {
         let state = self.shared.state.read();
         match state.topics().get(topic) {
@@ -203,8 +204,8 @@ impl GroupView {
         }
     }
 
-    /// Offset of the first message that the queue ever had or will have: zero, the end of a deleted topic of
-    /// that name, or the offset at which it continues a queue of another store.
+    /// Returns the offset of the first message that the queue ever had or will have: zero, the end of a deleted topic
+    /// of that name, or the offset at which it continues a queue of another store.
     pub fn first_offset(&self, topic: &str, queue_id: i32) -> i64 {
         let state = self.shared.state.read();
         match state.topics().get(topic) {
@@ -217,33 +218,33 @@ impl GroupView {
         }
     }
 
-    /// The group's feature level, see [`crate::state::level`].
+    /// Returns the group's feature level, see [`crate::state::level`].
     pub fn level(&self) -> u32 {
         self.shared.state.read().level()
     }
 
-    /// Offset of the first message in a delay level's queue that is not delivered yet.
+    /// Returns the offset of the first message in a delay level's queue that is not delivered yet.
     pub fn schedule_next(&self, queue_id: i32) -> i64 {
         self.shared.state.read().schedule().next(queue_id)
     }
 
-    /// Offset of the first message that the queue keeps.
+    /// Returns the offset of the first message that the queue keeps.
     ///
     /// # Errors
-    /// When an index is damaged and cannot be rebuilt.
+    /// When an index is corrupt and cannot be rebuilt.
     pub fn min_offset(&self, topic: &str, queue_id: i32) -> Result<i64, StoreError> {
         Ok(self.bounds(topic, queue_id)?.min)
     }
 
-    /// The first and the next offset of the queue.
+    /// Returns the first and the next offset of the queue.
     ///
     /// # Errors
-    /// As [`GroupView::min_offset`].
+    /// Same as [`GroupView::min_offset`].
     pub fn bounds(&self, topic: &str, queue_id: i32) -> Result<QueueBounds, StoreError> {
         Ok(self.queue(topic, queue_id)?.map(|(_, bounds)| bounds).unwrap_or_default())
     }
 
-    /// The last lock on a queue that a consumer group was granted for consumption in order. Its lease may have
+    /// Returns the last lock on a queue that a consumer group was granted for consumption in order. Its lease may have
     /// ended.
     pub fn queue_lock(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueLock> {
         let state = self.shared.state.read();
@@ -251,7 +252,7 @@ impl GroupView {
         locks.get(&(Arc::from(topic), queue_id)).cloned()
     }
 
-    /// The current lease time. On a member that does not lead it is the time of the newest grant.
+    /// Returns the current lease time. On a member that does not lead it is the time of the newest grant.
     ///
     /// Read the lock first and the lease time afterwards, because a new term may begin between the two.
     pub fn lease_time_ms(&self) -> i64 {
@@ -259,7 +260,7 @@ impl GroupView {
         running_ms.unwrap_or_else(|| self.shared.state.read().locks().lease_time_ms())
     }
 
-    /// Whether a client of the group holds a lock.
+    /// Returns whether a client of the group holds a lock.
     pub fn consumes_in_order(&self, group: &str) -> bool {
         let now_ms = self.lease_time_ms();
         let state = self.shared.state.read();
@@ -267,24 +268,24 @@ impl GroupView {
         locks.is_some_and(|locks| locks.values().any(|lock| lock.lasts(now_ms)))
     }
 
-    /// The lease time at which a client was last granted a lock that it still holds.
+    /// Returns the lease time at which a client was last granted a lock that it still holds.
     pub fn last_lock_ms(&self, group: &str, client_id: &str) -> Option<i64> {
         let state = self.shared.state.read();
         let locks = state.locks().of_group(group)?.values();
         locks.filter(|lock| *lock.client_id == *client_id).map(|lock| lock.granted_ms).max()
     }
 
-    /// Notifies of each entry behind which all members note the digest of their state.
+    /// Subscribes to the indexes of the entries after which members record their state digest.
     pub fn marked(&self) -> watch::Receiver<LogIndex> {
         self.shared.marks.subscribe()
     }
 
-    /// The mark behind the newest entry that opens a term.
+    /// Returns the state digest after the first entry of the newest term.
     pub fn newest_term(&self) -> Option<Mark> {
         self.shared.marks.newest_term()
     }
 
-    /// What this member's state was behind an entry, as far as it is remembered.
+    /// Looks up this member's state digest after an entry, if it is still kept.
     pub fn verdict(&self, index: LogIndex) -> Verdict {
         self.shared.marks.verdict(index, self.applied())
     }
@@ -295,12 +296,12 @@ impl GroupView {
         self.shared.distrusted.store(true, Ordering::Release);
     }
 
-    /// A digest of the state. Members that applied the same entries have the same digest.
+    /// Returns a digest of the state. Members that applied the same entries have the same digest.
     pub fn digest(&self) -> u32 {
         self.shared.state.read().digest()
     }
 
-    /// The closed extents whose index differs from the log's content.
+    /// Returns the closed extents whose index differs from the log's content.
     ///
     /// # Errors
     /// When the log cannot be read.
@@ -309,7 +310,7 @@ impl GroupView {
         self.shared.extents.differences()
     }
 
-    /// The queue of the topic's present life, and its bounds; none when there is no such queue.
+    /// Returns a queue of the topic's current incarnation with its bounds, or `None` if there is no such queue.
     pub(super) fn queue<'a>(
         &self,
         topic: &'a str,
@@ -332,7 +333,7 @@ impl GroupView {
         };
         let key = QueueKey { topic, queue_id, created };
         let min = if bound <= created || max == first {
-            // Retention has removed no message of the topic's present life.
+            // Retention has removed no message of the topic's current incarnation.
             first
         } else {
             self.shared.first_kept_offset(key, bound, first)?.map_or(max, |first| first.min(max))

@@ -1,6 +1,7 @@
-//! One user: its secret, its kind, and its rules.
+//! A user account: its secret, user type and ACL rules.
 //!
-//! Invariant: the stored form is what tools read, so that one codec serves the log, snapshots and requests.
+//! Invariant: accounts are stored in the format that admin tools read, so one codec serves the log, snapshots and
+//! requests.
 
 use std::net::IpAddr;
 
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::needs::Need;
 use super::policy::{Action, Decision, Rule, RuleError, deciding};
 
-/// What a subject's text begins with.
+/// The prefix of an ACL subject that names a user.
 const SUBJECT_PREFIX: &str = "User:";
 const SUPER: &str = "Super";
 const NORMAL: &str = "Normal";
@@ -23,34 +24,34 @@ const DEFAULT: &str = "Default";
 /// A user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// The secret with which its clients sign.
+    /// The secret key with which the user's clients sign requests.
     pub secret: Secret,
-    /// Whether it may do everything.
+    /// Whether the user is a super user, with all permissions.
     pub is_super: bool,
-    /// Whether it may do anything.
+    /// Whether the account is enabled.
     pub is_enabled: bool,
-    /// Its own rules.
+    /// The user's custom ACL rules.
     pub custom: Vec<Rule>,
-    /// Rules that count where none of its own matches.
+    /// Fallback rules, used when no custom rule matches.
     pub default: Vec<Rule>,
 }
 
-/// An account that cannot be read.
+/// An error in parsing an account.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccountError {
-    /// A rule cannot be read.
+    /// A rule is invalid.
     #[error(transparent)]
     Rule(#[from] RuleError),
-    /// Not a type of user.
+    /// Unknown user type.
     #[error("`{0}` is not a type of user: use Super or Normal")]
     Type(String),
-    /// Not a status.
+    /// Unknown user status.
     #[error("`{0}` is not a status: use enable or disable")]
     Status(String),
-    /// Not a type of rules.
+    /// Unknown policy type.
     #[error("`{0}` is not a type of rules: use Custom or Default")]
     Policy(String),
-    /// Not a user.
+    /// The ACL subject does not name a user.
     #[error("`{0}` is not a subject: use User:NAME")]
     Subject(String),
 }
@@ -63,16 +64,16 @@ struct StoredAccount {
 }
 
 impl Account {
-    /// An enabled user without rules.
+    /// Returns an enabled user without rules.
     pub fn new(secret: Secret, is_super: bool) -> Account {
         Account { secret, is_super, is_enabled: true, custom: Vec::new(), default: Vec::new() }
     }
 
-    /// Whether the user may do something from an address. Each action of the need is judged by itself, so a denial of
-    /// one does not take away what another one allows.
+    /// Checks that the user has a permission from the given address. Each action of `need` is evaluated separately, so
+    /// a denial of one action does not override a grant of another.
     ///
     /// # Errors
-    /// Why not.
+    /// The reason for the denial.
     pub fn allows(&self, need: &Need<'_>, from: IpAddr) -> Result<(), &'static str> {
         if self.is_super {
             return Ok(());
@@ -83,8 +84,8 @@ impl Account {
         self.allowing(need, need.actions, from).map(drop)
     }
 
-    /// The rule that allows some actions on the resource of a need. The actions are judged together: the most exact
-    /// rule about any of them decides.
+    /// Returns the rule that allows `actions` on the resource of `need`. The actions are evaluated together: the most
+    /// specific rule for any of them wins.
     pub(super) fn allowing(
         &self,
         need: &Need<'_>,
@@ -102,12 +103,12 @@ impl Account {
         }
     }
 
-    /// The first list with a matching rule decides.
+    /// Returns the rule lists in order of precedence. The first list with a matching rule wins.
     pub(super) fn rules_in_order(&self) -> [&[Rule]; 2] {
         [&self.custom, &self.default]
     }
 
-    /// The user as tools read it.
+    /// Returns the user in the admin API's format.
     pub fn user_info(&self, name: &str) -> UserInfo {
         let text = |yes, one: &str, other: &str| Some(if yes { one } else { other }.to_owned());
         UserInfo {
@@ -118,7 +119,7 @@ impl Account {
         }
     }
 
-    /// The user's rules as tools read them; none if it has none.
+    /// Returns the user's rules in the admin API's format, or `None` if there are no rules.
     pub fn acl_info(&self, name: &str) -> Option<AclInfo> {
         let lists = [(CUSTOM, &self.custom), (DEFAULT, &self.default)];
         let policies = lists.into_iter().filter(|(_, rules)| !rules.is_empty());
@@ -131,13 +132,13 @@ impl Account {
         (!policies.is_empty()).then(|| AclInfo { policies, subject: subject(name) })
     }
 
-    /// The account as JSON, without its secret.
+    /// Returns the account as JSON, without its secret.
     pub fn describe(&self, name: &str) -> String {
         let secret = Secret::new(Secret::MASK);
         String::from_utf8_lossy(&Account { secret, ..self.clone() }.encode(name)).into_owned()
     }
 
-    /// The account as JSON.
+    /// Returns the account as JSON.
     pub fn encode(&self, name: &str) -> Vec<u8> {
         let acl = self.acl_info(name).unwrap_or_default();
         let stored = StoredAccount { user: self.user_info(name), acl };
@@ -147,7 +148,7 @@ impl Account {
     /// Reads what [`Account::encode`] wrote.
     ///
     /// # Errors
-    /// When the JSON is of another form.
+    /// When the JSON is not a valid account.
     pub fn decode(json: &[u8]) -> Result<Account, String> {
         let stored: StoredAccount =
             serde_json::from_slice(json).map_err(|error| error.to_string())?;
@@ -163,10 +164,10 @@ impl Account {
         Ok(account)
     }
 
-    /// Takes over the type and the status that are named.
+    /// Sets the user type and status, where `info` specifies them.
     ///
     /// # Errors
-    /// When one of them does not exist. Nothing is changed then.
+    /// When the type or status is unknown. The account is then unchanged.
     pub(super) fn set_kind(&mut self, info: &UserInfo) -> Result<(), AccountError> {
         let named = |text: &Option<String>| text.clone().filter(|text| !text.trim().is_empty());
         let one_of = |text: &str, one: &str, other: &str| {
@@ -185,7 +186,7 @@ impl Account {
         Ok(())
     }
 
-    /// The rules of a type; of the user's own if none is named.
+    /// Returns the rules of a policy type, by default the custom rules.
     ///
     /// # Errors
     /// When there is no such type.
@@ -199,12 +200,12 @@ impl Account {
     }
 }
 
-/// A user as a subject of rules.
+/// Formats a user name as an ACL subject.
 pub fn subject(name: &str) -> String {
     format!("{SUBJECT_PREFIX}{name}")
 }
 
-/// The name of the user that a subject is.
+/// Extracts the user name from an ACL subject.
 ///
 /// # Errors
 /// When the subject is not a user.

@@ -1,6 +1,6 @@
 //! All accounts of a group.
 //!
-//! Invariant: every change counts, so that a change that was prepared for an earlier state is noticed.
+//! Invariant: every change increments a counter, so a change prepared against a stale state is detected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,37 +15,37 @@ pub struct Accounts {
 }
 
 impl Accounts {
-    /// The account of a user.
+    /// Returns the account of a user.
     pub fn get(&self, name: &str) -> Option<&Arc<Account>> {
         self.by_name.get(name)
     }
 
-    /// Every user, by name.
+    /// Returns every user, by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<Account>)> {
         self.by_name.iter()
     }
 
-    /// How many users there are.
+    /// Returns how many users there are.
     pub fn len(&self) -> usize {
         self.by_name.len()
     }
 
-    /// Whether there is no user.
+    /// Returns whether there is no user.
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()
     }
 
-    /// How many changes there have been.
+    /// Returns how many changes there have been.
     pub fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// Takes over an account of a snapshot, which is no change.
+    /// Loads an account from a snapshot, without incrementing the change counter.
     pub fn restore(&mut self, name: &str, account: Account) {
         self.by_name.insert(Arc::from(name), Arc::new(account));
     }
 
-    /// Takes over the number of changes of a snapshot.
+    /// Loads the change counter from a snapshot.
     pub fn restore_changes(&mut self, changes: u64) {
         self.changes = changes;
     }

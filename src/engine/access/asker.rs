@@ -1,10 +1,11 @@
-//! Whether the sender of a request may have the messages that the request leads to.
+//! Per-message authorization: whether a principal may access the messages that its request resolves to.
 //!
-//! A request may name a message by its position, or name a topic that holds copies of other topics' messages. So the
-//! rights to what it names ([`super::needs`]) are not enough.
+//! A request may address a message by log position, or name a topic that holds copies of other topics' messages. So the
+//! permissions on the named resources ([`super::needs`]) are not enough.
 //!
-//! Invariant: a message is judged by the topic to which it was sent, wherever it lies now. Only a rule that names a
-//! dead letter topic, or one in which messages wait, opens all that lies there.
+//! Invariant: access to a message is authorized against its original topic, wherever it is stored now. Only a rule that
+//! explicitly names a dead-letter topic or a holding topic (for delayed or half messages) grants access to all of that
+//! topic's messages.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -20,7 +21,7 @@ use super::guard::Denied;
 use super::needs::{DELETE, Need, PUB, SUB, SUB_OR_GET, UPDATE, to_topic};
 use super::policy::{Action, Decision, Resource, ResourceKind, Rule};
 
-/// The sender of a request, with its rights at the time of the request. Cheap to clone.
+/// The principal of a request, with its permissions at the time of the request. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Asker(Option<User>);
 
@@ -36,11 +37,11 @@ struct User {
 pub enum Reading {
     /// For a consumer, which needs `Sub`.
     Consumes,
-    /// For a lookup by id or key, which `Get` allows too. A denial of either forbids it.
+    /// For a lookup by id or key, which needs `Sub` or `Get`. A denial of either action forbids the lookup.
     LooksUp,
 }
 
-/// Whether messages in a topic may have been sent to other topics.
+/// Returns whether a topic may hold messages that were originally sent to other topics.
 fn holds_copies(topic: &str) -> bool {
     names::is_retry_topic(topic)
         || names::is_dead_letter_topic(topic)
@@ -48,63 +49,63 @@ fn holds_copies(topic: &str) -> bool {
 }
 
 impl Asker {
-    /// A super user, or anybody where rights are not checked.
+    /// A super user, or any client when authorization is disabled.
     pub const UNRESTRICTED: Asker = Asker(None);
 
     pub(super) fn user(name: Arc<str>, account: Arc<Account>, from: IpAddr) -> Asker {
         Asker(Some(User { name, account, from }))
     }
 
-    /// Whether any check can fail.
+    /// Returns whether this principal is subject to permission checks.
     pub fn is_restricted(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Checks the right to send to a topic, which is also the right to its transactions.
+    /// Checks the permission to send to a topic, which also covers the topic's transactions.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_send(&self, topic: &str) -> Result<(), Denied> {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, PUB).map(drop))
     }
 
-    /// Checks the right to consume from a topic.
+    /// Checks the permission to consume from a topic.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_consume(&self, topic: &str) -> Result<(), Denied> {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, SUB).map(drop))
     }
 
-    /// Checks the right to consume as a member of a group.
+    /// Checks the permission to consume as a member of a consumer group.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_consume_as(&self, group: &str) -> Result<(), Denied> {
-        // A group's retry topic stands for the group.
+        // A permission on a group's retry topic is checked as a permission on the group.
         self.0.as_ref().map_or(Ok(()), |user| user.rule(&names::retry_topic(group), SUB).map(drop))
     }
 
-    /// Checks the right to publish under a name of MQTT or AMQP. Only a client of MQTT has a client id.
+    /// Checks the permission to publish to an MQTT or AMQP target. Only MQTT clients have a client id.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_publish(&self, target: &Target<'_>, client_id: &str) -> Result<(), Denied> {
         self.0.as_ref().map_or(Ok(()), |user| user.reach(target, client_id, PUB))
     }
 
-    /// As [`Asker::may_publish`], to subscribe or bind.
+    /// Like [`Asker::may_publish`], but checks the permission to subscribe or bind.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_subscribe(&self, target: &Target<'_>, client_id: &str) -> Result<(), Denied> {
         self.0.as_ref().map_or(Ok(()), |user| user.reach(target, client_id, SUB))
     }
 
-    /// Checks the right to declare, consume or delete a queue of AMQP.
+    /// Checks the permission to declare, consume or delete an AMQP queue.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_use_queue(&self, virtual_host: &str, name: &str) -> Result<(), Denied> {
         let Some(user) = &self.0 else { return Ok(()) };
         user.ask("", SUB)
@@ -112,52 +113,53 @@ impl Asker {
             .map_or_else(|| self.may_consume_as(name), |rule| user.obey(rule))
     }
 
-    /// Checks the right to connect to a virtual host of AMQP.
+    /// Checks the permission to connect to an AMQP virtual host.
     ///
     /// # Errors
-    /// The denial.
+    /// When a rule denies access.
     pub fn may_open(&self, virtual_host: &str) -> Result<(), Denied> {
         let Some(user) = &self.0 else { return Ok(()) };
         user.ask("", SUB).about_host(virtual_host).map_or(Ok(()), |rule| user.obey(rule))
     }
 
-    /// Whether the right to consume a topic may not cover all of its messages.
+    /// Returns whether a topic's messages must be authorized one by one, because the permission to consume the topic
+    /// may not cover them all.
     pub fn checks_each_message_of(&self, topic: &str) -> bool {
         self.0
             .as_ref()
             .is_some_and(|user| holds_copies(topic) || user.ask("", SUB).may_deny_in(topic))
     }
 
-    /// Checks the right to change a topic.
+    /// Checks the permission to update a topic.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_update(&self, topic: &str) -> Result<(), Denied> {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, UPDATE).map(drop))
     }
 
-    /// Checks the right to delete a topic, or messages of it.
+    /// Checks the permission to delete a topic or its messages.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_delete(&self, topic: &str) -> Result<(), Denied> {
         self.0.as_ref().map_or(Ok(()), |user| user.rule(topic, DELETE).map(drop))
     }
 
-    /// Checks the right to delete messages of all topics.
+    /// Checks the permission to delete messages of all topics.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_delete_everywhere(&self) -> Result<(), Denied> {
         let need = Need { kind: ResourceKind::Topic, name: None, actions: DELETE };
         self.0.as_ref().map_or(Ok(()), |user| user.rule_for(&need).map(drop))
     }
 
-    /// Checks the right to a message with these properties that is stored in `topic`. `whole` gives the name by which
-    /// rules know a stored topic.
+    /// Checks the permission to read a message, given its stored topic and properties. `whole` maps a stored topic name
+    /// to the full name that rules use.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_read<'m>(
         &self,
         stored: (&'m str, &'m [u8]),
@@ -167,10 +169,10 @@ impl Asker {
         self.check_read(stored, reading, whole, ("", None))
     }
 
-    /// As [`Asker::may_read`], for a client of MQTT with its id, or for a consumer of an AMQP queue.
+    /// Like [`Asker::may_read`], for an MQTT client or a consumer of an AMQP queue.
     ///
     /// # Errors
-    /// The missing right.
+    /// When the permission is missing.
     pub fn may_receive(
         &self,
         stored: (&str, &[u8]),
@@ -261,7 +263,8 @@ impl User {
     }
 }
 
-/// Whether a rule was meant for the topic with copies that it covers. `Topic:*` and `Topic:S*` were not.
+/// Returns whether a rule explicitly targets the dead-letter or holding topic that it matches. `Topic:*` and `Topic:S*`
+/// do not.
 fn names_copies(rule: &Rule) -> bool {
     match &rule.resource {
         Resource::Named(..) => true,
@@ -279,7 +282,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// A user with rules such as `Topic:t Sub Allow`.
+    /// Returns a user with rules such as `Topic:t Sub Allow`.
     pub fn account(rules: &[&str]) -> Account {
         let rule = |text: &&str| {
             let words: Vec<String> = text.split(' ').map(str::to_owned).collect();

@@ -1,7 +1,6 @@
-//! What operators change about users and their rules, with RocketMQ's effects.
+//! Admin operations on users and their ACL rules, with RocketMQ's semantics.
 //!
-//! Invariant: each function returns the whole new account, or says what is wrong with the request. It changes nothing
-//! itself.
+//! Invariant: each function is pure. It returns the complete new account or a validation error.
 
 use raftmq_protocol::body::{AclInfo, UserInfo};
 use raftmq_protocol::credentials::Secret;
@@ -13,15 +12,15 @@ use super::policy::{Resource, Rule};
 pub const NAME_BYTES_MAX: usize = 255;
 /// The longest secret, in bytes.
 const SECRET_BYTES_MAX: usize = 1_024;
-/// The most rules of one user.
+/// Maximum number of rules per user.
 pub const RULES_MAX: usize = 1_000;
-/// The most users of a group.
+/// Maximum number of users per group.
 pub const USERS_MAX: usize = 10_000;
 
-/// A request that cannot be carried out.
+/// An invalid request to change an account.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    /// A part of it cannot be read.
+    /// Part of the request cannot be parsed.
     #[error(transparent)]
     Account(#[from] AccountError),
     /// The name cannot be used.
@@ -46,7 +45,7 @@ impl From<super::policy::RuleError> for ChangeError {
     }
 }
 
-/// A new user.
+/// Builds the account of a new user.
 ///
 /// # Errors
 /// When the name or the password cannot be used, or the type or status does not exist.
@@ -61,7 +60,7 @@ pub fn create_user(name: &str, info: &UserInfo) -> Result<Account, ChangeError> 
     Ok(account)
 }
 
-/// A user with another password, type or status. What the request does not name stays.
+/// Returns the account with an updated password, type or status. Fields that the request omits are unchanged.
 ///
 /// # Errors
 /// When the password cannot be used, or the type or status does not exist.
@@ -74,7 +73,7 @@ pub fn update_user(known: &Account, info: &UserInfo) -> Result<Account, ChangeEr
     Ok(account)
 }
 
-/// A user with more rules. A rule for the same resource is replaced.
+/// Returns the account with the rules added. An existing rule for the same resource is replaced.
 ///
 /// # Errors
 /// When a rule cannot be read, or there are too many.
@@ -99,11 +98,11 @@ pub fn add_rules(known: &Account, acl: &AclInfo) -> Result<Account, ChangeError>
     Ok(account)
 }
 
-/// A user without the rule for a resource, or without any rules if none is named. Tools send this to each member of a
-/// group, so it is no error if there is no such rule any more.
+/// Returns the account without the rule for `resource`, or without any rules if no resource is given. Idempotent,
+/// because admin tools send the request to every member of a group.
 ///
 /// # Errors
-/// When the resource or the type of rules cannot be read.
+/// When the resource or the policy type is invalid.
 pub fn remove_rules(
     known: &Account,
     kind: Option<&str>,

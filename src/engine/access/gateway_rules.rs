@@ -1,8 +1,10 @@
-//! Rules for the names of MQTT and AMQP: `Topic:fleet/${clientId}/#`, `Topic:amqp:shop:queue:orders*`.
+//! ACL rules for MQTT and AMQP names: `Topic:fleet/${clientId}/#`, `Topic:amqp:shop:queue:orders*`.
 //!
-//! They are rules of the kind `Topic`, so that RocketMQ's tools manage them. No RocketMQ topic has such a name.
+//! These rules use the resource kind `Topic`, so that RocketMQ's tools can manage them. No RocketMQ topic has such a
+//! name.
 //!
-//! Invariant: such a rule opens a default topic, or the topic that is its first level, and no other one.
+//! Invariant: a gateway rule grants access only within a gateway's default topic, or within the topic named by the
+//! first level of its filter.
 
 use std::net::IpAddr;
 
@@ -15,7 +17,7 @@ use super::policy::{Action, Decision, Resource, ResourceKind, Rule, deciding};
 const CLIENT_ID: &str = "${clientId}";
 const USERNAME: &str = "${username}";
 
-/// The name in a rule about topics, and whether it is a prefix.
+/// Returns the name in a topic rule, and whether that name is a prefix.
 fn pattern(rule: &Rule) -> Option<(&str, bool)> {
     match &rule.resource {
         Resource::Named(ResourceKind::Topic, name) => Some((name, false)),
@@ -28,22 +30,22 @@ fn is_of_amqp(rule: &Rule) -> bool {
     pattern(rule).is_some_and(|(name, _)| name.starts_with(AMQP_PREFIX))
 }
 
-/// As [`pattern`], if the name is an MQTT filter. Retry topics may have a `+`.
+/// Like [`pattern`], but only if the name is an MQTT filter. Retry topics may contain a `+` and are not filters.
 fn filter(rule: &Rule) -> Option<(&str, bool)> {
     pattern(rule).filter(|(name, _)| {
         name.contains(['/', '+', '#', '{']) && !name.starts_with('%') && !is_of_amqp(rule)
     })
 }
 
-/// Whether only a gateway's names can match a rule.
+/// Returns whether a rule can match only MQTT or AMQP names.
 pub fn is_gateway_rule(rule: &Rule) -> bool {
     is_of_amqp(rule) || filter(rule).is_some()
 }
 
-/// Checks that a gateway's rule can match anything.
+/// Rejects a malformed gateway rule, which could never match.
 ///
 /// # Errors
-/// How to write the rule.
+/// A message that explains the valid syntax.
 pub fn validate(rule: &Rule) -> Result<(), String> {
     let resource = &rule.resource;
     if let Some((filter, is_prefix)) = filter(rule) {
@@ -79,8 +81,8 @@ pub fn validate(rule: &Rule) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a filter matches every topic that `name` matches. Placeholders are filled within their level, so a client
-/// id with a slash or a wildcard widens nothing.
+/// Returns whether a filter matches every topic that `name` matches. Placeholders are substituted within one level, so
+/// a client id with a slash or a wildcard cannot widen access.
 fn covers((filter, is_prefix): (&str, bool), name: &str, (user, client_id): (&str, &str)) -> bool {
     let (mut wanted, mut levels) = (filter.split('/').peekable(), name.split('/'));
     while let Some(pattern) = wanted.next() {
@@ -104,7 +106,7 @@ fn covers((filter, is_prefix): (&str, bool), name: &str, (user, client_id): (&st
     is_prefix || levels.next().is_none()
 }
 
-/// Whether one filter matches only a part of what another one matches.
+/// Returns whether the filter of `one` matches a strict subset of what `other` matches.
 fn is_narrower(one: &Rule, other: &Rule) -> bool {
     let within = |inner, outer| {
         filter(inner).zip(filter(outer)).is_some_and(|((name, is_prefix), outer)| {
@@ -119,7 +121,7 @@ fn is_narrower(one: &Rule, other: &Rule) -> bool {
     within(one, other) && !within(other, one)
 }
 
-/// One client's request for some actions.
+/// An authorization query: a client and the actions that it requests.
 #[derive(Clone, Copy)]
 pub(super) struct Question<'a> {
     pub account: &'a Account,
@@ -131,13 +133,13 @@ pub(super) struct Question<'a> {
 }
 
 impl<'a> Question<'a> {
-    /// The rule that decides about a target. Without one, the rules for its storing topic do.
+    /// Returns the rule that governs a target. On `None`, the rules of the backing RocketMQ topic apply.
     pub fn about_target(self, target: &Target<'_>) -> Option<&'a Rule> {
         let is_default = is_default_topic(target.topic);
         let by_filter = target.mqtt_topic.as_deref().and_then(|name| self.by_filter(name));
         let by_amqp = match target.amqp {
             Some(resource) => self.by_amqp(resource),
-            // A record does not name its virtual host, so any denial could be meant for it.
+            // A record does not store its virtual host, so any AMQP deny rule could apply to it.
             None if is_default && target.mqtt_topic.is_none() => {
                 self.rules().find(|it| is_of_amqp(it) && is_denial(it))
             }
@@ -154,13 +156,14 @@ impl<'a> Question<'a> {
             .or_else(|| rules.into_iter().flatten().find(opens))
     }
 
-    /// The rule that decides about the use of a queue. Without one, the rules for the group of its name do.
+    /// Returns the rule that governs an AMQP queue. On `None`, the rules of the consumer group with the same name
+    /// apply.
     pub fn about_queue(self, virtual_host: &str, name: &str) -> Option<&'a Rule> {
         self.denial_by_name(ResourceKind::Group, name)
             .or_else(|| self.by_amqp(AmqpResource::Queue(virtual_host, name)))
     }
 
-    /// The denial that leaves the user nothing in a virtual host.
+    /// Returns the deny rule, if any, that blocks all of the user's access to a virtual host.
     pub fn about_host(self, virtual_host: &str) -> Option<&'a Rule> {
         let host = AmqpResource::Host(virtual_host);
         let prefix = host.to_string();
@@ -174,7 +177,7 @@ impl<'a> Question<'a> {
         of_pub.and(of_sub)
     }
 
-    /// Whether a rule may deny some messages of a topic by their names.
+    /// Returns whether a rule may deny individual messages of a topic by their MQTT or AMQP names.
     pub fn may_deny_in(self, topic: &str) -> bool {
         let named = if is_default_topic(topic) { pattern } else { filter };
         self.rules().any(|rule| is_denial(rule) && named(rule).is_some())
@@ -188,7 +191,8 @@ impl<'a> Question<'a> {
             .filter(move |it| it.applies(self.actions, self.from))
     }
 
-    /// A denial of `Topic:*` does not count, because a user may have a default topic as its only exception.
+    /// Returns the deny rule that matches by name or prefix. A denial of `Topic:*` is ignored, because a gateway's
+    /// default topic may be the user's only exception to it.
     fn denial_by_name(self, kind: ResourceKind, name: &str) -> Option<&'a Rule> {
         let need = Need { kind, name: Some(name.into()), actions: self.actions };
         let of_list = |rules: &'a [Rule]| {
@@ -213,7 +217,8 @@ impl<'a> Question<'a> {
         self.account.rules_in_order().into_iter().find_map(of_list)
     }
 
-    /// A denial holds unless an allowance is narrower. Of the allowances, one that names the first level comes first.
+    /// Returns the deciding MQTT filter rule. A deny rule wins unless an allow rule is narrower. Among allow rules, one
+    /// that names the first topic level is preferred.
     fn by_filter(self, name: &str) -> Option<&'a Rule> {
         self.account.rules_in_order().into_iter().find_map(|rules| {
             let matching = rules.iter().filter(|rule| {
@@ -237,7 +242,8 @@ fn is_denial(rule: &Rule) -> bool {
     rule.decision == Decision::Deny
 }
 
-/// Whether two users may do the same, as when one replaces the other. Rules with the user's name differ for each user.
+/// Returns whether two users have equal permissions, as when one replaces the other. Rules with the user name
+/// placeholder never count as equal.
 pub fn have_same_rights(one: &Account, other: &Account) -> bool {
     let is_personal = |rule: &Rule| filter(rule).is_some_and(|it| it.0.contains(USERNAME));
     let mut lists = one.rules_in_order().into_iter().zip(other.rules_in_order());

@@ -1,11 +1,11 @@
-//! Lets a request in, or says why not.
+//! Authenticates and authorizes requests.
 //!
-//! A client names its user in the field `AccessKey` and signs the request with the user's secret. What stands in the
-//! configuration counts too: the first user, and the credentials of brokers and name servers. An account of the same
-//! name in the replicated state takes the place of the first user.
+//! A client puts its user name in the field `AccessKey` and signs the request with the user's secret. Credentials from
+//! the configuration are valid too: the initial user, and the internal user of brokers and name servers. A replicated
+//! account of the same name overrides the initial user.
 //!
-//! Invariant: without a valid signature nothing of a request is carried out, and nothing is remembered of it. Refusals
-//! have the code and the texts that RocketMQ's clients know.
+//! Invariant: a request without a valid signature is not executed and leaves no state. Rejections use the code and
+//! texts that RocketMQ's clients expect.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -20,26 +20,26 @@ use super::accounts::Accounts;
 use super::asker::Asker;
 use super::needs::{self, Need, to_change_cluster};
 
-/// What the configuration says about access.
+/// The access control settings.
 #[derive(Debug, Clone, Default)]
 pub struct GuardOptions {
     /// The cluster, if it is known.
     pub cluster: String,
-    /// Whether clients have to sign.
+    /// Whether clients must sign their requests.
     pub authenticates: bool,
-    /// Whether their rights are checked.
+    /// Whether clients' permissions are checked.
     pub authorizes: bool,
-    /// A user that exists from the beginning.
+    /// The initial super user, defined in the configuration.
     pub first_user: Option<Credentials>,
-    /// What brokers and name servers sign with.
+    /// The internal credentials with which brokers and name servers sign.
     pub own: Option<Credentials>,
     /// Requests that need no signature.
     pub open: BTreeSet<i32>,
-    /// Requests that need no right.
+    /// Requests that any authenticated user may send.
     pub open_to_users: BTreeSet<i32>,
 }
 
-/// Checks requests; see the module.
+/// Authenticates and authorizes requests.
 #[derive(Debug, Clone, Default)]
 pub struct Guard {
     options: GuardOptions,
@@ -47,17 +47,17 @@ pub struct Guard {
     own: Option<Arc<Account>>,
 }
 
-/// Who sent a request.
+/// The identity of a request's sender.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Caller {
-    /// The user. None if nobody has to sign.
+    /// The user name, or `None` if no authentication is required.
     pub name: Option<Arc<str>>,
-    /// Whether it may do everything.
+    /// Whether the caller is a super user.
     pub is_super: bool,
     account: Option<Arc<Account>>,
 }
 
-/// Why a request was not let in.
+/// The reason why a request was denied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{remark}")]
 pub struct Denied {
@@ -65,7 +65,7 @@ pub struct Denied {
     pub code: i32,
     /// The reason.
     pub remark: String,
-    /// Whether the caller is unknown, and not only without a right.
+    /// Whether authentication failed, as opposed to authorization.
     pub is_unknown: bool,
 }
 
@@ -87,25 +87,25 @@ impl Denied {
 }
 
 impl Caller {
-    /// A user with its account.
+    /// Returns a user with its account.
     pub fn user(name: &str, account: &Arc<Account>) -> Caller {
         let (name, is_super) = (Some(Arc::from(name)), account.is_super);
         Caller { name, is_super, account: Some(Arc::clone(account)) }
     }
 
-    /// A caller where nobody has to sign.
+    /// Returns the anonymous caller used when authentication is disabled.
     pub fn anybody() -> Caller {
         Caller { name: None, is_super: true, account: None }
     }
 
-    /// The user's account as JSON, without its secret.
+    /// Returns the user's account as JSON, without its secret.
     pub fn describe(&self) -> Option<String> {
         Some(self.account.as_ref()?.describe(self.name.as_ref()?))
     }
 }
 
 impl Guard {
-    /// A guard for these settings.
+    /// Returns a guard for these settings.
     pub fn new(options: GuardOptions) -> Guard {
         let account = |credentials: &Option<Credentials>| {
             let secret = credentials.as_ref()?.secret_key.clone();
@@ -114,26 +114,26 @@ impl Guard {
         Guard { first_user: account(&options.first_user), own: account(&options.own), options }
     }
 
-    /// The settings.
+    /// Returns the settings.
     pub fn options(&self) -> &GuardOptions {
         &self.options
     }
 
-    /// Whether clients have to sign.
+    /// Returns whether authentication is enabled.
     pub fn authenticates(&self) -> bool {
         self.options.authenticates
     }
 
-    /// The first user of the configuration, if no account has taken its place.
+    /// Returns the configured initial user, unless a stored account overrides it.
     pub fn first_user(&self, accounts: &Accounts) -> Option<(&str, &Arc<Account>)> {
         let name = self.options.first_user.as_ref()?.access_key.as_str();
         accounts.get(name).is_none().then_some((name, self.first_user.as_ref()?))
     }
 
-    /// Lets a request of a client at `from` in.
+    /// Authenticates and authorizes a request from the address `from`.
     ///
     /// # Errors
-    /// Why not.
+    /// When authentication or authorization fails.
     pub fn admit(
         &self,
         accounts: &Accounts,
@@ -147,10 +147,10 @@ impl Guard {
         Ok(caller)
     }
 
-    /// Who has signed a request, if that has to be known.
+    /// Authenticates the sender of a request, if the request needs a signature.
     ///
     /// # Errors
-    /// Why the user is not let in.
+    /// When authentication fails.
     pub fn signer(&self, accounts: &Accounts, command: &RemotingCommand) -> Result<Caller, Denied> {
         if !self.needs_signature(command.code) {
             return Ok(Caller { is_super: !self.options.authenticates, ..Caller::default() });
@@ -159,19 +159,19 @@ impl Guard {
         self.identify(accounts, name, |account| signature::is_signed_with(command, &account.secret))
     }
 
-    /// Whether requests with this code have to be signed.
+    /// Returns whether requests with this code have to be signed.
     pub fn needs_signature(&self, code: i32) -> bool {
         self.options.authenticates && !self.options.open.contains(&code)
     }
 
-    /// Whether the rights of who sends a request with this code are checked.
+    /// Returns whether requests with this code need authorization.
     pub fn needs_rights(&self, code: i32) -> bool {
         self.needs_signature(code)
             && self.options.authorizes
             && !self.options.open_to_users.contains(&code)
     }
 
-    /// The cluster's own user, if it has signed a request. That takes no accounts.
+    /// Returns the cluster's internal user if it signed the request. Needs no stored accounts.
     pub fn own_signer(&self, command: &RemotingCommand) -> Option<Caller> {
         let caller = self.own_user(command.ext_fields.get(signature::ACCESS_KEY)?)?;
         signature::is_signed_with(command, &caller.account.as_ref()?.secret).then_some(caller)
@@ -182,8 +182,8 @@ impl Guard {
         Some(Caller::user(name, self.own.as_ref()?))
     }
 
-    /// A user whose signature was checked earlier or by another server, as these accounts have it. `was_super` tells
-    /// the cluster's own user from an account of the same name.
+    /// Looks up a user who was authenticated earlier or by another server. `was_super` distinguishes the cluster's
+    /// internal user from an account of the same name.
     ///
     /// # Errors
     /// When the user is gone or disabled.
@@ -199,7 +199,7 @@ impl Guard {
         }
     }
 
-    /// What judges the messages to which a caller's request with this code leads.
+    /// Returns the principal used for per-message authorization of a request with this code.
     pub fn asker(&self, caller: &Caller, code: i32, from: IpAddr) -> Asker {
         match (&caller.name, &caller.account) {
             (Some(name), Some(account)) if !caller.is_super && self.needs_rights(code) => {
@@ -209,10 +209,10 @@ impl Guard {
         }
     }
 
-    /// Checks that a caller at `from` has the rights that a request needs.
+    /// Checks that a caller at `from` has the permissions that a request needs.
     ///
     /// # Errors
-    /// The first right that is missing.
+    /// The first missing permission.
     pub fn check_request(
         &self,
         caller: &Caller,
@@ -231,10 +231,10 @@ impl Guard {
         }
     }
 
-    /// The user of that name, if `signed` confirms that its secret was used.
+    /// Authenticates the named user. `signed` verifies the signature against the account's secret.
     ///
     /// # Errors
-    /// Why the user is not let in.
+    /// When authentication fails.
     pub fn identify(
         &self,
         accounts: &Accounts,

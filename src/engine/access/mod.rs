@@ -1,18 +1,18 @@
-//! Who may do what: accounts, their rights, and the check of each request.
+//! Access control: accounts, ACL rules, and the authorization of each request.
 //!
-//! Invariant: nothing here has I/O or a clock of its own. Accounts are part of a group's
-//! replicated state, so every member gives the same answer.
+//! Invariant: this module does no I/O and reads no clock. Accounts are part of a group's replicated state, so every
+//! member makes the same decision.
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`account`], [`accounts`] | one user with its rights, and all users of a group |
+//! | [`account`], [`accounts`] | one user with its permissions, and all users of a group |
 //! | [`policy`] | a rule: which actions on which resources, from where |
 //! | [`gateway_rules`] | rules for the names of MQTT and AMQP |
 //! | [`changes`] | what operators change about users and rules |
-//! | [`needs`] | the rights that each request needs |
-//! | [`guard`] | lets a request in, or says why not |
-//! | [`asker`] | whether the sender of a request may have the messages that it leads to |
-//! | [`quota`] | how much one client may ask for |
+//! | [`needs`] | the permissions that each request needs |
+//! | [`guard`] | authenticates and authorizes requests |
+//! | [`asker`] | per-message authorization |
+//! | [`quota`] | per-client rate limits |
 
 pub mod account;
 pub mod accounts;

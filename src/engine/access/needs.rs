@@ -1,11 +1,11 @@
-//! The rights that each request needs.
+//! The table of permissions that each request needs.
 //!
-//! Invariant: every request that a broker or a name server answers has a row here. One without a row needs the right to
-//! change the cluster, so a forgotten row closes a door and opens none.
+//! Invariant: every request that a broker or name server handles has a row in this table. A request without a row needs
+//! the permission to update the cluster, so a forgotten row fails closed.
 //!
-//! The rows follow RocketMQ's, and are stricter in two places: its lite pull (361) and its settings of groups (200)
-//! need no right at all in some versions. A row covers what a request names. The messages that it leads to are checked
-//! when they are found ([`super::asker`]).
+//! The table follows RocketMQ's and is stricter for two requests: in some RocketMQ versions, lite pull (361) and group
+//! updates (200) need no permission. A row covers the resources that a request names. Individual messages are
+//! authorized when they are found ([`super::asker`]).
 
 use std::borrow::Cow;
 
@@ -35,21 +35,21 @@ pub(super) const SUB_OR_GET: &[Action] = &[Action::Sub, Action::Get];
 const SUB_OR_UPDATE: &[Action] = &[Action::Sub, Action::Update];
 const CREATE_OR_UPDATE: &[Action] = &[Action::Create, Action::Update];
 const ANY_USE: &[Action] = &[Action::Pub, Action::Sub, Action::Get];
-/// A need is compared with so many before it, to leave out repetitions. Comparing with all takes quadratic time.
+/// Maximum number of preceding permissions searched for a duplicate. Searching all would take quadratic time.
 const COMPARED_MAX: usize = 8;
 
-/// One right: any one of some actions on a resource.
+/// A required permission: any one of a set of actions on a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Need<'a> {
     /// The kind of the resource.
     pub kind: ResourceKind,
-    /// Its name; none for all of the kind.
+    /// The resource name, or `None` for all resources of the kind.
     pub name: Option<Cow<'a, str>>,
-    /// The actions of which one is enough.
+    /// The acceptable actions. Any one of them suffices.
     pub actions: &'static [Action],
 }
 
-/// All rights that a request needs. Without any, it is enough to be a user.
+/// All permissions that a request needs. If empty, authentication alone suffices.
 pub type Needs<'a> = SmallVec<[Need<'a>; 2]>;
 
 impl std::fmt::Display for Need<'_> {
@@ -58,17 +58,17 @@ impl std::fmt::Display for Need<'_> {
     }
 }
 
-/// Gathers the rights for one request.
+/// Collects the required permissions of one request.
 struct Gatherer<'a> {
     command: &'a RemotingCommand,
     cluster: &'a str,
     needs: Needs<'a>,
 }
 
-/// The rights that a request to a cluster needs; none if the request has no row.
+/// Returns the permissions that a request needs, or `None` if it is not in the permission table.
 ///
 /// # Errors
-/// When the body cannot be read that names the resources.
+/// When the body that names the resources cannot be parsed.
 pub fn of<'a>(
     command: &'a RemotingCommand,
     cluster: &'a str,
@@ -79,7 +79,7 @@ pub fn of<'a>(
 }
 
 impl<'a> Gatherer<'a> {
-    /// Gathers what the request needs. False if it has no row.
+    /// Collects the request's required permissions. Returns false for an unknown request code.
     fn row(&mut self) -> Result<bool, BodyError> {
         match self.command.code {
             request::SEND_MESSAGE => self.topic(self.field("topic"), PUB),
@@ -130,7 +130,7 @@ impl<'a> Gatherer<'a> {
         Ok(true)
     }
 
-    /// The rows of requests that tools, brokers and name servers send.
+    /// Collects the permissions for requests from admin tools, brokers and name servers.
     fn operator_row(&mut self) -> Result<bool, BodyError> {
         match self.command.code {
             request::GET_ROUTEINFO_BY_TOPIC => self.topic(self.routed_topic(), ANY_USE),
@@ -149,7 +149,7 @@ impl<'a> Gatherer<'a> {
                 Some(topic) => self.topic(topic.into(), SUB_OR_GET),
                 None => self.all(ResourceKind::Topic, SUB_OR_GET),
             },
-            // Copies may set where a queue begins, and enter topics that are closed to producers.
+            // Mirrored records may set a queue's start offset, and may go to topics that producers cannot write.
             request::STORE_COPIES => {
                 self.topic(self.field("topic"), PUB);
                 self.topic(self.field("topic"), UPDATE);
@@ -234,13 +234,13 @@ impl<'a> Gatherer<'a> {
         Ok(true)
     }
 
-    /// For an answer that names any topics and groups.
+    /// Requires `List` on all topics and groups, for a response that may name any of them.
     fn all_names(&mut self) {
         self.all(ResourceKind::Topic, LIST);
         self.all(ResourceKind::Group, LIST);
     }
 
-    /// The rows of requests about the cluster as a whole.
+    /// Collects the permissions for cluster-wide requests.
     fn cluster_row(&mut self) -> bool {
         let actions = match self.command.code {
             request::GET_BROKER_CONFIG
@@ -377,12 +377,13 @@ impl<'a> Gatherer<'a> {
         B::decode(&self.command.body)
     }
 
-    /// A field's value. A missing one is refused later by the operation, or now, because nobody has a right to it.
+    /// Returns a header field, or an empty string. A request without the field fails either authorization or, later,
+    /// the operation.
     fn field(&self, name: &str) -> Cow<'a, str> {
         Cow::Borrowed(self.command.ext_fields.get(name).unwrap_or_default())
     }
 
-    /// The topic of a request to a name server, which ignores blanks around it.
+    /// Returns the topic of a name server request, trimmed as the name server trims it.
     fn routed_topic(&self) -> Cow<'a, str> {
         self.named("topic").unwrap_or_default().trim().into()
     }
@@ -405,14 +406,14 @@ impl<'a> Gatherer<'a> {
         self.need(ResourceKind::Group, Some(group), actions);
     }
 
-    /// Rights to a group and to a topic that it consumes.
+    /// Requires permissions on a consumer group and on a topic that it consumes.
     fn consumes(&mut self, group: Cow<'a, str>, topic: Cow<'a, str>, actions: &'static [Action]) {
         self.consumed(&group, topic, actions);
         self.group(group, actions);
     }
 
-    /// Rights to a topic that a group consumes. The group's own retry topic needs none. Its retry topic for pops has
-    /// copies of another topic's messages, and needs the rights to that topic.
+    /// Requires permissions on a topic that a group consumes. The group's own retry topic needs none. A POP retry topic
+    /// holds copies of another topic's messages, so it needs the permissions on that topic.
     fn consumed(&mut self, group: &str, topic: Cow<'a, str>, actions: &'static [Action]) {
         let after_group =
             topic.strip_prefix(RETRY_PREFIX).and_then(|rest| rest.strip_prefix(group));
@@ -442,8 +443,8 @@ impl<'a> Gatherer<'a> {
     }
 }
 
-/// A right to a topic. A retry topic belongs to its consumer group, whose members write to it too. A lite topic belongs
-/// to its parent topic.
+/// Returns the permission needed for a topic. A retry topic maps to its consumer group, whose members also write to it.
+/// A lite topic maps to its parent topic.
 pub(super) fn to_topic<'a>(topic: Cow<'a, str>, actions: &'static [Action]) -> Need<'a> {
     let parent = lite_topic::parts(&topic).map(|(parent, _)| parent.to_owned());
     let topic = parent.map_or(topic, Cow::Owned);
@@ -458,12 +459,12 @@ pub(super) fn to_topic<'a>(topic: Cow<'a, str>, actions: &'static [Action]) -> N
     Need { kind: ResourceKind::Group, name: Some(group.to_owned().into()), actions }
 }
 
-/// The right to change the cluster.
+/// Returns the permission needed to update the cluster.
 pub fn to_change_cluster(cluster: &str) -> Need<'_> {
     Need { kind: ResourceKind::Cluster, name: cluster_name(cluster), actions: UPDATE }
 }
 
-/// The name of the cluster, if it is known.
+/// Returns the name of the cluster, if it is known.
 fn cluster_name(cluster: &str) -> Option<Cow<'_, str>> {
     Some(Cow::Borrowed(cluster)).filter(|name| !name.is_empty())
 }
@@ -504,7 +505,7 @@ mod tests {
         ];
         let unanswered = [request::GET_ALL_DELAY_OFFSET, request::QUERY_CORRECTION_OFFSET];
         for code in request::ALL {
-            // A body that does not decode shows that there is a row.
+            // A decode error also proves that the request is in the permission table.
             let has_row = !matches!(of(&RemotingCommand::request(*code), "c"), Ok(None));
             let expected = !to_clients.contains(code) && !unanswered.contains(code);
             assert_eq!(has_row, expected, "{:?}", request::name(*code));

@@ -1,7 +1,6 @@
 //! Rules: which actions on which resources are allowed or denied, and from where.
 //!
-//! Invariant: names and texts are RocketMQ's. Of several rules that match, the most specific one decides; among equals
-//! a denial does.
+//! Invariant: names and texts are RocketMQ's. The most specific matching rule wins; on a tie, deny wins.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -29,7 +28,7 @@ impl ResourceKind {
     const ALL: [ResourceKind; 4] =
         [ResourceKind::Cluster, ResourceKind::Namespace, ResourceKind::Topic, ResourceKind::Group];
 
-    /// The kind's name in rules.
+    /// Returns the kind's name in rules.
     pub fn name(self) -> &'static str {
         match self {
             ResourceKind::Cluster => "Cluster",
@@ -43,21 +42,21 @@ impl ResourceKind {
 /// What can be done to a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
-    /// Everything.
+    /// Every action.
     All,
     /// Sending to a topic.
     Pub,
-    /// Consuming a topic, or with a group.
+    /// Consuming from a topic, or as a member of a consumer group.
     Sub,
-    /// Creating it, or replacing its settings.
+    /// Creating the resource, or replacing its settings.
     Create,
-    /// Changing it.
+    /// Updating the resource.
     Update,
-    /// Deleting it.
+    /// Deleting the resource.
     Delete,
-    /// Looking at it.
+    /// Reading information about the resource.
     Get,
-    /// Listing all of its kind.
+    /// Listing all resources of a kind.
     List,
 }
 
@@ -73,7 +72,7 @@ impl Action {
         Action::List,
     ];
 
-    /// The action's name in rules.
+    /// Returns the action's name in rules.
     pub fn name(self) -> &'static str {
         match self {
             Action::All => "All",
@@ -88,7 +87,7 @@ impl Action {
     }
 }
 
-/// What a rule says.
+/// The effect of a rule: allow or deny.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Decision {
     /// The actions are denied.
@@ -104,9 +103,9 @@ pub enum Resource {
     Any,
     /// Every resource of a kind: `Topic:*`.
     AnyOf(ResourceKind),
-    /// Those whose name begins so: `Topic:shop*`.
+    /// Resources whose name has this prefix: `Topic:shop*`.
     Prefix(ResourceKind, String),
-    /// The one with this name: `Topic:Orders`.
+    /// The resource with exactly this name: `Topic:Orders`.
     Named(ResourceKind, String),
 }
 
@@ -119,7 +118,7 @@ enum Rank {
     Any,
 }
 
-/// A rule that cannot be read.
+/// An error in parsing a rule.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
     /// Not a resource.
@@ -141,16 +140,16 @@ pub enum RuleError {
     Decision(String),
 }
 
-/// One rule.
+/// An ACL rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// To what it applies.
+    /// The resources to which the rule applies.
     pub resource: Resource,
-    /// To which actions, in their order.
+    /// The actions to which the rule applies, sorted.
     pub actions: Vec<Action>,
-    /// From where; from everywhere if there is none.
+    /// The client networks to which the rule applies. Empty means any address.
     pub sources: Vec<IpNet>,
-    /// What it says.
+    /// Whether the rule allows or denies.
     pub decision: Decision,
 }
 
@@ -184,7 +183,7 @@ impl Resource {
                 *kind == need.kind && name.starts_with(prefix.as_str())
             }
             (Resource::Named(kind, named), Some(name)) => *kind == need.kind && **named == **name,
-            // All resources of a kind are needed, and the rule has only some.
+            // The request needs all resources of a kind, and the rule covers only some.
             (_, None) => false,
         }
     }
@@ -211,10 +210,10 @@ impl fmt::Display for Resource {
 }
 
 impl Rule {
-    /// Reads a rule as operators send it.
+    /// Parses a rule from the admin API's format.
     ///
     /// # Errors
-    /// The part that cannot be read.
+    /// When a part of the rule is invalid.
     pub fn read(info: &PolicyEntryInfo) -> Result<Rule, RuleError> {
         let resource = Resource::parse(&info.resource)?;
         let action = |text: &String| {
@@ -237,7 +236,7 @@ impl Rule {
         Ok(Rule { resource, actions, sources, decision })
     }
 
-    /// The rule as tools read it.
+    /// Returns the rule in the admin API's format.
     pub fn info(&self) -> PolicyEntryInfo {
         let source = |network: &IpNet| match network.prefix_len() == network.max_prefix_len() {
             true => network.addr().to_string(),
@@ -254,7 +253,7 @@ impl Rule {
         }
     }
 
-    /// Whether the rule is about one of some actions, for a client at `from`.
+    /// Returns whether the rule covers any of `actions` for a client at `from`.
     pub(super) fn applies(&self, actions: &[Action], from: IpAddr) -> bool {
         let acts = |action: &Action| *action == Action::All || actions.contains(action);
         self.actions.iter().any(acts)
@@ -268,12 +267,12 @@ fn source(text: &str) -> Result<IpNet, RuleError> {
     network.map_err(|_| RuleError::Source(text.to_owned()))
 }
 
-/// What the rules say about a need of a client at `from`; none if no rule matches.
+/// Evaluates the rules for a permission that a client at `from` needs. Returns `None` if no rule matches.
 pub fn decide(rules: &[Rule], need: &Need<'_>, from: IpAddr) -> Option<Decision> {
     deciding(rules, need, need.actions, from).map(|rule| rule.decision)
 }
 
-/// The rule that decides about some actions on the resource of a need.
+/// Returns the winning rule for `actions` on the resource of `need`.
 pub(super) fn deciding<'r>(
     rules: impl IntoIterator<Item = &'r Rule>,
     need: &Need<'_>,

@@ -1,38 +1,38 @@
-//! Limits how much one client may ask for, so that others notice nothing of it.
+//! Per-client rate limits, so that one client cannot degrade service for others.
 //!
-//! A client is a user, or an address where nobody has to sign. Each has a second's worth to spend at once, and gets it
-//! back evenly.
+//! A client is a user, or an address when authentication is disabled. Each has a token bucket that holds one second of
+//! quota and refills at a constant rate.
 //!
-//! Invariant: memory is limited, and a client that was forgotten begins with a full second.
+//! Invariant: memory is bounded, and an evicted client starts again with a full bucket.
 
 use std::collections::HashMap;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The field in which a front end for another protocol names the client that asks. Brokers believe it only if a super
-/// user signed the request, or if nobody has to sign.
+/// The header field in which a front end for another protocol names the originating client. Brokers trust it only if a
+/// super user signed the request, or if authentication is disabled.
 pub const ASKED_BY: &str = "raftClient";
-/// The most clients that are remembered.
+/// Maximum number of tracked clients.
 const CLIENTS_MAX: usize = 100_000;
 
-/// What a client may spend in a second. Zero stands for no limit.
+/// A client's rate limits per second. Zero means unlimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Allowance {
-    /// Requests.
+    /// Requests per second.
     pub requests: u64,
-    /// Bytes of the bodies of its requests.
+    /// Request body bytes per second.
     pub bytes: u64,
 }
 
-/// What each client has left; see the module.
+/// The token buckets of all clients.
 #[derive(Debug)]
 pub struct Quotas {
     allowance: Allowance,
     clients: Mutex<HashMap<String, Purse>>,
 }
 
-/// What one client has left. A large request may leave less than nothing.
+/// One client's token bucket. A large request may make the balance negative.
 #[derive(Debug, Clone, Copy)]
 struct Purse {
     requests: f64,
@@ -41,17 +41,17 @@ struct Purse {
 }
 
 impl Quotas {
-    /// The same allowance for each client.
+    /// Creates quotas with the same limits for every client.
     pub fn new(allowance: Allowance) -> Quotas {
         Quotas { allowance, clients: Mutex::default() }
     }
 
-    /// Whether there is any limit.
+    /// Returns whether there is any limit.
     pub fn are_limited(&self) -> bool {
         self.allowance != Allowance::default()
     }
 
-    /// Takes a request of so many bytes from what a client has left. False if it has nothing left.
+    /// Charges a request of `bytes` to a client's quota. Returns false if the quota is exhausted.
     pub fn take(&self, client: &str, bytes: usize, now: Instant) -> bool {
         let full = Purse {
             requests: self.allowance.requests as f64,

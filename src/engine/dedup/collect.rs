@@ -1,6 +1,7 @@
-//! Gathers the keys of applied messages.
+//! Collects the deduplication keys of applied messages.
 //!
-//! Invariant: the keys of an entry become known after the entry was applied, and before its senders are answered.
+//! Invariant: an entry's keys enter the deduplication window after the entry is applied and before its producers get a
+//! response.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use super::window::{Part, Place};
 use super::{WAITING_TOPICS, deduplicates};
 use crate::store::extent::RecordFacts;
 
-/// The keys of one entry, and the topics whose messages have any.
+/// Collects one entry's deduplication keys, and tracks which topics deduplicate.
 #[derive(Default)]
 pub(crate) struct KeyCollector {
     /// The topics that deduplicate, with the positions at which they were created.
@@ -32,7 +33,7 @@ struct Found {
 }
 
 impl KeyCollector {
-    /// A collector for the present topics.
+    /// Returns a collector for the present topics.
     pub fn new(shared: &Shared) -> KeyCollector {
         let mut collector = KeyCollector::default();
         let names: Vec<Arc<str>> = shared.topics.read().keys().cloned().collect();
@@ -40,12 +41,12 @@ impl KeyCollector {
         collector
     }
 
-    /// Whether there may be copies that wait for an entry.
+    /// Returns whether deduplication has been in use, so that duplicates may be waiting for an entry.
     pub fn was_used(&self) -> bool {
         self.was_used
     }
 
-    /// The topics that deduplicate.
+    /// Returns the topics that deduplicate.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<str>> {
         self.topics.keys()
     }
@@ -64,12 +65,12 @@ impl KeyCollector {
         }
     }
 
-    /// Forgets the keys of an entry that was not applied.
+    /// Removes the keys of an entry that was not applied.
     pub fn clear(&mut self) {
         self.found.clear();
     }
 
-    /// Notes the key of a message, if its topic deduplicates.
+    /// Records the key of a message, if its topic deduplicates.
     pub fn record(&mut self, record: &RecordFacts<'_>) {
         if self.topics.is_empty() || record.is_carried() {
             return;
@@ -85,7 +86,7 @@ impl KeyCollector {
         let Some(key) = key_of(topic, record.properties) else { return };
         let part = match is_half {
             true => Part::Half,
-            // Committed messages keep the mark of their half message.
+            // Committed messages keep the `TRAN_MSG` property of their half message.
             false if properties::get(record.properties, TRAN_MSG) == Some("true") => {
                 Part::Committed
             }
@@ -101,7 +102,7 @@ impl KeyCollector {
         self.found.push(Found { topic: Arc::clone(topic), key, place });
     }
 
-    /// Makes the noted keys known.
+    /// Inserts the collected keys into the deduplication window.
     pub fn hand_over(&mut self, shared: &Shared) {
         if self.found.is_empty() {
             return;

@@ -1,6 +1,6 @@
-//! The leader recognises copies when it proposes.
+//! Duplicate detection, which the leader runs when it proposes.
 //!
-//! Invariant: of all messages with one key, one is written within the window, entries in flight included.
+//! Invariant: only one message per key is written within the deduplication window, including entries in flight.
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ use crate::in_flight::Key;
 use crate::sequencer::GroupSequencer;
 use crate::write::{DedupKeys, Guard, TransactionChange, Write};
 
-/// What is known of a message that is to be stored.
+/// The result of the duplicate check for an incoming message.
 enum Known {
-    /// Nothing: it is no copy.
+    /// Not a duplicate.
     New,
-    /// The first message is stored.
+    /// A duplicate whose original is stored.
     Stored(Place),
-    /// The entry of the first message is in flight.
+    /// A duplicate whose original is in an in-flight entry.
     InFlight(LogIndex),
 }
 
@@ -37,14 +37,15 @@ impl GroupSequencer {
         match write.guard {
             Guard::None | Guard::Transaction(TransactionChange::Open { resumes: None, .. }) => {}
             Guard::Transaction(_) => {
-                // A commit ends its transaction without a message, if one with the application's key came before it.
+                // If a message with the same application key exists, the commit ends its transaction without writing a
+                // message.
                 let message = &write.records[0].messages[0];
                 if count > 0 && properties::get(&message.properties, DEDUP_KEY).is_some() {
                     (write.records, write.create_topics, write.dedup) = Default::default();
                 }
                 return false;
             }
-            // Their guards make these idempotent.
+            // These writes are already idempotent through their guards.
             Guard::Advance { .. }
             | Guard::Mirror { .. }
             | Guard::Outputs(_)
@@ -84,17 +85,17 @@ impl GroupSequencer {
         true
     }
 
-    /// What is known of each message.
+    /// Runs the duplicate check for each message.
     fn known(&mut self, keyed: &DedupKeys, is_transaction: bool, slot: &Slot<'_>) -> Vec<Known> {
         let now_ms = self.store_timestamp_ms(slot);
         let topic = self.known_topic(&keyed.topic);
         let deleted = Some(self.overlay.deleted_by(topic)).filter(|entry| *entry > self.applied());
         let created = match deleted {
-            // No applied message belongs to the topic's next life.
+            // No applied message belongs to the topic's next incarnation.
             Some(_) => None,
             None => self.shared.topics.read().get(&keyed.topic).map(|topic| topic.created_position),
         };
-        // A half message may be rolled back, so it stands for no ordinary send.
+        // A half message may be rolled back, so an ordinary send is never treated as its duplicate.
         let lasts = |place: &Place| {
             created.is_some_and(|created: Position| place.position >= created)
                 && (place.part != Part::Half
@@ -122,7 +123,7 @@ impl GroupSequencer {
     }
 }
 
-/// Leaves only the new messages of a batch, and their keys.
+/// Removes the duplicates and their keys from a batch.
 fn retain_new(write: &mut Write, known: &[Known]) {
     let mut each = known.iter();
     write.records[0].messages.retain(|_| matches!(each.next(), Some(Known::New)));

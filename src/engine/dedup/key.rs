@@ -1,4 +1,4 @@
-//! The key by which copies of a message are recognised.
+//! The key by which duplicate messages are detected.
 
 use raftmq_protocol::exactly_once::DEDUP_KEY;
 use raftmq_protocol::properties::{self, UNIQ_KEY};
@@ -6,14 +6,14 @@ use sha2::{Digest as _, Sha256};
 
 const KEY_BYTES: usize = 16;
 
-/// A hash of a topic and a message's unique key. The hash is a cryptographic one, because two messages with the same
-/// hash count as copies, and clients choose their keys.
+/// A hash of a topic and a message's unique key. The hash is cryptographic, because messages with equal hashes count as
+/// duplicates, and clients choose their keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct MessageKey([u8; KEY_BYTES]);
 
 impl MessageKey {
-    /// The key of a message for `topic` with these properties. The application's key counts before the
-    /// unique key. `None` if the message has neither.
+    /// Returns the key of a message for `topic`. The application's key takes precedence over the unique key. `None` if
+    /// the message has neither.
     pub fn of(topic: &str, properties: &[u8]) -> Option<MessageKey> {
         let (mut own_key, mut unique_key) = (None, None);
         for (name, value) in properties::iter(properties) {
@@ -27,8 +27,8 @@ impl MessageKey {
         Some(MessageKey::of_text(topic, own_key.is_some(), own_key.or(unique_key)?))
     }
 
-    /// The key of a half message. Until its commit it stands only for its own retries: another attempt with the
-    /// application's key is another transaction, and may have another outcome.
+    /// Returns the key of a half message. Until committed, a half message deduplicates only its own retries: another
+    /// attempt with the same application key is a separate transaction and may have a different outcome.
     pub fn of_half(topic: &str, properties: &[u8]) -> Option<MessageKey> {
         let Some(own_key) = properties::get(properties, DEDUP_KEY) else {
             return MessageKey::of(topic, properties);
@@ -49,7 +49,7 @@ impl MessageKey {
         MessageKey(*digest.first_chunk().expect("SHA-256 gives 32 bytes"))
     }
 
-    /// A part of the key, for hash tables.
+    /// Returns a part of the key, for hash tables.
     pub(super) fn part(&self) -> u32 {
         u32::from_be_bytes(*self.0.first_chunk().expect("a key has 16 bytes"))
     }

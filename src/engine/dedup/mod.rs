@@ -1,15 +1,15 @@
 //! Deduplication: a topic with the attribute `dedup=true` stores a message once, however often it is sent.
 //!
-//! Every client gives a message a unique key (`UNIQ_KEY`) and keeps it for its own retries. So a second message with
-//! the same key is a copy. The leader does not write a copy into the log. It answers with the places of the first
-//! message, after that one is committed.
+//! Every client gives a message a unique key (`UNIQ_KEY`) and reuses it on retries, so a second message with the same
+//! key is a duplicate. The leader does not append a duplicate. It responds with the original's offset and position once
+//! the original is committed.
 //!
-//! Every member keeps the keys of the last messages in memory ([`window`]). It takes them from the entries that it
-//! applies, and at a start from the records that the log still has ([`mod@recall`]). So the next leader knows them,
-//! and no command, checkpoint or snapshot contains them.
+//! Every member keeps the keys of recent messages in memory ([`window`]). It collects them from applied entries, and at
+//! startup from the records still in the log ([`mod@recall`]). The next leader therefore has the keys, although no
+//! command, checkpoint or snapshot contains them.
 //!
-//! Invariant: the leader decides when it proposes, with all its entries in flight. A copy is answered only with places
-//! of applied messages.
+//! Invariant: the leader detects duplicates at proposal time, including against its in-flight entries. The response to
+//! a duplicate refers only to applied messages.
 
 mod collect;
 mod copies;
@@ -30,20 +30,20 @@ pub use self::window::{DedupFigures, DedupLimits};
 use raftmq_protocol::names;
 use raftmq_protocol::topic::TopicConfig;
 
-/// The attribute of a topic that stores each message once.
+/// The topic attribute that enables deduplication.
 pub const DEDUP_ATTRIBUTE: &str = "dedup";
 
-/// The topics in which messages wait for their own topic.
+/// The internal topics that hold delayed and half messages until they are delivered to their real topic.
 pub(crate) const WAITING_TOPICS: [&str; 3] =
     [names::SCHEDULE_TOPIC, names::TRANSACTION_HALF_TOPIC, names::TIMER_TOPIC];
 
-/// Whether a topic stores each message once. Retried messages keep their unique key, so retry topics and dead letter
-/// topics never do.
+/// Returns whether a topic stores each message once. Retried messages keep their unique key, so retry topics and dead
+/// letter topics never do.
 pub fn deduplicates(topic: &str, config: &TopicConfig) -> bool {
     is_wanted(&config.attributes) && may_deduplicate(topic)
 }
 
-/// Whether a topic may have the attribute.
+/// Returns whether deduplication may be enabled on a topic.
 pub fn may_deduplicate(topic: &str) -> bool {
     !names::is_retry_topic(topic) && !names::is_dead_letter_topic(topic)
 }

@@ -1,7 +1,7 @@
-//! Finds the keys of the window again at a start, from the records that the log still has.
+//! Rebuilds the deduplication window at startup from the records still in the log.
 //!
-//! Invariant: only messages up to the last applied entry are read, and their entries are verified. The machine takes
-//! the keys of later entries.
+//! Invariant: only messages up to the last applied entry are read, and their entries are verified. The state machine
+//! adds the keys of later entries.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::store::StoreError;
 use crate::store::extent::{RecordFacts, Unit};
 use crate::store::log::{CommittedLog, LogEntry, entry_at_or_below};
 
-/// The number of messages after which their keys are handed over.
+/// Number of messages whose keys are inserted into the window in one batch.
 const STEP: usize = 4096;
 
-/// Reads the messages that topics with deduplication got within the window.
+/// Rebuilds the deduplication window from the recent messages of deduplicating topics.
 ///
 /// # Errors
 /// When an index or the log cannot be read.
@@ -59,7 +59,8 @@ fn read(view: &GroupView) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// A timer that has left may have been recalled. If it was delivered, the record in its topic has the key.
+/// Returns whether a timer is still pending. A finished timer may have been recalled; if it was delivered, the record
+/// in its real topic supplies the key.
 fn still_waits(view: &GroupView, record: &RecordFacts<'_>) -> bool {
     let place = TimerPlace { due_ms: timer::due_of(record.properties), position: record.position };
     view.with_state(|state| {
@@ -67,7 +68,7 @@ fn still_waits(view: &GroupView, record: &RecordFacts<'_>) -> bool {
     })
 }
 
-/// The messages that may have a key, as many as the window may hold, in no order.
+/// Returns the index entries of messages that may have a key, unordered, up to the window's capacity.
 fn units(view: &GroupView, keys: &KeyCollector) -> Result<Vec<Unit>, StoreError> {
     let limits = view.shared.dedup.read(|window| window.limits());
     let last_ms = view.with_state(|state| state.last_store_timestamp_ms());
@@ -96,7 +97,7 @@ fn units(view: &GroupView, keys: &KeyCollector) -> Result<Vec<Unit>, StoreError>
     Ok(units)
 }
 
-/// Reads the entries of records, in log order.
+/// Reads the log entries that contain given records, in log order.
 struct Entries<'a> {
     log: &'a dyn CommittedLog,
     /// The last applied entry.
@@ -106,7 +107,7 @@ struct Entries<'a> {
 }
 
 impl Entries<'_> {
-    /// The entry with the record at a position.
+    /// Returns the entry with the record at a position.
     fn with(&mut self, record: Position) -> Result<&LogEntry, StoreError> {
         let has = |entry: &LogEntry| (entry.payload_position..entry.end()).contains(&record);
         if !self.entry.as_ref().is_some_and(has) {
@@ -122,7 +123,7 @@ impl Entries<'_> {
     }
 
     fn start_of(&self, record: Position) -> Option<Position> {
-        // Mostly it is the next entry.
+        // Fast path: the record is usually in the next entry.
         if let Some(entry) = &self.entry {
             let next = self.log.position_of(LogIndex(entry.index.0 + 1))?;
             let after = self.log.position_of(LogIndex(entry.index.0 + 2));

@@ -1,8 +1,8 @@
-//! What the sequencer and the machine share of deduplication: the known keys, and copies that wait.
+//! Deduplication state shared by the sequencer and the state machine: the known keys and the waiting duplicates.
 //!
-//! A copy may arrive while the entry of its first message is in flight. It waits here until the entry is applied.
+//! A duplicate may arrive while its original's entry is in flight. It waits here until that entry is applied.
 //!
-//! Invariant: the reply of each waiting copy is called once, and no lock is held meanwhile.
+//! Invariant: each waiting duplicate's reply callback is called exactly once, with no lock held.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use super::key::MessageKey;
 use super::window::{DedupFigures, DedupLimits, KeyWindow, Place};
 use crate::write::{Reply, Stored, WriteError, WriteOutcome, Written};
 
-/// The most copies that wait for entries in flight, and the most bytes of their messages.
+/// Maximum number and total size of duplicates that wait for in-flight entries.
 const WAITING_MAX: usize = 65_536;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
@@ -26,13 +26,13 @@ pub(crate) struct Dedup {
 
 struct Known {
     window: KeyWindow,
-    /// By the index of the entry for which they wait.
+    /// Waiting duplicates, keyed by the index of the entry that they wait for.
     waiting: BTreeMap<LogIndex, Vec<WaitingCopy>>,
     waiting_count: usize,
     waiting_bytes: usize,
 }
 
-/// Copies of messages that one send brought again.
+/// A duplicate send that waits for its originals to be applied.
 pub(super) struct WaitingCopy {
     pub keys: Vec<MessageKey>,
     /// About how many bytes the send takes in memory.
@@ -66,7 +66,7 @@ impl Dedup {
         DedupFigures { keys, window_ms, copies: self.copies.load(Ordering::Relaxed) }
     }
 
-    /// The answer to a send whose messages are all stored. `copies` of them were stored by an earlier send.
+    /// Builds the response to a send whose messages are all stored. `copies` is the number of duplicates among them.
     pub(super) fn answer(&self, places: &[Place], copies: usize) -> WriteOutcome {
         let (first, more) = places.split_first().ok_or(Refusal::Unknown)?;
         self.copies.fetch_add(copies as u64, Ordering::Relaxed);
@@ -80,12 +80,12 @@ impl Dedup {
         }))
     }
 
-    /// The places of messages; `None` if one of them is not known.
+    /// Returns the locations of the messages with these keys, or `None` if any key is unknown.
     pub(super) fn places(&self, keys: &[MessageKey]) -> Option<Vec<Place>> {
         self.read(|window| keys.iter().map(|key| window.get(key, i64::MIN)).collect())
     }
 
-    /// Has a copy wait for the entry with its first message. `applied` is the index of the last applied entry.
+    /// Parks a duplicate until its original's entry is applied. `applied` is the index of the last applied entry.
     pub(super) fn wait(&self, index: LogIndex, copy: WaitingCopy, applied: &AtomicU64) {
         let mut known = self.known.lock();
         let bytes = known.waiting_bytes + copy.bytes;
@@ -97,33 +97,34 @@ impl Dedup {
         known.waiting_bytes = bytes;
         known.waiting.entry(index).or_default().push(copy);
         drop(known);
-        // The machine may have applied the entry before the copy waited, and then it does not come back to it.
+        // The entry may have been applied before the duplicate was parked. The state machine would then miss the
+        // duplicate.
         let applied = LogIndex(applied.load(Ordering::Acquire));
         if applied >= index {
             self.settle(applied);
         }
     }
 
-    /// Answers the copies that waited for entries up to this one, which is applied.
+    /// Replies to the duplicates that wait for entries up to `applied`.
     pub fn settle(&self, applied: LogIndex) {
         for copy in self.take_waiting(Some(applied)) {
             let outcome = match self.places(&copy.keys) {
                 Some(places) => self.answer(&places, places.len()),
-                // The entry was void, so nothing is stored. The send begins anew.
+                // The original's entry was void, so nothing is stored. The send is retried.
                 None => Err(WriteError::Stale),
             };
             (copy.reply)(outcome);
         }
     }
 
-    /// Gives all waiting copies back, because this member no longer leads. Nothing was written for them.
+    /// Rejects all waiting duplicates, because this member is no longer the leader. Nothing was written for them.
     pub fn give_back(&self) {
         for copy in self.take_waiting(None) {
             (copy.reply)(Err(Refusal::NotLeader { leader: None }.into()));
         }
     }
 
-    /// Takes the copies that wait for entries up to `until`, or all.
+    /// Removes and returns the duplicates that wait for entries up to `until`, or all of them.
     fn take_waiting(&self, until: Option<LogIndex>) -> Vec<WaitingCopy> {
         let mut known = self.known.lock();
         if known.waiting.is_empty() {

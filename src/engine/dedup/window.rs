@@ -1,7 +1,7 @@
-//! The keys of the last messages, with the places of the messages.
+//! The deduplication window: the keys and locations of recent messages.
 //!
-//! Invariant: the window is a function of the inserted messages and their store times. It never has more keys than its
-//! limit. When the limit removes a key before its time, the figures say so.
+//! Invariant: the window is a function of the inserted messages and their store times, and never exceeds its key limit.
+//! When that limit evicts a key early, the statistics report a shorter window.
 
 use std::collections::VecDeque;
 
@@ -16,9 +16,9 @@ const HASH_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 /// How many keys are kept, and for how long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DedupLimits {
-    /// A copy is recognised for this long after the first message was stored.
+    /// How long duplicates are detected after the original was stored.
     pub window_ms: i64,
-    /// The most keys in memory. Each takes about 70 bytes.
+    /// Maximum number of keys in memory. Each takes about 70 bytes.
     pub keys_max: usize,
 }
 
@@ -33,31 +33,31 @@ impl Default for DedupLimits {
 pub struct DedupFigures {
     /// The number of keys in memory.
     pub keys: usize,
-    /// The time for which copies are recognised. Shorter than configured while there are too many keys.
+    /// The effective deduplication window. Shorter than configured while there are too many keys.
     pub window_ms: i64,
-    /// Copies that this member answered since its start.
+    /// Duplicates that this member has detected since startup.
     pub copies: u64,
 }
 
-/// The place of a message that was stored first.
+/// The location of an original message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     /// Position of the record.
     pub position: Position,
-    /// The queue to which the message was sent, even if it waits elsewhere.
+    /// The queue to which the message was sent, even if it is still held in an internal topic.
     pub queue_id: i32,
     /// Offset of the record in its queue.
     pub queue_offset: i64,
     /// Store time of the record.
     pub store_timestamp_ms: i64,
-    /// What the record is to a transaction.
+    /// The record's role in a transaction.
     pub part: Part,
 }
 
-/// What a record is to a transaction.
+/// A record's role in a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// Nothing, or its transaction was committed.
+    /// A non-transactional message, or one whose transaction has committed.
     Whole,
     /// The half message of a transaction that was not committed yet.
     Half,
@@ -70,7 +70,8 @@ struct Slot {
     place: Place,
 }
 
-/// The number of a slot, and a part of its key. A table that grows needs no look at the slots, which would take long.
+/// A slot number with a prefix of its key, so that resizing the hash table need not read the slots, which would be
+/// slow.
 struct Numbered {
     number: u32,
     part: u32,
@@ -82,7 +83,7 @@ impl Numbered {
     }
 }
 
-/// The keys; see the module.
+/// The deduplication window.
 pub(crate) struct KeyWindow {
     limits: DedupLimits,
     /// In the order of the log.
@@ -92,7 +93,7 @@ pub(crate) struct KeyWindow {
     /// For each key the number of its slot.
     numbers: HashTable<Numbered>,
     last_ms: i64,
-    /// Store time of the newest key that was removed before its time.
+    /// Store time of the newest key that was evicted early.
     cut_ms: Option<i64>,
 }
 
@@ -112,14 +113,14 @@ impl KeyWindow {
         self.limits
     }
 
-    /// The place of the message with this key, if the message was stored at most the window's time before `now_ms`.
+    /// Returns the location of the message with this key, if it is still within the window at `now_ms`.
     pub fn get(&self, key: &MessageKey, now_ms: i64) -> Option<Place> {
         let place = self.slots[self.find(key)?].place;
         (place.store_timestamp_ms.saturating_add(self.limits.window_ms) >= now_ms).then_some(place)
     }
 
-    /// Adds a message of a topic that was created at `created`. A message that is known already keeps its first place.
-    /// `is_open` tells whether the transaction of a half message at an offset is open.
+    /// Adds a message of a topic that was created at `created`. A known key keeps its original location. `is_open`
+    /// reports whether the transaction of the half message at an offset is open.
     pub fn insert(
         &mut self,
         key: MessageKey,
@@ -182,7 +183,7 @@ impl KeyWindow {
         *self = KeyWindow::new(self.limits);
     }
 
-    /// The number of keys, and the time for which copies are recognised.
+    /// Returns the number of keys and the effective window length.
     pub fn extent(&self) -> (usize, i64) {
         let since_cut = self.cut_ms.map_or(i64::MAX, |cut_ms| self.last_ms - cut_ms);
         (self.numbers.len(), since_cut.min(self.limits.window_ms))

@@ -1,4 +1,4 @@
-//! The released shapes of commands, and the calls that take or return them.
+//! Command types frozen for compatibility with the released API, and the functions that use them.
 
 use bytes::{Bytes, BytesMut};
 use raft_log::Position;
@@ -19,10 +19,10 @@ use crate::state::{
     TimerProgress, Timers,
 };
 
-/// The highest feature level of the release.
+/// The highest feature level that the released API supports.
 const RELEASED_LEVEL: u32 = 6;
 
-/// The released shape of [`state::CommandBatch`].
+/// The frozen public API version of [`state::CommandBatch`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct CommandBatch {
     /// Applied in this order, before the entry's records.
@@ -33,10 +33,10 @@ pub struct CommandBatch {
     pub store_timestamp_ms: i64,
 }
 
-/// The released shape of [`state::Command`].
+/// The frozen public API version of [`state::Command`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
-    /// Absent for a command that the release could not express.
+    /// `None` for a command that the released API cannot represent.
     #[prost(
         oneof = "Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 24, 25, 30, 31, 32, 33, 40, 41, 50, 51"
@@ -44,7 +44,7 @@ pub struct Command {
     pub kind: Option<Kind>,
 }
 
-/// The released shape of [`payload::Payload`].
+/// The frozen public API version of [`payload::Payload`].
 #[derive(Debug, Clone)]
 pub struct Payload {
     /// Its commands.
@@ -59,7 +59,7 @@ pub struct Payload {
 
 macro_rules! kinds {
     ($($tag:tt $kind:ident($content:ident),)*) => {
-        /// The released shape of [`state::Kind`].
+        /// The frozen public API version of [`state::Kind`].
         #[derive(Clone, PartialEq, prost::Oneof)]
         pub enum Kind {
             $(#[prost(message, tag = $tag)] $kind($content),)*
@@ -185,7 +185,8 @@ impl CommandBatch {
 /// See [`payload::parse`].
 pub fn parse(payload: &Bytes) -> Result<Payload, PayloadError> {
     let payload::Payload { batch, record_count, records_start, records } = payload::parse(payload)?;
-    // Nothing that the release shows depends on these. A command without a kind would make the entry void.
+    // Omit newer commands: nothing in the released API depends on them, and a command without a kind would void the
+    // entry.
     let is_shown = |command: &state::Command| {
         command.level() < state::level::SUBSCRIPTIONS
             || matches!(command.kind, Some(state::Kind::RaiseLevel(_)))
@@ -206,7 +207,7 @@ pub fn begin(batch: &CommandBatch, record_count: usize, payload: &mut BytesMut) 
 }
 
 impl State {
-    /// The released form of [`State::check_entry`].
+    /// The frozen public API version of [`State::check_entry`].
     pub fn check(
         &self,
         at: Position,
@@ -216,14 +217,14 @@ impl State {
         self.check_entry(at, &batch.current(), runs)
     }
 
-    /// The released form of [`State::apply_entry`].
+    /// The frozen public API version of [`State::apply_entry`].
     pub fn apply(&mut self, at: Position, batch: &CommandBatch, runs: &[QueueRun]) -> Effects {
         self.apply_entry(at, &batch.current(), runs)
     }
 }
 
 impl Timers {
-    /// The released form of [`Timers::apply_command`].
+    /// The frozen public API version of [`Timers::apply_command`].
     pub fn command(&mut self, command: &Command) {
         self.apply_command(&command.clone().into());
     }

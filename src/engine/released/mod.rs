@@ -1,10 +1,10 @@
-//! Commands and proposals in the shapes of the release 53e8eb0, for programs that were written against it.
+//! Command and proposal types as of release 53e8eb0, for programs written against that API.
 //!
 //! Such programs match these enums without a wildcard, so the enums cannot grow. The engine's own types grow instead,
 //! and the crate `raftmq` exports these copies, which convert at every call. The broker uses none of this.
 //!
-//! Invariant: the shapes never change. A later command appears here in its former form if it has one, and otherwise
-//! as a command without a kind.
+//! Invariant: these types never change. A newer command appears in its legacy form if it has one, and otherwise as a
+//! command without a kind.
 
 mod command;
 mod outcomes;

@@ -1,4 +1,4 @@
-//! The released outcomes of proposals. Each is a view of a [`WriteOutcome`].
+//! The proposal outcomes of the released API. Each is a view of a [`WriteOutcome`].
 
 use raft_log::LogIndex;
 use raftmq_replication::machine::Refusal;

@@ -1,4 +1,4 @@
-//! The released shapes of proposals, and a sequencer that takes them.
+//! Proposal types frozen for compatibility with the released API, and a sequencer that accepts them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::{
     NewMessage, Records, TransactionChange, Write, WriteOutcome,
 };
 
-/// The released shape of a [`Write`].
+/// The frozen public API version of a [`Write`].
 pub enum Proposal {
     Messages(MessagesProposal),
     Delivery(DeliveryProposal),
@@ -71,10 +71,10 @@ pub struct NotedProposal {
     pub reply: CommandReply,
 }
 
-/// A [`crate::GroupSequencer`] that takes the released proposals.
+/// A [`crate::GroupSequencer`] that accepts the proposal types of the released API.
 pub struct GroupSequencer(crate::GroupSequencer);
 
-/// The released shape of [`crate::Group`].
+/// The frozen public API version of [`crate::Group`].
 pub struct Group {
     pub sequencer: GroupSequencer,
     pub machine: GroupMachine,
@@ -91,7 +91,7 @@ impl From<DueMessages> for MessagesProposal {
     fn from(due: DueMessages) -> MessagesProposal {
         let DueMessages { topic, queue_id, mut messages } = due;
         messages.iter_mut().for_each(NewMessage::forget_wait);
-        // The producers were answered when the messages began to wait.
+        // The producers already got their responses when the delayed messages were first stored.
         MessagesProposal {
             topic,
             create_topics: Vec::new(),
@@ -103,7 +103,7 @@ impl From<DueMessages> for MessagesProposal {
 }
 
 impl KeyedProposal {
-    /// A proposal that stores messages in `topic`. `keys` is empty if the topic does not deduplicate.
+    /// Returns a proposal that stores messages in `topic`. `keys` is empty if the topic does not deduplicate.
     pub fn wrap(topic: &Arc<str>, keys: Vec<MessageKey>, proposal: Proposal) -> Proposal {
         if keys.is_empty() {
             return proposal;
@@ -114,7 +114,7 @@ impl KeyedProposal {
 }
 
 impl Proposal {
-    /// Answers the caller with a refusal.
+    /// Rejects the proposal.
     pub fn refused(self, refusal: Refusal) {
         self.answer(Err(refusal.into()));
     }
@@ -130,7 +130,7 @@ impl Proposal {
         }
     }
 
-    /// A copy without the reply.
+    /// Converts the proposal to a `Write`, without the reply callback.
     pub(crate) fn to_write(&self) -> Write {
         match self {
             Proposal::Messages(MessagesProposal {
@@ -201,7 +201,7 @@ impl Sequencer for GroupSequencer {
         slot: &Slot<'_>,
         payload: &mut BytesMut,
     ) -> Option<GroupPending> {
-        // Each proposal waits in a cell until its write is answered, or is left for the next entry.
+        // Each proposal is held in a cell until its write completes, or is requeued for the next entry.
         let (mut writes, mut cells) = (VecDeque::new(), Vec::new());
         for proposal in queue.drain(..) {
             let (write, cell) = (proposal.to_write(), Arc::new(Mutex::new(Some(proposal))));

@@ -1,7 +1,7 @@
-//! Users of the group and their rights.
+//! The group's users and their permissions.
 //!
-//! Invariant: a change takes effect only if no other came before it since its leader looked. So of two operators who
-//! change a user at the same time, one is told to try again.
+//! Invariant: an account change is a compare-and-set on the change counter that the leader read. If two operators
+//! change a user concurrently, one must retry.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::snapshot::Key;
 use crate::access::{Account, Accounts};
 
 impl State {
-    /// The users of the group.
+    /// Returns the users of the group.
     pub fn accounts(&self) -> &Arc<Accounts> {
         &self.accounts
     }

@@ -1,8 +1,8 @@
-//! What operators have changed: who, from where, when, before and after.
+//! The audit log of admin changes: user, address, time, and old and new values.
 //!
-//! A change and its record are in one entry of the log, so there is none without the other.
+//! A change and its audit record share one log entry, so they commit atomically.
 //!
-//! Invariant: the newest records are kept, up to a number and a size. Each has a number, which is never used again.
+//! Invariant: the newest records are kept, bounded by count and size. Sequence numbers are never reused.
 
 use std::collections::VecDeque;
 
@@ -11,15 +11,15 @@ use prost::{DecodeError, Message as _};
 use super::State;
 use super::snapshot::Key;
 
-/// The most records that are kept.
+/// Maximum number of records that are kept.
 pub const RECORDS_MAX: usize = 10_000;
-/// The most bytes of all records together.
+/// Maximum number of bytes of all records together.
 pub const RECORDS_BYTES_MAX: usize = 8 << 20;
 
 /// One change. See [`super::Kind::NoteChange`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct AuditRecord {
-    /// The user; empty where nobody has to sign.
+    /// The user; empty if authentication is disabled.
     #[prost(string, tag = "1")]
     pub user: String,
     /// The address from which the request came.
@@ -31,10 +31,10 @@ pub struct AuditRecord {
     /// What was changed, such as `Topic:Orders`.
     #[prost(string, tag = "4")]
     pub resource: String,
-    /// What it was; empty if it did not exist.
+    /// The old value; empty if the resource did not exist.
     #[prost(string, tag = "5")]
     pub before: String,
-    /// What it is now; empty if it does not exist any more.
+    /// The new value; empty if the resource was deleted.
     #[prost(string, tag = "6")]
     pub after: String,
     /// The store timestamp of its entry. Set when the entry is applied.
@@ -42,7 +42,7 @@ pub struct AuditRecord {
     pub timestamp_ms: i64,
 }
 
-/// The records that are kept.
+/// The retained audit records.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Audit {
     /// The number of the first record.
@@ -52,14 +52,14 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// The kept records from a number on, with their numbers.
+    /// Returns the kept records from a number on, with their numbers.
     pub fn from(&self, number: u64) -> impl Iterator<Item = (u64, &AuditRecord)> {
         let skipped = usize::try_from(number.saturating_sub(self.first)).unwrap_or(usize::MAX);
         let begin = skipped.min(self.records.len());
         (self.first + begin as u64..).zip(self.records.range(begin..))
     }
 
-    /// The number that the next record gets.
+    /// Returns the number that the next record gets.
     pub fn next(&self) -> u64 {
         self.first + self.records.len() as u64
     }
@@ -73,7 +73,7 @@ impl Audit {
         self.records.get(at).map(AuditRecord::encode_to_vec)
     }
 
-    /// Takes over a record of a snapshot. They come in the order of their numbers.
+    /// Loads a record from a snapshot. Records must arrive in sequence order.
     pub(super) fn read(&mut self, number: u64, value: &[u8]) -> Result<(), DecodeError> {
         let record = AuditRecord::decode(value)?;
         if self.records.is_empty() {
@@ -98,7 +98,7 @@ impl Audit {
 }
 
 impl State {
-    /// What operators have changed.
+    /// Returns the audit log.
     pub fn audit(&self) -> &Audit {
         &self.audit
     }

@@ -1,7 +1,7 @@
-//! What an entry can ask of the state besides carrying messages.
+//! The state machine commands that an entry can contain besides messages.
 //!
-//! Invariant: a command holds everything its effect depends on. Nothing is looked up outside the
-//! state when it is applied, so every member draws the same conclusion from the same bytes.
+//! Invariant: a command holds everything its effect depends on. Applying it reads nothing outside the state, so the
+//! result is the same on every member.
 
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
@@ -58,109 +58,111 @@ pub enum Kind {
     /// Removes the group.
     #[prost(message, tag = "6")]
     DeleteGroup(DeleteGroup),
-    /// Moves consumers' progress.
+    /// Commits consumer offsets.
     #[prost(message, tag = "7")]
     CommitOffsets(CommitOffsets),
-    /// Gives up everything below a position.
+    /// Deletes everything before a log position.
     #[prost(message, tag = "8")]
     Retain(Retain),
-    /// Gives a client the locks of queues that nobody else has.
+    /// Grants a client the queue locks that no other client holds.
     #[prost(message, tag = "10")]
     LockQueues(LockQueues),
-    /// Takes a client's locks.
+    /// Releases a client's queue locks.
     #[prost(message, tag = "11")]
     ReleaseLocks(ReleaseLocks),
-    /// Sets consumers' progress, which stays until the group pulls from there. Also a former [`Kind::BeginQueue`].
+    /// Resets consumer offsets, pinning them until the group pulls from there. Also the legacy encoding of
+    /// [`Kind::BeginQueue`].
     #[prost(message, tag = "12")]
     ResetOffsets(CommitOffsets),
-    /// The group pulls from where these resets put it.
+    /// Clears pending offset resets, because the group now pulls from the reset offsets.
     #[prost(message, tag = "13")]
     ResetsTaken(CommitOffsets),
-    /// Moves a delay level on, behind the messages of it that this entry delivers.
+    /// Advances a delay level past the messages that this entry delivers.
     #[prost(message, tag = "9")]
     AdvanceSchedule(AdvanceSchedule),
-    /// All members know this feature level.
+    /// Raises the group's feature level to one that all members support.
     #[prost(message, tag = "14")]
     RaiseLevel(RaiseLevel),
-    /// Forgets where the queues of deleted topics ended.
+    /// Drops the saved end offsets of deleted topics' queues.
     #[prost(message, tag = "15")]
     ForgetTopics(ForgetTopics),
     /// Opens a transaction, whose half message this entry holds.
     #[prost(message, tag = "16")]
     OpenTransaction(OpenTransaction),
-    /// Counts that producers are asked what became of transactions.
+    /// Records a status check of transactions with their producers.
     #[prost(message, tag = "17")]
     CheckTransactions(CheckTransactions),
     /// Ends a transaction. If it was committed, this entry holds its message.
     #[prost(message, tag = "18")]
     EndTransaction(EndTransaction),
-    /// Keeps a transaction open whose half message is to be given up: this entry holds a copy.
+    /// Keeps a transaction open whose half message retention is about to delete. This entry holds a copy.
     #[prost(message, tag = "19")]
     KeepTransaction(KeepTransaction),
-    /// Moves the progress of timers on, behind those that this entry delivers or stores again.
+    /// Advances the timer cursor past the timers that this entry delivers or rewrites.
     #[prost(message, tag = "24")]
     AdvanceTimers(AdvanceTimers),
-    /// Timers that are not to be delivered.
+    /// Cancels timers.
     #[prost(message, tag = "25")]
     RecallTimers(RecallTimers),
-    /// Hands messages of a queue out to a consumer group, and moves its offset on behind them.
+    /// Pops messages of a queue for a consumer group, and advances the group's offset past them.
     #[prost(message, tag = "30")]
     PopMessages(PopMessages),
-    /// Ends the flight of messages that were handed out. If a consumer did not ask for this, the entry holds copies.
+    /// Acks popped messages. If the ack does not come from a consumer, the entry holds copies for redelivery.
     #[prost(message, tag = "31")]
     AckMessages(AckMessages),
-    /// Makes a message in flight visible at another time.
+    /// Changes the visibility timeout of an unacked message.
     #[prost(message, tag = "32")]
     ChangeInvisibleTime(ChangeInvisibleTime),
-    /// Says whether a group pulls or pops the messages of a topic.
+    /// Sets whether a group pulls or pops the messages of a topic.
     #[prost(message, tag = "33")]
     SetRequestMode(SetRequestMode),
-    /// Names the records of this entry that enter light queues.
+    /// Lists the records of this entry that are dispatched to light queues.
     #[prost(message, tag = "40")]
     EnterLightQueues(EnterLightQueues),
-    /// Forgets light queues whose messages are all given up.
+    /// Removes light queues whose messages have all been deleted.
     #[prost(message, tag = "41")]
     ForgetLightQueues(ForgetLightQueues),
-    /// Creates, replaces or removes a user with its rights.
+    /// Creates, replaces or removes a user with its permissions.
     #[prost(message, tag = "50")]
     SetAccount(SetAccount),
-    /// Records what an operator changes with this entry.
+    /// Adds an audit record for the admin change in this entry.
     #[prost(message, tag = "51")]
     NoteChange(AuditRecord),
-    /// Lets a queue without messages begin at a higher offset.
+    /// Raises the start offset of an unused queue.
     #[prost(message, tag = "60")]
     BeginQueue(BeginQueue),
-    /// Moves a mirror's progress on, behind the copies that this entry holds.
+    /// Advances a mirror's progress past the mirrored records in this entry.
     #[prost(message, tag = "61")]
     AdvanceMirror(AdvanceMirror),
-    /// Says what a consumer group subscribes to in a topic.
+    /// Sets a consumer group's subscription to a topic.
     #[prost(message, tag = "62")]
     SetSubscription(SetSubscription),
-    /// Retires this broker group, or takes that back.
+    /// Sets or clears this broker group's retired flag.
     #[prost(message, tag = "63")]
     SetRetired(SetRetired),
     /// Lets members remove a part of the log from their disks. Its messages are kept in the archive.
     #[prost(message, tag = "64")]
     Offload(Tier),
-    /// The log before this entry was restored from a backup, and its continuation of that time is given up.
+    /// Marks that the preceding log was restored from a backup, and that the entries that originally followed it are
+    /// abandoned.
     #[prost(message, tag = "65")]
     MarkRestored(MarkRestored),
-    /// Notes the inputs whose outputs this entry holds.
+    /// Marks as done the pipeline inputs whose outputs this entry holds.
     #[prost(message, tag = "70")]
     MarkInputs(MarkInputs),
-    /// Creates the topic or replaces its settings, and gives it rules of its own.
+    /// Creates the topic or replaces its settings, and sets its per-topic rules.
     #[prost(message, tag = "71")]
     SetTopicRules(SetTopicRules),
-    /// Gives up the oldest messages of a topic's queues.
+    /// Expires the oldest messages of a topic's queues.
     #[prost(message, tag = "72")]
     Expire(Expire),
     /// The records of this entry replace a part of their queue. They keep their offsets.
     #[prost(message, tag = "73")]
     Carry(Carry),
-    /// Sets and removes rows of the gateway for MQTT or AMQP.
+    /// Sets and deletes key-value rows in the state of the MQTT or AMQP gateway.
     #[prost(message, tag = "80")]
     ChangeRows(ChangeRows),
-    /// As [`Kind::Carry`], for a gateway's queue. The records stay out of their topics.
+    /// Like [`Kind::Carry`], for a gateway queue. The records do not reappear in their topics.
     #[prost(message, tag = "81")]
     CarryQueued(Carry),
     /// Changes settings of the group.
@@ -204,7 +206,7 @@ pub struct DeleteGroup {
     /// Name of the group.
     #[prost(string, tag = "1")]
     pub group: String,
-    /// Whether its committed offsets go too.
+    /// Whether to delete the group's committed offsets too.
     #[prost(bool, tag = "2")]
     pub clean_offset: bool,
 }
@@ -268,7 +270,7 @@ pub struct AdvanceMirror {
 /// See [`Kind::Retain`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Retain {
-    /// First position that stays.
+    /// First position to retain.
     #[prost(uint64, tag = "1")]
     pub position: u64,
 }
@@ -279,13 +281,13 @@ pub struct LockQueues {
     /// The consumer group.
     #[prost(string, tag = "1")]
     pub group: String,
-    /// Who asks.
+    /// The client that requests the locks.
     #[prost(string, tag = "2")]
     pub client_id: String,
-    /// For what.
+    /// The queues to lock.
     #[prost(message, repeated, tag = "3")]
     pub queues: Vec<QueueName>,
-    /// When, in lease time: the leader says it where it writes the entry.
+    /// The grant time on the lease clock, set by the leader when it writes the entry.
     #[prost(int64, tag = "4")]
     pub lease_time_ms: i64,
 }
@@ -296,13 +298,13 @@ pub struct ReleaseLocks {
     /// The consumer group.
     #[prost(string, tag = "1")]
     pub group: String,
-    /// Whose locks.
+    /// The client that holds the locks.
     #[prost(string, tag = "2")]
     pub client_id: String,
-    /// Which; all when there are none.
+    /// The queues to unlock. Empty means all.
     #[prost(message, repeated, tag = "3")]
     pub queues: Vec<QueueName>,
-    /// A lock that was granted or renewed after this, in lease time, stays.
+    /// Locks granted or renewed after this lease time are not released.
     #[prost(int64, tag = "4")]
     pub granted_until_ms: i64,
 }
@@ -313,7 +315,7 @@ pub struct QueueName {
     /// Its topic.
     #[prost(string, tag = "1")]
     pub topic: String,
-    /// Its number.
+    /// The queue id.
     #[prost(int32, tag = "2")]
     pub queue_id: i32,
 }
@@ -321,13 +323,13 @@ pub struct QueueName {
 /// See [`Kind::AdvanceSchedule`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct AdvanceSchedule {
-    /// The level's queue in the schedule topic.
+    /// The delay level's queue in the schedule topic.
     #[prost(int32, tag = "1")]
     pub queue_id: i32,
-    /// Offset in it at which the level stands.
+    /// The delay level's expected current offset.
     #[prost(int64, tag = "2")]
     pub from: i64,
-    /// Offset at which it stands from now on.
+    /// The delay level's new offset.
     #[prost(int64, tag = "3")]
     pub until: i64,
 }
@@ -335,7 +337,7 @@ pub struct AdvanceSchedule {
 /// See [`Kind::RaiseLevel`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RaiseLevel {
-    /// The group's level from now on.
+    /// The group's new feature level.
     #[prost(uint32, tag = "1")]
     pub level: u32,
 }
@@ -343,7 +345,7 @@ pub struct RaiseLevel {
 /// See [`Kind::ForgetTopics`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ForgetTopics {
-    /// Their names; one that exists again is left alone.
+    /// The topic names. A topic that has been recreated is skipped.
     #[prost(string, repeated, tag = "1")]
     pub topics: Vec<String>,
 }
@@ -351,16 +353,16 @@ pub struct ForgetTopics {
 /// See [`Kind::OpenTransaction`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct OpenTransaction {
-    /// Offset of its half message, which names it.
+    /// The transaction id: the offset of its half message.
     #[prost(int64, tag = "1")]
     pub transaction: i64,
-    /// Whose members may end it, and are asked for its outcome.
+    /// The producer group that may end the transaction and receives its status checks.
     #[prost(string, tag = "2")]
     pub producer_group: String,
-    /// When they are asked first.
+    /// Time of the first status check.
     #[prost(int64, tag = "3")]
     pub check_at_ms: i64,
-    /// The transaction was given up and left its message at this offset of its topic; it is resumed.
+    /// If this resumes an abandoned transaction, the offset of its message in the topic of abandoned transactions.
     #[prost(int64, optional, tag = "4")]
     pub resumes: Option<i64>,
 }
@@ -368,10 +370,10 @@ pub struct OpenTransaction {
 /// See [`Kind::CheckTransactions`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct CheckTransactions {
-    /// Which.
+    /// The transaction ids.
     #[prost(int64, repeated, tag = "1")]
     pub transactions: Vec<i64>,
-    /// When they are due again.
+    /// Time of the next status check.
     #[prost(int64, tag = "2")]
     pub check_at_ms: i64,
 }
@@ -379,7 +381,7 @@ pub struct CheckTransactions {
 /// See [`Kind::EndTransaction`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct EndTransaction {
-    /// Which.
+    /// The transaction id.
     #[prost(int64, tag = "1")]
     pub transaction: i64,
 }
@@ -387,10 +389,10 @@ pub struct EndTransaction {
 /// See [`Kind::KeepTransaction`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct KeepTransaction {
-    /// Which.
+    /// The transaction id.
     #[prost(int64, tag = "1")]
     pub transaction: i64,
-    /// Offset of the copy.
+    /// Offset of the rewritten half message.
     #[prost(int64, tag = "2")]
     pub half_offset: i64,
 }
@@ -398,27 +400,27 @@ pub struct KeepTransaction {
 /// See [`Kind::AdvanceTimers`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct AdvanceTimers {
-    /// Where the progress stands.
+    /// The expected current timer cursor.
     #[prost(message, optional, tag = "1")]
     pub from: Option<TimerMark>,
-    /// Where it stands from now on.
+    /// The new timer cursor.
     #[prost(message, optional, tag = "2")]
     pub until: Option<TimerMark>,
-    /// How many timers leave.
+    /// Number of timer records that stop being pending.
     #[prost(uint64, tag = "3")]
     pub left: u64,
 }
 
-/// The progress of timers.
+/// The delivery cursor of timers.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TimerMark {
-    /// When the last one that was delivered was due.
+    /// Due time of the last delivered timer.
     #[prost(int64, tag = "1")]
     pub due_ms: i64,
-    /// Position at which it waited.
+    /// Log position of the last delivered timer.
     #[prost(uint64, tag = "2")]
     pub position: u64,
-    /// Those below this position were stored again.
+    /// Timers before this position have been rewritten.
     #[prost(uint64, tag = "3")]
     pub rolled_to: u64,
 }
@@ -426,10 +428,10 @@ pub struct TimerMark {
 /// See [`Kind::RecallTimers`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RecallTimers {
-    /// When each is due.
+    /// The due time of each timer.
     #[prost(int64, repeated, tag = "1")]
     pub due_ms: Vec<i64>,
-    /// Position at which each waits.
+    /// The log position of each timer.
     #[prost(uint64, repeated, tag = "2")]
     pub positions: Vec<u64>,
 }
@@ -437,7 +439,7 @@ pub struct RecallTimers {
 /// See [`Kind::EnterLightQueues`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct EnterLightQueues {
-    /// Their numbers in the entry, from zero on. Their properties name the queues and offsets.
+    /// The zero-based indexes of the records in the entry. Their properties hold the queues and offsets.
     #[prost(uint32, repeated, tag = "1")]
     pub records: Vec<u32>,
 }
@@ -445,7 +447,7 @@ pub struct EnterLightQueues {
 /// See [`Kind::ForgetLightQueues`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ForgetLightQueues {
-    /// Their names.
+    /// The queue names.
     #[prost(string, repeated, tag = "1")]
     pub queues: Vec<String>,
 }
@@ -465,22 +467,22 @@ pub struct PopMessages {
     /// The group's committed offset, if it has one.
     #[prost(int64, optional, tag = "4")]
     pub from: Option<i64>,
-    /// Its offset from now on.
+    /// The group's new committed offset.
     #[prost(int64, tag = "5")]
     pub until: i64,
-    /// When the messages are handed out.
+    /// The time of the pop.
     #[prost(int64, tag = "6")]
     pub pop_time_ms: i64,
-    /// How long they are invisible.
+    /// The visibility timeout.
     #[prost(int64, tag = "7")]
     pub invisible_ms: i64,
-    /// Offset of the first of them.
+    /// Offset of the first popped message.
     #[prost(int64, tag = "8")]
     pub start_offset: i64,
-    /// The distance of each from the first, in ascending order. Messages that a filter left out are not among them.
+    /// Each message's offset relative to `start_offset`, ascending. Filtered-out messages are omitted.
     #[prost(uint32, repeated, tag = "9")]
     pub distances: Vec<u32>,
-    /// Set for a pop in order: the same for each repetition of one pop, or empty.
+    /// Set for an ordered pop: an id shared by all retries of that pop, or empty.
     #[prost(string, optional, tag = "10")]
     pub attempt_id: Option<String>,
 }
@@ -493,7 +495,7 @@ pub struct AckMessages {
     pub batches: Vec<AckedBatch>,
 }
 
-/// Messages that one pop handed out from one queue, or some of them.
+/// Some or all of the messages that one pop delivered from one queue.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AckedBatch {
     /// The consumer group.
@@ -505,13 +507,13 @@ pub struct AckedBatch {
     /// The queue.
     #[prost(int32, tag = "3")]
     pub queue_id: i32,
-    /// When they were handed out.
+    /// The time of the pop.
     #[prost(int64, tag = "4")]
     pub pop_time_ms: i64,
     /// Offset of the first message of the pop.
     #[prost(int64, tag = "5")]
     pub start_offset: i64,
-    /// The distance of each message from the first.
+    /// Each message's offset relative to `start_offset`.
     #[prost(uint32, repeated, tag = "6")]
     pub distances: Vec<u32>,
 }
@@ -519,13 +521,13 @@ pub struct AckedBatch {
 /// See [`Kind::ChangeInvisibleTime`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ChangeInvisibleTime {
-    /// The message, alone in its batch.
+    /// The message, as a batch of one.
     #[prost(message, optional, tag = "1")]
     pub message: Option<AckedBatch>,
-    /// Its pop time from now on.
+    /// The message's new pop time.
     #[prost(int64, tag = "2")]
     pub pop_time_ms: i64,
-    /// How long it is invisible from then on.
+    /// The visibility timeout, counted from the new pop time.
     #[prost(int64, tag = "3")]
     pub invisible_ms: i64,
 }
@@ -539,7 +541,7 @@ pub struct SetRequestMode {
     /// The topic.
     #[prost(string, tag = "2")]
     pub topic: String,
-    /// Set if the group pops: with how many other consumers one shares its queues.
+    /// Set in POP mode: the number of other consumers with which each consumer shares its queues.
     #[prost(int32, optional, tag = "3")]
     pub pops_sharing: Option<i32>,
 }
@@ -553,7 +555,7 @@ pub struct SetSubscription {
     /// The topic.
     #[prost(string, tag = "2")]
     pub topic: String,
-    /// It replaces the group's subscription to the topic.
+    /// The group's new subscription to the topic.
     #[prost(message, required, tag = "3")]
     pub subscription: KeptSubscription,
 }
@@ -569,13 +571,13 @@ pub struct SetRetired {
 /// See [`Kind::SetAccount`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SetAccount {
-    /// How many changes of accounts came before. If there were others, this one has no effect.
+    /// The expected value of the account change counter. On a mismatch, the command has no effect.
     #[prost(uint64, tag = "1")]
     pub changes: u64,
     /// The user's name.
     #[prost(string, tag = "2")]
     pub user: String,
-    /// The account as JSON; none to remove it.
+    /// The account as JSON; `None` to remove it.
     #[prost(bytes = "vec", optional, tag = "3")]
     pub account_json: Option<Vec<u8>>,
 }
@@ -588,7 +590,7 @@ pub(crate) fn group_settings(config: &SubscriptionGroupConfig) -> GroupSettings 
     GroupSettings { group: config.group_name.clone(), config_json: to_json(config) }
 }
 
-/// The JSON under which a config is kept.
+/// Encodes a config as the JSON in which it is stored.
 pub(super) fn to_json<T: serde::Serialize>(config: &T) -> Vec<u8> {
     serde_json::to_vec(config).expect("configs have text keys only, which always encode")
 }

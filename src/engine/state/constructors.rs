@@ -1,4 +1,4 @@
-//! Makes commands, and says which feature level each needs.
+//! Constructors for commands, and the feature level that each command needs.
 
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::topic::TopicConfig;
@@ -45,34 +45,33 @@ impl Command {
         Kind::DeleteGroup(DeleteGroup { group: group.to_owned(), clean_offset }).into()
     }
 
-    /// Moves consumers' progress.
+    /// Commits consumer offsets.
     pub fn commit_offsets(offsets: Vec<CommittedOffset>) -> Command {
         Kind::CommitOffsets(CommitOffsets { offsets }).into()
     }
 
-    /// Sets consumers' progress; commits of what they consumed before are ignored until they pull
-    /// from there.
+    /// Resets consumer offsets. Offset commits are then ignored until the group pulls from the reset offset.
     pub fn reset_offsets(offsets: Vec<CommittedOffset>) -> Command {
         Kind::ResetOffsets(CommitOffsets { offsets }).into()
     }
 
-    /// A group pulls from where a reset put it: its commits count again.
+    /// Clears a pending offset reset once the group pulls from there, so that its commits apply again.
     pub fn reset_taken(offset: CommittedOffset) -> Command {
         Kind::ResetsTaken(CommitOffsets { offsets: vec![offset] }).into()
     }
 
-    /// Gives up everything below `position`, which must be a segment's boundary.
+    /// Deletes everything before `position`, which must be a segment boundary.
     pub fn retain(position: raft_log::Position) -> Command {
         Kind::Retain(Retain { position: position.0 }).into()
     }
 
-    /// Gives a client the locks of queues that nobody else has, and renews its own.
+    /// Grants a client the queue locks that no other client holds, and renews those it already has.
     pub fn lock_queues(group: &str, client_id: &str, queues: Vec<QueueName>) -> Command {
         let (group, client_id) = (group.to_owned(), client_id.to_owned());
         Kind::LockQueues(LockQueues { group, client_id, queues, lease_time_ms: 0 }).into()
     }
 
-    /// Takes those of a client's locks, all if none is named, that were granted until a time.
+    /// Releases a client's locks that were granted at or before `granted_until_ms`. Empty `queues` means all queues.
     pub fn release_locks(
         group: &str,
         client_id: &str,
@@ -88,39 +87,39 @@ impl Command {
         Kind::RaiseLevel(RaiseLevel { level }).into()
     }
 
-    /// Forgets where the queues of deleted topics ended.
+    /// Drops the saved end offsets of deleted topics' queues.
     pub fn forget_topics(topics: Vec<String>) -> Command {
         Kind::ForgetTopics(ForgetTopics { topics }).into()
     }
 
-    /// Has these records of the entry enter the light queues that they name.
+    /// Dispatches these records of the entry to the light queues listed in their properties.
     pub fn enter_light_queues(records: Vec<u32>) -> Command {
         Kind::EnterLightQueues(EnterLightQueues { records }).into()
     }
 
-    /// Forgets light queues whose messages are all given up.
+    /// Removes light queues whose messages have all been deleted.
     pub fn forget_light_queues(queues: Vec<String>) -> Command {
         Kind::ForgetLightQueues(ForgetLightQueues { queues }).into()
     }
 
-    /// Sets a user's account, or removes it, unless there were more than `changes` changes before.
+    /// Sets or removes a user's account, if the account change counter still equals `changes`.
     pub fn set_account(changes: u64, user: &str, account: Option<&Account>) -> Command {
         let account_json = account.map(|account| account.encode(user));
         Kind::SetAccount(SetAccount { changes, user: user.to_owned(), account_json }).into()
     }
 
-    /// Says what a group subscribes to in a topic.
+    /// Sets a consumer group's subscription to a topic.
     pub fn set_subscription(group: &str, topic: &str, subscription: KeptSubscription) -> Command {
         let (group, topic) = (group.to_owned(), topic.to_owned());
         Kind::SetSubscription(SetSubscription { group, topic, subscription }).into()
     }
 
-    /// Whether it creates the topic if that does not exist.
+    /// Returns whether this command creates `topic` if it is missing.
     pub fn creates(&self, topic: &str) -> bool {
         self.topic_settings().is_some_and(|settings| settings.topic == topic)
     }
 
-    /// The settings with which it creates or changes a topic.
+    /// Returns the topic settings, if this command creates or updates a topic.
     pub fn topic_settings(&self) -> Option<&TopicSettings> {
         match self.kind.as_ref()? {
             Kind::UpsertTopic(settings) | Kind::CreateTopicIfAbsent(settings) => Some(settings),
@@ -129,7 +128,7 @@ impl Command {
         }
     }
 
-    /// The feature level that a member must know to apply it.
+    /// Returns the feature level that a member needs to apply this command.
     pub fn level(&self) -> u32 {
         match &self.kind {
             Some(Kind::RaiseLevel(raise)) => raise.level,
@@ -164,7 +163,8 @@ impl Command {
         }
     }
 
-    /// Opens the transaction of the half message at that offset; `resumes` is where one that was given up lies.
+    /// Opens the transaction of the half message at offset `transaction`. `resumes` is the offset of an abandoned
+    /// transaction's message, if this resumes one.
     pub fn open_transaction(
         transaction: i64,
         producer_group: &str,
@@ -176,7 +176,7 @@ impl Command {
         Kind::OpenTransaction(opened).into()
     }
 
-    /// Counts a check of each of these transactions; the next is due at a time.
+    /// Records a status check of each transaction, and schedules the next for `check_at_ms`.
     pub fn check_transactions(transactions: Vec<i64>, check_at_ms: i64) -> Command {
         Kind::CheckTransactions(CheckTransactions { transactions, check_at_ms }).into()
     }
@@ -186,17 +186,17 @@ impl Command {
         Kind::EndTransaction(EndTransaction { transaction }).into()
     }
 
-    /// Keeps a transaction open; its half message lies at another offset from now on.
+    /// Keeps a transaction open after its half message was rewritten at `half_offset`.
     pub fn keep_transaction(transaction: i64, half_offset: i64) -> Command {
         Kind::KeepTransaction(KeepTransaction { transaction, half_offset }).into()
     }
 
-    /// Ends the flight of messages that were handed out.
+    /// Acks popped messages.
     pub fn ack_messages(batches: Vec<AckedBatch>) -> Command {
         Kind::AckMessages(AckMessages { batches }).into()
     }
 
-    /// Moves a delay level on from where it stands.
+    /// Advances a delay level's next offset from `from` to `until`.
     pub fn advance_schedule(queue_id: i32, from: i64, until: i64) -> Command {
         Kind::AdvanceSchedule(AdvanceSchedule { queue_id, from, until }).into()
     }

@@ -1,10 +1,10 @@
-//! Queues that continue a queue of another store: they begin at any offset, and a mirror notes how far it has copied.
+//! Queues that continue a queue of another store: they may start at any offset, and a mirror records its copy progress.
 //!
-//! Below [`level::OWN_MIRROR_COMMANDS`] both commands are written as commands on consumer offsets: a reset that names
-//! no group, and a commit under a name that no group can have. Logs with these former forms stay readable.
+//! Below [`level::OWN_MIRROR_COMMANDS`], both commands are encoded as consumer offset commands: a reset with an empty
+//! group name, and a commit under a name that no group can have. Logs with these legacy encodings stay readable.
 //!
-//! Invariant: only a queue that has had no message begins elsewhere, and only at a higher offset. So its offsets stay
-//! dense, and none is assigned twice. A command and its former form have the same effect.
+//! Invariant: a start offset can only be raised, and only for a queue that never had a message. So offsets have no
+//! gaps, and none is assigned twice. A command and its legacy encoding have the same effect.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use raftmq_protocol::mirror::progress_name;
 use super::command::{AdvanceMirror, BeginQueue, CommitOffsets};
 use super::{Command, CommittedOffset, Kind, State, level};
 
-/// The content of [`Command::begin_queue`], in either form.
+/// The arguments of [`Command::begin_queue`], from either encoding.
 #[derive(Clone, Copy)]
 pub(crate) struct QueueBegin<'a> {
     pub topic: &'a str,
@@ -22,20 +22,20 @@ pub(crate) struct QueueBegin<'a> {
 }
 
 impl Command {
-    /// Lets a queue begin at `offset`. The same entry may create the topic first, and hold the queue's first messages.
+    /// Sets a queue's start offset. The same entry may create the topic first, and hold the queue's first messages.
     ///
     /// It has no effect if the topic does not exist, or the queue has had a message or begins at a higher offset.
     pub fn begin_queue(topic: &str, queue_id: i32, offset: i64) -> Command {
         Kind::BeginQueue(BeginQueue { topic: topic.to_owned(), queue_id, offset }).into()
     }
 
-    /// Notes that the queue of `origin` is copied below `offset`.
+    /// Records that the queue has been mirrored from `origin` up to `offset`, exclusive.
     pub fn advance_mirror(origin: &str, topic: &str, queue_id: i32, offset: i64) -> Command {
         let (origin, topic) = (origin.to_owned(), topic.to_owned());
         Kind::AdvanceMirror(AdvanceMirror { origin, topic, queue_id, offset }).into()
     }
 
-    /// The form of this command that all members of a group at this feature level know.
+    /// Returns the encoding of this command that all members at this feature level understand.
     pub(crate) fn for_level(self, level: u32) -> Command {
         match self.kind {
             _ if level >= level::OWN_MIRROR_COMMANDS => self,
@@ -48,7 +48,7 @@ impl Command {
         }
     }
 
-    /// The queue that this command begins; none for other commands.
+    /// Returns the queue and start offset that this command sets, or `None` for other commands.
     pub(crate) fn queue_begin(&self) -> Option<QueueBegin<'_>> {
         let (topic, queue_id, offset) = match &self.kind {
             Some(Kind::BeginQueue(begin)) => (&begin.topic, begin.queue_id, begin.offset),
@@ -63,7 +63,7 @@ impl Command {
 }
 
 impl AdvanceMirror {
-    /// The state keeps a mirror's progress among the consumer offsets, where the former form has put it.
+    /// Converts to an offset commit. Mirror progress is stored among the consumer offsets, as in the legacy encoding.
     pub(super) fn as_commit(&self) -> CommitOffsets {
         let (group, topic) = (progress_name(&self.origin), self.topic.clone());
         let moved = CommittedOffset { group, topic, queue_id: self.queue_id, offset: self.offset };

@@ -1,13 +1,12 @@
-//! The topics and groups that a broker group has from its first leader on.
+//! The default topics and consumer groups, which a broker group's first leader creates.
 //!
-//! Invariant: they are proposed like any others, so the state stays a function of the log; proposing
-//! them again changes nothing.
+//! Invariant: the defaults are created by ordinary, idempotent proposals, so the state stays a function of the log.
 
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
 use raftmq_protocol::topic::{TopicConfig, permission};
 
-/// What decides about the topics of a new broker group.
+/// The settings that determine a new broker group's default topics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultTopics<'a> {
     /// Name of the cluster.
@@ -16,26 +15,26 @@ pub struct DefaultTopics<'a> {
     pub broker_name: &'a str,
     /// Whether producers may create topics by sending to them.
     pub auto_create_topic_enable: bool,
-    /// Most queues of a topic that a producer creates.
+    /// Maximum number of queues of an auto-created topic.
     pub default_topic_queue_nums: i32,
 }
 
-/// The topic in which delayed messages wait, a queue for each level.
+/// Returns the topic in which delayed messages wait, a queue for each level.
 pub fn schedule_topic() -> TopicConfig {
     TopicConfig::new(names::SCHEDULE_TOPIC, 18, permission::READ_WRITE)
 }
 
-/// The topic for message traces.
+/// Returns the topic for message traces.
 pub fn trace_topic(name: &str) -> TopicConfig {
     TopicConfig::new(name, 1, permission::READ_WRITE)
 }
 
-/// Topics that exist from the start, whatever the settings. [`trace_topic`] is not among them.
+/// Returns the topics that exist from the start, whatever the settings. [`trace_topic`] is not among them.
 pub fn default_topics(settings: &DefaultTopics<'_>) -> Vec<TopicConfig> {
     let inherited = permission::READ_WRITE | permission::INHERIT;
     let system = |name: &str, queues| TopicConfig::new(name, queues, permission::READ_WRITE);
     let mut topics = vec![
-        // Tools send to the topics named like the cluster and the broker to see whether they live.
+        // Tools check liveness by sending to the topics named after the cluster and the broker.
         TopicConfig::new(settings.cluster_name, 16, inherited),
         TopicConfig::new(settings.broker_name, 1, inherited),
         system("SELF_TEST_TOPIC", 1),

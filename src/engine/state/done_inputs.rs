@@ -1,10 +1,10 @@
-//! The inputs whose outputs are stored: one bit for each, by its offset in its queue.
+//! Tracks which input messages of exactly-once pipelines have their outputs stored: one bit per queue offset.
 //!
-//! A consumer's offset cannot say this. It passes messages that were sent back or are in flight, and it waits behind
-//! the slowest message.
+//! The consumer offset cannot track this: it moves past messages that are unacked or were sent back for retry, and it
+//! is held back by the slowest message.
 //!
-//! Invariant: a bit is forgotten only when its input has left the log, or by an operator's reset or deletion. A retried
-//! input may outlive its bit, so each pipeline knows below which offset it can no longer tell.
+//! Invariant: a bit is dropped only after retention deletes its input, or by an operator's reset or deletion. A retried
+//! input may outlive its bit, so each pipeline records the offset below which the status is unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,14 +15,14 @@ use raft_log::Position;
 use super::snapshot::{Key, SnapshotError, decode_error};
 use super::{CommittedOffset, State};
 
-/// The bits of so many neighbouring inputs are one piece of the state.
+/// Number of consecutive inputs per bitmap chunk. Each chunk is one state item.
 const CHUNK_INPUTS: i64 = 8_192;
 const CHUNK_BYTES: usize = CHUNK_INPUTS as usize / 8;
-/// About how much memory a chunk takes beside its bits, and how much a pipeline does.
+/// Approximate memory overhead per chunk and per pipeline.
 const CHUNK_OVERHEAD_BYTES: u64 = 128;
 const PIPELINE_BYTES: u64 = 1_024;
 
-/// The way from one queue, through one consumer group, to one topic.
+/// A consume-transform-produce path: from one input queue, through one consumer group, to one output topic.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub struct Pipeline {
     /// The consumer group.
@@ -31,13 +31,13 @@ pub struct Pipeline {
     /// The topic of the inputs.
     #[prost(string, tag = "2")]
     pub topic: String,
-    /// Their queue.
+    /// The input queue.
     #[prost(int32, tag = "3")]
     pub queue_id: i32,
     /// The topic of the outputs.
     #[prost(string, tag = "4")]
     pub output_topic: String,
-    /// Which of an input's outputs for that topic.
+    /// Distinguishes multiple outputs of one input to the same topic.
     #[prost(uint32, tag = "5")]
     pub output_number: u32,
 }
@@ -48,7 +48,7 @@ pub struct PipelineInputs {
     /// The pipeline.
     #[prost(message, required, tag = "1")]
     pub pipeline: Pipeline,
-    /// Their offsets.
+    /// The offsets of the input messages.
     #[prost(int64, repeated, tag = "2")]
     pub offsets: Vec<i64>,
 }
@@ -56,28 +56,28 @@ pub struct PipelineInputs {
 /// See [`super::Kind::MarkInputs`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MarkInputs {
-    /// None in an entry that only confirms that inputs are done.
+    /// The inputs to mark as done. Empty in an entry that only confirms earlier marks.
     #[prost(message, repeated, tag = "1")]
     pub inputs: Vec<PipelineInputs>,
 }
 
-/// What the state knows of an input.
+/// The processing status of a pipeline's input message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InputState {
-    /// It has no output yet.
+    /// The input has no stored output yet.
     Open,
-    /// Its output is stored.
+    /// The input's output is stored.
     Done,
-    /// It left the log so long ago that nobody can tell.
+    /// Unknown, because retention has dropped the input's status.
     Forgotten,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Chunk {
-    /// Empty when all are set, which is the rule.
+    /// The bitmap. Empty when all bits are set, which is the common case.
     #[prost(bytes = "vec", tag = "1")]
     bits: Vec<u8>,
-    /// The position of the last entry that set one. All inputs up to the highest done one lie below it.
+    /// Position of the last entry that set a bit. All inputs up to the highest done one precede this position.
     #[prost(uint64, tag = "2")]
     marked_at: u64,
 }
@@ -95,24 +95,24 @@ impl Chunk {
 #[derive(Debug, Clone, Default)]
 struct Marks {
     forgotten_below: i64,
-    /// By their first offsets, divided by [`CHUNK_INPUTS`].
+    /// Bitmap chunks, keyed by first offset divided by [`CHUNK_INPUTS`].
     chunks: BTreeMap<i64, Chunk>,
 }
 
-/// See the module.
+/// The bitmaps of processed inputs, by pipeline.
 #[derive(Debug, Clone, Default)]
 pub struct DoneInputs {
     by_pipeline: BTreeMap<Arc<Pipeline>, Marks>,
     bytes: u64,
 }
 
-/// The chunk of an offset, and its bit there.
+/// Returns the chunk of an offset, and its bit there.
 fn place(offset: i64) -> (i64, usize) {
     (offset.div_euclid(CHUNK_INPUTS), offset.rem_euclid(CHUNK_INPUTS) as usize)
 }
 
 impl DoneInputs {
-    /// What is known of the input at an offset.
+    /// Returns the status of the input at an offset.
     pub fn get(&self, pipeline: &Pipeline, offset: i64) -> InputState {
         let Some(marks) = self.by_pipeline.get(pipeline) else { return InputState::Open };
         let (number, bit) = place(offset);
@@ -123,18 +123,18 @@ impl DoneInputs {
         }
     }
 
-    /// Whether the bit of an input would take further memory.
+    /// Returns whether marking this input would allocate a new chunk.
     pub fn would_grow(&self, pipeline: &Pipeline, offset: i64) -> bool {
         let marks = self.by_pipeline.get(pipeline);
         marks.is_none_or(|marks| !marks.chunks.contains_key(&place(offset).0))
     }
 
-    /// About how much memory all bits take.
+    /// Returns about how much memory all bits take.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// All pipelines.
+    /// Returns all pipelines.
     pub fn pipelines(&self) -> impl Iterator<Item = &Pipeline> {
         self.by_pipeline.keys().map(|pipeline| &**pipeline)
     }
@@ -164,7 +164,7 @@ impl DoneInputs {
         })
     }
 
-    /// A piece: the chunk with this number, or else what the pipeline has forgotten.
+    /// Encodes one state item: the chunk with this number, or for `None` the pipeline's `forgotten_below`.
     pub(super) fn encode(&self, pipeline: &Pipeline, number: Option<i64>) -> Option<Vec<u8>> {
         let marks = self.by_pipeline.get(pipeline)?;
         match number {
@@ -241,7 +241,7 @@ impl State {
         }
     }
 
-    /// Forgets the chunks that were last marked in the part of the log that is given up.
+    /// Drops the chunks last updated in the part of the log that retention deletes.
     pub(super) fn retain_done_inputs(&mut self, position: Position) {
         mistake!(ForgetsInputsEarly => let position = Position(u64::MAX));
         let DoneInputs { by_pipeline, bytes } = &mut self.done_inputs;
@@ -261,7 +261,8 @@ impl State {
         }
     }
 
-    /// An operator has a group consume again from an offset on. Its outputs would silently be left out otherwise.
+    /// Clears the done marks from a reset offset on. Otherwise the outputs of reprocessed inputs would be silently
+    /// dropped as duplicates.
     pub(super) fn reopen_inputs(&mut self, reset: &CommittedOffset) {
         let CommittedOffset { group, topic, queue_id, offset } = reset.clone();
         let first = Pipeline { group, topic, queue_id, ..Pipeline::default() };
@@ -292,7 +293,7 @@ impl State {
         }
     }
 
-    /// Forgets the pipelines of a group or topic that is deleted.
+    /// Removes the pipelines of a group or topic that is deleted.
     pub(super) fn forget_pipelines(&mut self, is_gone: impl Fn(&Pipeline) -> bool) {
         let gone = self.done_inputs.by_pipeline.keys().filter(|it| is_gone(it));
         for pipeline in Vec::from_iter(gone.cloned()) {

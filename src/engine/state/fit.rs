@@ -1,11 +1,10 @@
-//! Whether an entry fits the state.
+//! Validates an entry against the state before it is applied.
 //!
-//! A leader whose own state was damaged may assign offsets that do not continue their queues. Such an entry is
-//! committed like any other, and every member meets it, at each start again. It is void on all of them: nothing
-//! of it is applied or visible, and its place is remembered, so that indexes that are made from the log leave
-//! it out too.
+//! A leader with a corrupt state may assign offsets that do not continue their queues. Such an entry commits like any
+//! other, and every member encounters it, including on each replay. It is void on all members: none of it is applied or
+//! visible, and its position is recorded so that rebuilt indexes skip it too.
 //!
-//! Invariant: the answer is a function of the state and the entry, so members that agreed before agree on it.
+//! Invariant: validity is a function of the state and the entry, so members with equal states agree on it.
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasherDefault, DefaultHasher};
@@ -16,13 +15,13 @@ use raft_log::{LogIndex, Position};
 use super::command::{Command, CommandBatch, Kind};
 use super::{Effects, LIGHT_QUEUE_ID, QueueRun, State, TimerProgress, level};
 
-/// So many runs are compared with each other sooner than looked up.
+/// Maximum number of runs compared pairwise, which for so few is faster than a hash set.
 const FEW_RUNS: usize = 16;
 
 /// Why an entry is void.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
-    /// Its messages do not continue their queue.
+    /// The entry's messages do not start at their queue's next offset.
     #[error(
         "it assigns offset {first_offset} of queue {queue_id} of topic {topic}, but {next} is next"
     )]
@@ -31,66 +30,66 @@ pub enum Misfit {
         topic: Arc<str>,
         /// The queue.
         queue_id: i32,
-        /// What the entry assigns.
+        /// The first offset that the entry assigns.
         first_offset: i64,
-        /// What comes next.
+        /// The queue's actual next offset.
         next: i64,
     },
-    /// Its messages belong to no topic.
+    /// The entry holds messages of a topic that does not exist.
     #[error("it holds messages of topic {topic}, which does not exist there")]
     Topic {
         /// The topic.
         topic: Arc<str>,
     },
-    /// It delivers from where a delay level does not stand.
+    /// The entry's delivery does not start at the delay level's next offset.
     #[error("it delivers {from}..{until} of delay queue {queue_id}, but {next} is next")]
     Schedule {
-        /// The level's queue.
+        /// The delay level's queue.
         queue_id: i32,
-        /// Where the entry begins.
+        /// The first offset that the entry delivers.
         from: i64,
-        /// Where it ends.
+        /// The end of the delivered range, exclusive.
         until: i64,
-        /// Where the level stands.
+        /// The delay level's actual next offset.
         next: i64,
     },
-    /// It opens a transaction that is open, or ends, checks or keeps one that is not.
+    /// The entry opens an already open transaction, or ends, checks or keeps one that is not open.
     #[error("it takes transaction {transaction} for {expected}, which it is not")]
     Transaction {
         /// The transaction.
         transaction: i64,
-        /// What it is not.
+        /// The transaction status that the entry expected.
         expected: &'static str,
     },
-    /// It resumes a transaction a second time.
+    /// The entry resumes an abandoned transaction a second time.
     #[error(
         "it opens transaction {transaction} for one that was given up and has been resumed before"
     )]
     Resumed {
-        /// What it opens.
+        /// The transaction that the entry opens.
         transaction: i64,
     },
-    /// It delivers timers, or stores them again, from where their progress does not stand.
+    /// The entry delivers or rewrites timers, but does not start at the current timer cursor.
     #[error("it moves timers on from {from:?} to {until:?}, but they stand at {next:?}")]
     Timers {
-        /// Where the entry begins.
+        /// The cursor that the entry expects.
         from: TimerProgress,
-        /// Where it ends.
+        /// The cursor that the entry would set.
         until: TimerProgress,
-        /// Where they stand.
+        /// The actual cursor.
         next: TimerProgress,
     },
-    /// It holds something that no version writes.
+    /// The entry holds a command of an unknown kind.
     #[error("it holds a command of no known kind")]
     Unknown,
 }
 
-/// Places of void entries that the log still has.
+/// The indexes and positions of the void entries still in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct VoidEntries(BTreeMap<LogIndex, Position>);
 
 impl VoidEntries {
-    /// Each of them, with where it begins.
+    /// Iterates over the void entries' indexes and positions.
     pub fn iter(&self) -> impl Iterator<Item = (LogIndex, Position)> + '_ {
         self.0.iter().map(|(index, position)| (*index, *position))
     }
@@ -107,10 +106,10 @@ impl FromIterator<(LogIndex, Position)> for VoidEntries {
 }
 
 impl State {
-    /// Whether an entry that begins at `at` can be applied here; it is void if not.
+    /// Checks that the entry at position `at` can be applied to this state. Otherwise the entry is void.
     ///
     /// # Errors
-    /// What does not fit.
+    /// The inconsistency that makes the entry void.
     pub fn check_entry(
         &self,
         at: Position,
@@ -138,7 +137,7 @@ impl State {
         &self.voids
     }
 
-    /// As much of the state as such an entry can meet, to try it on.
+    /// Copies the part of the state that an entry can touch, for a dry run.
     fn part_of(&self, batch: &CommandBatch, runs: &[QueueRun]) -> State {
         let named =
             batch.commands.iter().filter_map(topic_of).chain(runs.iter().map(|r| &*r.topic));
@@ -215,7 +214,7 @@ impl State {
     }
 }
 
-/// Whether what fits behind a command depends on it.
+/// Returns whether a command affects the validity of the rest of its entry.
 fn decides_fit(command: &Command) -> bool {
     match &command.kind {
         None
@@ -229,7 +228,7 @@ fn decides_fit(command: &Command) -> bool {
     }
 }
 
-/// The topic that a command creates, changes or deletes.
+/// Returns the topic that a command creates, changes or deletes.
 fn topic_of(command: &Command) -> Option<&str> {
     if let Some(settings) = command.topic_settings() {
         return Some(&settings.topic);
@@ -240,7 +239,8 @@ fn topic_of(command: &Command) -> Option<&str> {
     }
 }
 
-/// Leaders lay an entry's messages out queue by queue, so one that does not is worth a closer look.
+/// Returns whether a queue has several runs. Leaders group an entry's messages by queue, so such an entry needs a dry
+/// run.
 fn names_a_queue_twice(runs: &[QueueRun]) -> bool {
     if runs.len() <= FEW_RUNS {
         let same = |one: &QueueRun, other: &QueueRun| {

@@ -1,7 +1,6 @@
-//! The rows of the gateways for MQTT and AMQP; see [`raftmq_protocol::gateway`].
+//! The replicated key-value rows of the MQTT and AMQP gateways; see [`raftmq_protocol::gateway`].
 //!
-//! Invariant: a row is what the last entry has set. Only the gateway decodes it, so a gateway that is switched off
-//! loses nothing.
+//! Invariant: the last write to a row wins. Only the gateway decodes its rows, so a disabled gateway loses nothing.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,15 +12,15 @@ use raftmq_protocol::gateway::{self, Gateway};
 use super::State;
 use super::snapshot::Key;
 
-/// About how much memory a row takes beside its key and value, here and in its gateway.
+/// About how much memory a row takes in addition to its key and value, here and in its gateway.
 const ROW_OVERHEAD_BYTES: usize = 256;
-/// About how much memory the light queue takes that a row keeps in use.
+/// Approximate memory of the light queue that a queue row keeps alive.
 const LIGHT_QUEUE_BYTES: usize = 300;
 
 /// See [`super::Kind::ChangeRows`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ChangeRows {
-    /// The number of the gateway.
+    /// The gateway's index in `Gateway::ALL`.
     #[prost(uint32, tag = "1")]
     pub gateway: u32,
     /// The rows that change.
@@ -35,7 +34,7 @@ pub struct Row {
     /// Its key.
     #[prost(string, tag = "1")]
     pub key: String,
-    /// Its value from now on; none to remove it.
+    /// The new value, or `None` to delete the row.
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub value: Option<Bytes>,
 }
@@ -48,23 +47,23 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// The value of a row.
+    /// Returns the value of a row.
     pub fn get(&self, key: &str) -> Option<&Bytes> {
         self.by_key.get(key)
     }
 
-    /// The rows whose keys begin with a text, in the order of the keys.
+    /// Iterates over the rows with a key prefix, in key order.
     pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a Bytes)> {
         let from = self.by_key.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         from.take_while(move |(key, _)| key.starts_with(prefix))
     }
 
-    /// About how much memory they take. Zero if there are none.
+    /// Returns the approximate memory use of the rows; zero if there are none.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The value is copied, so that a row does not keep a whole entry in memory.
+    /// Sets or deletes a row. The value is copied, so that a row does not keep a whole entry in memory.
     pub(super) fn set(&mut self, key: &Arc<str>, value: Option<&[u8]>) {
         let queue_bytes = if key.starts_with(gateway::QUEUE_ROWS) { LIGHT_QUEUE_BYTES } else { 0 };
         let weight = |value: &[u8]| key.len() + value.len() + ROW_OVERHEAD_BYTES + queue_bytes;
@@ -77,17 +76,17 @@ impl Rows {
 }
 
 impl State {
-    /// The rows of a gateway.
+    /// Returns the rows of a gateway.
     pub fn rows(&self, gateway: Gateway) -> &Rows {
         &self.gateways[gateway as usize]
     }
 
-    /// Whether any gateway has stored anything.
+    /// Returns whether any gateway has stored anything.
     pub fn has_rows(&self) -> bool {
         self.gateways.iter().any(|rows| rows.bytes > 0)
     }
 
-    /// The gateways' queues that keep their messages from retention, each with the offset of the oldest such message.
+    /// Returns the gateway queues that protect their messages from retention, each with its oldest protected offset.
     pub fn held_queues(&self) -> Vec<(String, i64)> {
         let of_gateway = |gateway: Gateway| {
             self.rows(gateway).below(gateway::QUEUE_ROWS).filter_map(move |(key, row)| {
@@ -99,7 +98,7 @@ impl State {
         Gateway::ALL.into_iter().flat_map(of_gateway).collect()
     }
 
-    /// Whether a gateway uses this light queue. Its offsets then have to go on, however long it is idle.
+    /// Returns whether a gateway uses this light queue. If so, its offsets must be preserved however long it is idle.
     pub(crate) fn is_in_use(&self, queue: &str) -> bool {
         gateway::queue_of(queue)
             .is_some_and(|(gateway, id)| self.rows(gateway).get(&gateway::queue_key(id)).is_some())

@@ -1,7 +1,7 @@
 //! Consumer groups' settings.
 //!
-//! Invariant: a group's settings say nothing about its progress, which outlives it unless its
-//! deletion asked otherwise.
+//! Invariant: a group's offsets are separate from its settings, and survive its deletion unless the request removes
+//! them too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,17 +17,17 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Settings of the group of that name.
+    /// Returns the settings of the group of that name.
     pub fn get(&self, group: &str) -> Option<&Arc<SubscriptionGroupConfig>> {
         self.by_name.get(group)
     }
 
-    /// Every group, by name.
+    /// Returns every group, by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<SubscriptionGroupConfig>)> {
         self.by_name.iter()
     }
 
-    /// Changes to any group's settings.
+    /// Returns the version, which changes with any group's settings.
     pub fn version(&self) -> DataVersion {
         self.version
     }

@@ -1,7 +1,8 @@
 //! Checks the invariants of the state in debug builds.
 //!
-//! A piece is checked when it has changed and is encoded, and its check costs about as much as its change. A state that
-//! was restored from wrong pieces is an input and no bug: it is not checked, and the comparison of members finds it.
+//! A state item is checked when it is encoded after a change, at about the cost of the change. A state restored from
+//! inconsistent items is bad input rather than a bug: it is not checked here, and the digest comparison between members
+//! detects it.
 
 use raftmq_protocol::light_queue;
 
@@ -17,13 +18,13 @@ pub(super) fn holds(is_true: bool, invariant: Broken) -> Result<(), Broken> {
 }
 
 impl State {
-    /// Notes whether a restored state breaks an invariant already.
+    /// Records whether a restored state breaks an invariant already.
     pub(super) fn note_if_broken(&mut self) {
         let is_broken = |key| self.check_piece(&key).is_err();
         self.came_broken = cfg!(debug_assertions) && self.keys().any(is_broken);
     }
 
-    /// Asserts the invariants of a piece that has changed.
+    /// Asserts the invariants of a state item that has changed.
     pub(super) fn assert_piece(&self, key: &Key) {
         if !self.came_broken {
             debug_assert_eq!(self.check_piece(key), Ok(()), "{key:?}");
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
     use crate::state::{Command, CommandBatch, CommittedOffset};
 
-    /// A state with an offset in a topic that it has lost.
+    /// Returns a state with a consumer offset for a topic that no longer exists.
     fn with_orphan() -> State {
         let offset =
             CommittedOffset { group: "g".into(), topic: "t".into(), queue_id: 0, offset: 1 };

@@ -1,11 +1,11 @@
-//! The queues of topics with a retention of their own: what has expired early, and what was carried.
+//! State of the queues with per-topic retention: which messages expired early, and which were rewritten.
 //!
-//! Before retention removes a segment, the leader stores the messages again that are to stay. They keep their offsets.
-//! The records of one such entry are a stretch. A queue consists of its stretches up to some offset, and of messages at
-//! their first positions from there on. Offsets that no stretch has were compacted away.
+//! Before retention deletes a segment, the leader rewrites ("carries") the messages that must survive, keeping their
+//! offsets. The records of one such entry form a rewritten range. A queue consists of rewritten ranges up to some
+//! offset, followed by messages at their original positions. Offsets missing from the ranges were compacted away.
 //!
-//! Invariant: the stretches of a queue do not overlap, and lie in the kept log. If retention takes one, the queue
-//! begins behind it, so no consumer passes a hole without being told.
+//! Invariant: a queue's rewritten ranges do not overlap, and are in the retained log. If retention deletes one, the
+//! queue's minimum offset moves past it, so no consumer silently skips a gap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,19 +16,19 @@ use raft_log::Position;
 use super::snapshot::{Key, SnapshotError, decode_error};
 use super::{Command, Kind, LIGHT_QUEUE_ID, State};
 
-/// Carried records of one queue, back to back and in the order of their offsets.
+/// A range of rewritten records of one queue, contiguous in the log and in offset order.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Stretch {
-    /// The offset of the first.
+    /// The offset of the first record.
     #[prost(int64, tag = "1")]
     pub first_offset: i64,
-    /// The offset of the last.
+    /// The offset of the last record.
     #[prost(int64, tag = "2")]
     pub last_offset: i64,
-    /// The position of the first. Its length is fixed, because the entry's length decides it.
+    /// The position of the first record. Encoded with a fixed width, because the value depends on the entry's length.
     #[prost(fixed64, required, tag = "3")]
     pub position: u64,
-    /// The length of all.
+    /// The total length of the records.
     #[prost(uint32, tag = "4")]
     pub bytes: u32,
 }
@@ -42,13 +42,13 @@ pub struct Carry {
     /// The queue.
     #[prost(int32, tag = "2")]
     pub queue_id: i32,
-    /// The first offset that is replaced. No stretch has offsets on both sides of it.
+    /// The first replaced offset. No existing rewritten range straddles it.
     #[prost(int64, tag = "3")]
     pub from: i64,
-    /// The offset behind the last one that is replaced.
+    /// The offset after the last one that is replaced.
     #[prost(int64, tag = "4")]
     pub until: i64,
-    /// The records; none if no message of these offsets stays.
+    /// The rewritten records, or `None` if no message in the offset range survives.
     #[prost(message, optional, tag = "5")]
     pub stretch: Option<Stretch>,
 }
@@ -66,71 +66,71 @@ pub struct Expire {
     /// The topic.
     #[prost(string, tag = "1")]
     pub topic: String,
-    /// The position at which it was created. A later topic of its name is not meant.
+    /// The topic's creation position, so that a later incarnation is unaffected.
     #[prost(uint64, tag = "2")]
     pub created_position: u64,
-    /// By queue id: the first offset that stays.
+    /// The first offset to retain, by queue id.
     #[prost(btree_map = "int32, int64", tag = "3")]
     pub offsets: BTreeMap<i32, i64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 struct Bounds {
-    /// Messages below this offset are given up.
+    /// Messages below this offset have expired.
     #[prost(int64, tag = "1")]
     expired_below: i64,
-    /// Messages below this offset are in the stretches, or nowhere.
+    /// Messages below this offset have been rewritten or dropped.
     #[prost(int64, tag = "2")]
     carried_until: i64,
 }
 
-/// See the module.
+/// The expiry bound and rewritten ranges of one queue.
 #[derive(Debug, Clone, Default)]
 pub struct KeptQueue {
     bounds: Bounds,
-    /// By their last offsets.
+    /// The rewritten ranges, keyed by last offset.
     stretches: BTreeMap<i64, Stretch>,
 }
 
 impl KeptQueue {
-    /// Messages below this offset are given up.
+    /// Returns the offset below which messages have expired.
     pub fn expired_below(&self) -> i64 {
         self.bounds.expired_below
     }
 
-    /// Messages below this offset are in the stretches, or nowhere.
+    /// Returns the offset below which messages have been rewritten or dropped.
     pub fn carried_until(&self) -> i64 {
         self.bounds.carried_until
     }
 
-    /// The stretches that have an offset or later ones.
+    /// Iterates over the rewritten ranges that end at or after `offset`.
     pub fn stretches_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = Stretch> + '_ {
         self.stretches.range(offset..).map(|(_, stretch)| *stretch)
     }
 
-    /// The offset behind the last stretch that lies below a position.
+    /// Returns the offset after the last rewritten range stored before `position`.
     pub fn behind_stretches_below(&self, position: Position) -> Option<i64> {
         let last = self.stretches.values().rfind(|stretch| stretch.position < position.0)?;
         Some(last.last_offset + 1)
     }
 }
 
-/// By topic and queue id.
+/// The queues with expired or rewritten messages, by topic and queue id.
 #[derive(Debug, Clone, Default)]
 pub struct KeptQueues(BTreeMap<Arc<str>, BTreeMap<i32, KeptQueue>>);
 
 impl KeptQueues {
-    /// A queue, if messages of it have expired early or were carried.
+    /// Returns a queue's state, if any of its messages expired early or were rewritten.
     pub fn get(&self, topic: &str, queue_id: i32) -> Option<&KeptQueue> {
         self.0.get(topic)?.get(&queue_id)
     }
 
-    /// Whether there is no such queue.
+    /// Returns whether no queue has expired or rewritten messages.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The bytes of a topic's stretches.
+    /// Returns the total size of a topic's rewritten ranges.
     pub fn carried_bytes(&self, topic: &str) -> u64 {
         let queues = self.0.get(topic).into_iter().flat_map(BTreeMap::values);
         queues.flat_map(|queue| queue.stretches.values()).map(|it| u64::from(it.bytes)).sum()
@@ -144,7 +144,7 @@ impl KeptQueues {
         self.0.iter().flat_map(|(topic, queues)| keys_of(topic, queues))
     }
 
-    /// A piece: the stretch with this last offset, or else the queue's bounds.
+    /// Encodes one state item: the rewritten range with this last offset, or for `None` the queue's bounds.
     pub(super) fn encode(&self, topic: &str, queue_id: i32, last: Option<i64>) -> Option<Vec<u8>> {
         let queue = self.get(topic, queue_id)?;
         match last {
@@ -184,7 +184,7 @@ impl State {
         &self.kept_queues
     }
 
-    /// The name of a queue's topic, or of the light queue itself, if that exists.
+    /// Returns the name of a queue's topic, or of the light queue itself, if that exists.
     fn owner_of(&self, name: &str, queue_id: i32) -> Option<&Arc<str>> {
         match queue_id {
             LIGHT_QUEUE_ID => self.light_queues.name(name),
@@ -196,7 +196,7 @@ impl State {
         let Some(topic) = self.owner_of(&carry.topic, carry.queue_id) else { return };
         let (topic, queue_id) = (Arc::clone(topic), carry.queue_id);
         if carry.from > self.kept_queues.queue_mut(&topic, queue_id).carried_until() {
-            // The messages between are gone: the topic had no such rule then, or they expired.
+            // The messages in the gap are gone: they expired, or the topic had no retention rule at the time.
             self.expire_queue(&topic, queue_id, carry.from);
         }
         let queue = self.kept_queues.queue_mut(&topic, queue_id);
@@ -251,7 +251,7 @@ impl State {
         }
     }
 
-    /// Whether a queue's stretches are in order, and its topic exists.
+    /// Returns whether a queue's rewritten ranges are in order and its topic exists.
     pub(super) fn is_kept_in_order(&self, topic: &str, queue_id: i32, last: Option<i64>) -> bool {
         let Some(queue) = self.kept_queues.get(topic, queue_id) else { return true };
         let follows = last.and_then(|last| queue.stretches.get(&last)).is_none_or(|stretch| {

@@ -1,8 +1,8 @@
 //! Feature levels: what every member of a group is known to understand.
 //!
-//! Members of several versions may be in one group while it is upgraded. What one of them does not know must not
-//! be in the log, so commands and rules of a later level are used only behind the entry that raised the group to
-//! it, and the leader proposes that entry once every member knows the level.
+//! A group runs mixed versions during a rolling upgrade. The log must hold nothing that some member cannot apply, so a
+//! level's commands and rules are used only after the entry that raises the group to that level. The leader proposes
+//! that entry once every member supports the level.
 //!
 //! | level | since then |
 //! |---|---|
@@ -21,19 +21,19 @@
 //! | 12 | the state holds the sessions, queues and routes of MQTT and AMQP |
 //! | 13 | the state holds the group's settings and its replaced keys; queues of AMQP are carried; there are standbys |
 //!
-//! Invariant: a level is never lowered. Whether an entry means one thing or another depends on the level that the
-//! entries before it have set, and on no member's version.
+//! Invariant: the level is never lowered. An entry's meaning depends on the level set by earlier entries, never on a
+//! member's version.
 
 /// The highest level that this program knows.
 pub const LEVEL: u32 = 13;
 
-/// From this level on, a topic that is created again goes on with its queue offsets.
+/// From this level on, a recreated topic continues from its previous queue offsets.
 pub const CONTINUES_QUEUES: u32 = 1;
 
 /// From this level on, there are transactions.
 pub const TRANSACTIONS: u32 = 2;
 
-/// From this level on, every leader recognises copies in topics with the attribute `dedup=true`.
+/// From this level on, every leader detects duplicates in topics with the attribute `dedup=true`.
 pub const DEDUPLICATION: u32 = 2;
 
 /// From this level on, there are timers.
@@ -48,7 +48,7 @@ pub const LIGHT_QUEUES: u32 = 3;
 /// From this level on, every member accepts entries that hold a message of 16 MiB or more.
 pub const LARGE_MESSAGES: u32 = 3;
 
-/// From this level on, the state holds accounts and their rights.
+/// From this level on, the state holds accounts and their permissions.
 pub const ACCOUNTS: u32 = 4;
 
 /// From this level on, changes by operators are recorded.
@@ -63,17 +63,17 @@ pub const MEMBERSHIP: u32 = 6;
 /// From this level on, an empty queue can begin at any offset.
 pub const QUEUE_BEGINS: u32 = 6;
 
-/// From this level on, every leader stores the copies of a mirror.
+/// From this level on, every leader accepts mirrored records.
 pub const MIRRORS: u32 = 6;
 
 /// From this level on, a group of an earlier release gets a history id.
 pub const HISTORY: u32 = 7;
 
-/// From this level on, the deletion of a topic ends all lite topics below it. A consumer group that is deleted without
-/// its offsets keeps its messages in flight too.
+/// From this level on, deleting a topic deletes all its lite topics. A consumer group that is deleted but keeps its
+/// offsets also keeps its unacked messages.
 pub const WHOLE_DELETIONS: u32 = 7;
 
-/// From this level on, the begin of a queue and the progress of a mirror are commands of their own.
+/// From this level on, queue start offsets and mirror progress have dedicated commands.
 pub const OWN_MIRROR_COMMANDS: u32 = 8;
 
 /// From this level on, the state holds subscriptions.
@@ -88,8 +88,8 @@ pub const ENCRYPTION: u32 = 10;
 /// From this level on, a part of the log can be only in the archive, and a restore is marked in the log.
 pub const ARCHIVE: u32 = 10;
 
-/// From this level on, the state knows which inputs have their outputs, and every member knows an application's key for
-/// deduplication.
+/// From this level on, the state tracks which pipeline inputs have stored outputs, and every member supports
+/// application-defined deduplication keys.
 pub const EXACTLY_ONCE: u32 = 11;
 
 /// From this level on, a topic can have its own retention, be compacted, or be static.
@@ -101,7 +101,7 @@ pub const GATEWAYS: u32 = 12;
 /// From this level on, the state holds the settings that decide what the group keeps and accepts.
 pub const GROUP_SETTINGS: u32 = 13;
 
-/// From this level on, the messages that wait in a gateway's queue or a delay level are carried.
+/// From this level on, pending messages in a gateway queue or delay level are rewritten to survive retention.
 pub const CARRIED_QUEUES: u32 = 13;
 
 /// From this level on, every leader retries a popped message that has expired in its topic.
@@ -113,6 +113,6 @@ pub const REPLACED_KEYS: u32 = 13;
 /// From this level on, a group can have standbys.
 pub const STANDBYS: u32 = 13;
 
-/// From this level on, every leader knows AMQP's long headers, priorities, byte limits and delivery counts, and obeys
-/// the rules for names of MQTT and AMQP.
+/// From this level on, every leader supports AMQP's long headers, priorities, byte limits and delivery counts, and
+/// enforces ACL rules for MQTT and AMQP names.
 pub const GATEWAY_EXTENSIONS: u32 = 13;

@@ -1,13 +1,13 @@
 //! Light queues: the next offset of each, see [`raftmq_protocol::light_queue`].
 //!
-//! A light queue exists from its first message on. When all its messages are given up, it is forgotten. Queues that
-//! begin later, the same one included, begin behind the offsets of all that were forgotten. So a consumer that was
-//! away for long never has an offset beyond the messages that it waits for.
+//! A light queue is created by its first message, and removed once retention has deleted all its messages. Queues
+//! created later, including one with the same name, start above the offsets of all removed queues. So a long-absent
+//! consumer never holds an offset beyond the new messages.
 //!
 //! A gateway's queue begins at zero and is kept while the gateway uses it. So the gateway can tell how many messages
 //! retention has removed.
 //!
-//! Invariant: offsets of a light queue are dense while it is known, and never repeat.
+//! Invariant: a light queue's offsets have no gaps while the queue exists, and are never reused.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -19,8 +19,8 @@ use raftmq_protocol::{gateway, lite_topic};
 
 use super::QueueRun;
 
-/// The queue id under which runs and indexes have light queues. No topic has this queue, so a topic may have a light
-/// queue's name.
+/// The queue id used for light queues in runs and indexes. No topic has this queue id, so a topic and a light queue may
+/// share a name.
 pub const LIGHT_QUEUE_ID: i32 = -1;
 
 /// One light queue.
@@ -42,7 +42,7 @@ pub struct LightQueues {
     by_name: BTreeMap<Arc<str>, LightQueue>,
     /// The offset at which new queues begin.
     begin: i64,
-    /// How many of them are gateways' queues.
+    /// Number of gateway queues in `by_name`.
     of_gateways: usize,
 }
 
@@ -65,49 +65,49 @@ struct BeginValue {
 }
 
 impl LightQueues {
-    /// The queue of that name, if it has had messages since it was last forgotten.
+    /// Returns the named queue, if it currently exists.
     pub fn get(&self, name: &str) -> Option<&LightQueue> {
         self.by_name.get(name)
     }
 
-    /// The name of a queue as it is kept here, if the queue is known.
+    /// Returns the interned name of a queue, if the queue exists.
     pub(super) fn name(&self, name: &str) -> Option<&Arc<str>> {
         self.by_name.get_key_value(name).map(|(name, _)| name)
     }
 
-    /// The queues whose names begin with a text.
+    /// Iterates over the queue names with a prefix.
     pub fn with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<str>> {
         let from = (Bound::Included(prefix), Bound::Unbounded);
         let named = self.by_name.range::<str, _>(from).map(|(name, _)| name);
         named.take_while(move |name| name.starts_with(prefix))
     }
 
-    /// The queues of the lite topics below a topic.
+    /// Returns the queues of a parent topic's lite topics.
     pub(super) fn below(&self, parent: &str) -> Vec<String> {
         self.with_prefix(&lite_topic::queue(parent, "")).map(ToString::to_string).collect()
     }
 
-    /// The offset at which new queues begin.
+    /// Returns the offset at which new queues begin.
     pub fn begin(&self) -> i64 {
         self.begin
     }
 
-    /// Offset that the next message of a queue gets, whether the queue is known or not.
+    /// Returns the offset that the next message of a queue gets, whether the queue is known or not.
     pub fn next_offset(&self, name: &str) -> i64 {
         self.get(name).map_or_else(|| self.begin_of(name), |queue| queue.next)
     }
 
-    /// The offset at which a queue begins that is not known.
+    /// Returns the offset at which a new queue with this name would start.
     pub(crate) fn begin_of(&self, name: &str) -> i64 {
         if gateway::is_queue(name) { 0 } else { self.begin }
     }
 
-    /// How many are known that clients can name.
+    /// Returns the number of light queues that clients can address.
     pub fn count(&self) -> usize {
         self.by_name.len() - self.of_gateways
     }
 
-    /// Queues without a message from a position on, so many at most.
+    /// Returns up to `queues_max` queues with no message at or after `position`.
     pub fn idle_below(
         &self,
         position: Position,
@@ -117,7 +117,7 @@ impl LightQueues {
         idle.take(queues_max)
     }
 
-    /// Takes in messages of an entry that begins at `at`. They continue the queue.
+    /// Appends a run of messages from the entry at `at`. The run must start at the queue's next offset.
     pub(super) fn advance(&mut self, at: Position, run: &QueueRun) {
         let (first, begin) = (run.first_offset, self.begin_of(&run.topic));
         self.of_gateways +=
@@ -137,7 +137,7 @@ impl LightQueues {
         known.last_position = at;
     }
 
-    /// Forgets queues, and returns those that it knew.
+    /// Removes queues, and returns the names of those that existed.
     pub(super) fn forget(&mut self, names: &[String]) -> Vec<Arc<str>> {
         let known = names.iter().filter_map(|name| self.by_name.remove_entry(name.as_str()));
         let mut forgotten = Vec::new();
@@ -149,7 +149,7 @@ impl LightQueues {
         forgotten
     }
 
-    /// As much of them as an entry can meet that names these queues.
+    /// Copies the named queues, for the dry run of an entry.
     pub(super) fn part<'a>(&self, names: impl Iterator<Item = &'a str>) -> LightQueues {
         let known = names.filter_map(|name| self.by_name.get_key_value(name));
         let by_name = BTreeMap::from_iter(known.map(|(name, queue)| (Arc::clone(name), *queue)));

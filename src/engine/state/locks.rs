@@ -1,13 +1,12 @@
 //! Queue locks: which client of a group consumes a queue in order.
 //!
-//! A lock is a lease by lease time, which is in the entries that grant: never more of it passes between
-//! two of them than by any leader's monotonic clock, whatever wall clocks do. A client takes its own lock
-//! to last [`LOCK_BELIEF_MS`] from the answer, and asks again well before; here it lasts [`LOCK_LIFE_MS`]
-//! from the entry that granted it.
+//! A lock is a lease measured in lease time, which each granting entry records. Between two grants, lease time never
+//! advances faster than any leader's monotonic clock, regardless of wall clocks. A client assumes that its lock lasts
+//! [`LOCK_BELIEF_MS`] from the response, and renews well before that. On the broker it lasts [`LOCK_LIFE_MS`] from the
+//! granting entry.
 //!
-//! Invariant: a queue has one holder at most, and another client becomes it only after the lease has
-//! run out or was released. Both are decided by entries alone, so a new leader knows every lock that
-//! an earlier one granted.
+//! Invariant: a queue has at most one lock holder, and another client acquires the lock only after the lease expires or
+//! is released. Both depend only on entries, so a new leader knows every lock that an earlier leader granted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,17 +15,17 @@ use super::State;
 use super::command::{LockQueues, QueueName, ReleaseLocks};
 use super::snapshot::Key;
 
-/// How long a lock lasts unless it is asked for again (`rocketmq.broker.rebalance.lockMaxLiveTime`).
+/// The broker-side lease duration of a lock (`rocketmq.broker.rebalance.lockMaxLiveTime`).
 pub const LOCK_LIFE_MS: i64 = 60_000;
-/// How long a client goes by an answer (`rocketmq.client.rebalance.lockMaxLiveTime`).
+/// The client-side lease duration of a lock (`rocketmq.client.rebalance.lockMaxLiveTime`).
 pub const LOCK_BELIEF_MS: i64 = 30_000;
 
-/// Who consumes a queue.
+/// A client's lock on a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueLock {
     /// Id of the client.
     pub client_id: Arc<str>,
-    /// Lease time of the entry that granted it last.
+    /// Lease time of the latest grant or renewal.
     pub granted_ms: i64,
 }
 
@@ -41,12 +40,12 @@ pub struct Locks {
 }
 
 impl Locks {
-    /// Locks of a group, those that have run out included.
+    /// Returns a group's locks, including expired ones.
     pub fn of_group(&self, group: &str) -> Option<&GroupLocks> {
         self.by_group.get(group)
     }
 
-    /// Every group with a lock.
+    /// Returns every group with a lock.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &GroupLocks)> {
         self.by_group.iter()
     }
@@ -69,7 +68,7 @@ impl Locks {
 }
 
 impl State {
-    /// Who consumes what in order.
+    /// Returns the queue locks of ordered consumers.
     pub fn locks(&self) -> &Locks {
         &self.locks
     }
@@ -85,7 +84,7 @@ impl State {
         let locks = self.locks.by_group.entry(Arc::clone(&group)).or_default();
         locks.retain(|_, lock| lock.lasts(now_ms));
         for QueueName { topic, queue_id } in &command.queues {
-            // A topic that went while this was under way must not leave a lock behind.
+            // A topic deleted while this command was in flight must not get an orphaned lock.
             let Some((topic, _)) = self.topics.by_name.get_key_value(&**topic) else { continue };
             let granted = QueueLock { client_id: Arc::clone(&client_id), granted_ms: now_ms };
             let lock = locks.entry((Arc::clone(topic), *queue_id)).or_insert(granted);
@@ -114,7 +113,7 @@ impl State {
         self.locks_changed(group);
     }
 
-    /// Forgets the locks on a topic that goes.
+    /// Removes the locks on a deleted topic.
     pub(super) fn remove_locks_of_topic(&mut self, topic: &str) {
         let with_topic = |locks: &GroupLocks| locks.keys().any(|(locked, _)| **locked == *topic);
         let groups = self.locks.by_group.iter().filter(|(_, locks)| with_topic(locks));
@@ -127,7 +126,7 @@ impl State {
         }
     }
 
-    /// Forgets the locks of a group that goes.
+    /// Removes the locks of a deleted group.
     pub(super) fn remove_locks_of_group(&mut self, group: &Arc<str>) {
         if self.locks.by_group.remove(group).is_some() {
             self.changed.insert(Key::Locks(Arc::clone(group)));
@@ -143,7 +142,7 @@ impl State {
 }
 
 impl QueueLock {
-    /// Whether nobody else may have the queue yet.
+    /// Returns whether the lease is still valid.
     pub fn lasts(&self, now_ms: i64) -> bool {
         now_ms.saturating_sub(self.granted_ms) < LOCK_LIFE_MS
     }
@@ -178,7 +177,7 @@ mod tests {
     fn lock(state: &mut State, lease_time_ms: i64, client: &str, ids: &[i32]) {
         let (group, client_id, queues) = ("g".to_owned(), client.to_owned(), queues(ids));
         let lock = LockQueues { group, client_id, queues, lease_time_ms };
-        // Whatever the wall clock says.
+        // The wall clock timestamp is irrelevant to leases.
         apply(state, 1, Kind::LockQueues(lock).into());
     }
 

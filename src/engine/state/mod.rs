@@ -1,8 +1,7 @@
-//! The deterministic state: what a broker group knows, as a function of its committed log.
+//! The deterministic state of a broker group, as a function of its committed log.
 //!
-//! [`State::apply_entry`] folds one committed entry into it. Invariant: no clock, no I/O and no order that
-//! depends on anything but the entries, so members that applied the same entries hold the same
-//! bytes, which [`State::snapshot`] shows.
+//! [`State::apply_entry`] applies one committed entry. Invariant: no clock, no I/O, and no ordering that depends on
+//! anything but the entries. So members that applied the same entries produce a byte-identical [`State::snapshot`].
 
 mod accounts;
 pub mod audit;
@@ -85,31 +84,31 @@ pub use self::topic_rules::{GivenRules, TopicRules};
 pub use self::topics::{Topic, Topics};
 pub use self::transactions::{Transaction, Transactions};
 
-/// Neighbouring records of one queue in an entry.
+/// Adjacent records of one queue in an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueRun {
     /// The topic, or the light queue.
     pub topic: Arc<str>,
     /// The queue; [`LIGHT_QUEUE_ID`] for a light queue.
     pub queue_id: i32,
-    /// Queue offset of the first.
+    /// Queue offset of the first record.
     pub first_offset: i64,
-    /// How many.
+    /// Number of records.
     pub count: u32,
 }
 
-/// What others must hear of after an entry was applied.
+/// The effects of an applied entry that other components must be notified of.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Effects {
     /// Topics created, changed or removed.
     pub topics_changed: Vec<Arc<str>>,
     /// Groups created, changed or removed.
     pub groups_changed: Vec<Arc<str>>,
-    /// Everything below was given up.
+    /// The new start of the retained log, if retention advanced.
     pub retain: Option<Position>,
 }
 
-/// Everything a broker group knows, but for the messages themselves.
+/// A broker group's replicated state: everything except the messages themselves.
 #[derive(Debug, Clone, Default)]
 pub struct State {
     topics: Topics,
@@ -136,17 +135,17 @@ pub struct State {
     storage: Storage,
     level: u32,
     voids: VoidEntries,
-    /// What changed since the last checkpoint; topics also carry a mark, to be found at once.
+    /// The items changed since the last checkpoint. Topics also have a `dirty` flag, for a fast check.
     changed: BTreeSet<Key>,
-    /// It was restored from pieces that break an invariant. Known in debug builds only.
+    /// Whether the state already violated an invariant when it was restored. Set in debug builds only.
     came_broken: bool,
 }
 
 impl State {
-    /// Folds in one committed entry that begins at `at`: its commands, then its records.
+    /// Applies the committed entry at position `at`: its commands, then its records.
     ///
     /// # Panics
-    /// When it does not fit, which [`State::check_entry`] tells before.
+    /// When the entry is inconsistent with the state. Call [`State::check_entry`] first.
     pub fn apply_entry(
         &mut self,
         at: Position,
@@ -166,7 +165,7 @@ impl State {
         effects
     }
 
-    /// Topics and their queues.
+    /// Returns the topics and their queues.
     pub fn topics(&self) -> &Topics {
         &self.topics
     }
@@ -176,17 +175,17 @@ impl State {
         &self.groups
     }
 
-    /// Consumers' progress.
+    /// Returns the consumer offsets.
     pub fn offsets(&self) -> &Offsets {
         &self.offsets
     }
 
-    /// Changes to consumers' progress.
+    /// Returns the version of the consumer offsets.
     pub fn offsets_version(&self) -> DataVersion {
         self.offsets_version
     }
 
-    /// How far the delivery of delayed messages is.
+    /// Returns the delivery progress of the delay levels.
     pub fn schedule(&self) -> &Schedule {
         &self.schedule
     }
@@ -196,22 +195,22 @@ impl State {
         &self.light_queues
     }
 
-    /// The feature level that all members of the group know, see [`level`].
+    /// Returns the feature level that all members of the group know, see [`level`].
     pub fn level(&self) -> u32 {
         self.level
     }
 
-    /// Messages below were given up by retention.
+    /// Returns the position before which retention has deleted all messages.
     pub fn min_position(&self) -> Position {
         self.min_position
     }
 
-    /// Store timestamp of the last entry; the next one's is not lower.
+    /// Returns the store timestamp of the last entry; the next one's is not lower.
     pub fn last_store_timestamp_ms(&self) -> i64 {
         self.last_store_timestamp_ms
     }
 
-    /// Whether no entry with a payload was applied yet.
+    /// Returns whether no entry with a payload was applied yet.
     pub(crate) fn is_untouched(&self) -> bool {
         self.last_store_timestamp_ms == 0
     }
@@ -281,7 +280,7 @@ impl State {
             Some(Kind::EndTransaction(ended)) => self.end_transaction(ended),
             Some(Kind::KeepTransaction(kept)) => self.keep_transaction(at, kept),
             Some(Kind::AdvanceTimers(_) | Kind::RecallTimers(_)) => self.timers_command(command),
-            // The records themselves follow as runs.
+            // The records are applied afterwards, as queue runs.
             Some(Kind::EnterLightQueues(_)) => {}
             Some(Kind::ForgetLightQueues(forget)) => self.forget_light_queues(&forget.queues),
             Some(Kind::PopMessages(pop)) => self.pop_messages(pop),
@@ -321,7 +320,7 @@ impl State {
         if changed {
             bump(&mut self.topics.version, self.last_store_timestamp_ms);
             if self.level >= level::CONTINUES_QUEUES {
-                // It may have been one that had ended.
+                // Recreating a deleted topic removes its saved end offsets.
                 self.changed.insert(Key::Ended(Arc::clone(&name)));
             }
             self.topic_changed(Arc::clone(&name));
@@ -363,10 +362,10 @@ impl State {
         effects.topics_changed.push(name);
     }
 
-    /// Forgets light queues. With a lite topic goes what groups have consumed of it. They begin at its next message.
+    /// Removes light queues. A lite topic's consumer offsets are removed too, so groups restart at its next message.
     fn forget_light_queues(&mut self, queues: &[String]) {
         let forgotten: BTreeSet<Arc<str>> = self.light_queues.forget(queues).into_iter().collect();
-        // The search is saved for the queues of gateways, which end often and have no groups.
+        // Skip the search for gateway queues, which are removed often and have no consumer groups.
         if self.level >= level::LITE_TOPICS && !forgotten.iter().all(|name| gateway::is_queue(name))
         {
             self.end_popped_where(|queue| forgotten.contains(&queue.topic));
@@ -422,7 +421,8 @@ impl State {
         if delete.clean_offset || self.level < level::WHOLE_DELETIONS {
             self.end_popped_where(|queue| queue.group == name);
         } else {
-            // The offsets stand behind the messages in flight, so these are a part of the group's progress.
+            // The committed offsets are already past the unacked messages, so those are kept as part of the group's
+            // progress.
             self.end_popped_in_order(&name);
         }
         self.forget_request_modes(|group, _| *group == *name);
@@ -437,7 +437,7 @@ impl State {
 
     fn commit_offsets(&mut self, commit: &command::CommitOffsets) {
         for offset in &commit.offsets {
-            // A commit that was under way when its topic went must not leave an orphan behind.
+            // A commit that raced with its topic's deletion must not leave an orphaned offset.
             if !self.has_offsets(&offset.topic) {
                 continue;
             }
@@ -451,7 +451,8 @@ impl State {
         }
     }
 
-    /// Whether groups may have offsets in a topic. A consumer may know of a light queue before its first message.
+    /// Returns whether groups may have offsets in a topic. A consumer may know of a light queue before its first
+    /// message.
     fn has_offsets(&self, topic: &str) -> bool {
         let is_light = self.level >= level::LIGHT_QUEUES && light_queue::is_light(topic);
         is_light || self.topics.get(topic).is_some()

@@ -1,10 +1,10 @@
 //! Consumers' progress: the committed offset of each group in each queue.
 //!
-//! An operator's reset counts at once, and stands until the group pulls from there: consumers that have
-//! not heard of it yet go on committing what they consume, and must not undo it.
+//! An operator's offset reset takes effect immediately, and stays pending until the group pulls from the reset offset.
+//! Consumers that have not seen the reset keep committing, and must not undo it.
 //!
-//! Invariant: of commits the last one counts, also when it is lower: a consumer that goes back means
-//! it. While a reset stands, none does.
+//! Invariant: the last commit wins even if it is lower, because a consumer may rewind on purpose. Commits are ignored
+//! while a reset is pending.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -20,38 +20,38 @@ type ByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, QueueProgress>>;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Offsets {
     by_group: ByGroup,
-    /// Resets that the group does not know of yet.
+    /// Pending offset resets, which the group has not yet pulled from.
     resets: ByGroup,
 }
 
 impl Offsets {
-    /// Offset of the next message the group consumes from the queue, if it ever committed one.
+    /// Returns the offset of the next message the group consumes from the queue, if it ever committed one.
     pub fn get(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         self.progress(group, topic)?.get(&queue_id).copied()
     }
 
-    /// Progress of a group in a topic.
+    /// Returns the progress of a group in a topic.
     pub fn progress(&self, group: &str, topic: &str) -> Option<&QueueProgress> {
         self.by_group.get(group)?.get(topic)
     }
 
-    /// Where a reset that still stands has put the group.
+    /// Returns the target offset of a pending reset.
     pub fn reset(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         self.resets_in(group, topic)?.get(&queue_id).copied()
     }
 
-    /// The resets of a group in a topic that still stand.
+    /// Returns a group's pending resets in a topic.
     pub(super) fn resets_in(&self, group: &str, topic: &str) -> Option<&QueueProgress> {
         self.resets.get(group)?.get(topic)
     }
 
-    /// A reset of what was set just before stands from now on.
+    /// Marks the offset that was just set as a pending reset.
     pub(super) fn stand(&mut self, names: (Arc<str>, Arc<str>), queue_id: i32, offset: i64) {
         let topics = self.resets.entry(names.0).or_default();
         topics.entry(names.1).or_default().insert(queue_id, offset);
     }
 
-    /// The group took the reset to that offset; whether there was one.
+    /// Clears the pending reset to `offset`. Returns whether there was one.
     pub(super) fn taken(&mut self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
         let topics = self.resets.get_mut(group);
         let Some(resets) = topics.and_then(|topics| topics.get_mut(topic)) else { return false };
@@ -65,24 +65,24 @@ impl Offsets {
         true
     }
 
-    /// Topics in which the group committed offsets.
+    /// Returns the topics in which the group committed offsets.
     pub fn topics_of(&self, group: &str) -> impl Iterator<Item = &Arc<str>> {
         self.by_group.get(group).into_iter().flat_map(BTreeMap::keys)
     }
 
-    /// Groups that committed offsets in the topic.
+    /// Returns the groups that committed offsets in the topic.
     pub fn groups_of(&self, topic: &str) -> impl Iterator<Item = &Arc<str>> {
         self.by_group.iter().filter(move |(_, topics)| topics.contains_key(topic)).map(|(g, _)| g)
     }
 
-    /// Everything, by group and topic.
+    /// Iterates over all committed offsets, by group and topic.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<str>, &QueueProgress)> {
         self.by_group
             .iter()
             .flat_map(|(group, topics)| topics.iter().map(move |(topic, q)| (group, topic, q)))
     }
 
-    /// Sets one offset; the names as kept here, if it differed.
+    /// Sets one offset. Returns the interned group and topic names if the offset changed.
     pub(super) fn set(
         &mut self,
         group: &str,
@@ -99,7 +99,7 @@ impl Offsets {
         Some(names)
     }
 
-    /// The names as kept here, or to be kept.
+    /// Returns the interned group and topic names, allocating those that are new.
     pub(super) fn names(&self, group: &str, topic: &str) -> (Arc<str>, Arc<str>) {
         let group: Arc<str> = match self.by_group.get_key_value(group) {
             Some((known, _)) => Arc::clone(known),
@@ -127,13 +127,14 @@ impl Offsets {
         }
     }
 
-    /// Forgets a group; the topics it had offsets in.
+    /// Removes a group's offsets. Returns the topics in which it had any.
     pub(super) fn remove_group(&mut self, group: &str) -> Vec<Arc<str>> {
         self.resets.remove(group);
         self.by_group.remove(group).map(|t| t.into_keys().collect()).unwrap_or_default()
     }
 
-    /// Forgets topics whose names begin with a text, and that are no longer wanted. Returns each with its groups.
+    /// Removes the offsets of topics that start with `prefix` and satisfy `goes`. Returns the removed group and topic
+    /// pairs.
     pub(super) fn remove_where(
         &mut self,
         prefix: &str,
@@ -154,7 +155,7 @@ impl Offsets {
         removed
     }
 
-    /// Forgets a topic; the groups that had offsets in it.
+    /// Removes a topic's offsets. Returns the groups that had any.
     pub(super) fn remove_topic(&mut self, topic: &str) -> Vec<Arc<str>> {
         let groups: Vec<Arc<str>> = self.groups_of(topic).cloned().collect();
         for group in &groups {
@@ -165,7 +166,7 @@ impl Offsets {
     }
 }
 
-/// Forgets a group's topic; a group without topics is not kept.
+/// Removes a group's topic; a group without topics is not kept.
 fn remove(by_group: &mut ByGroup, group: &str, topic: &str) {
     if let Some(topics) = by_group.get_mut(group) {
         topics.remove(topic);

@@ -4,13 +4,13 @@
 //! level 4 bits | command_bytes 28 bits | record_count u32 | CommandBatch (prost) | records back to back
 //! ```
 //!
-//! The level is the feature level that a reader must know, zero for what the first release wrote. That release
-//! takes the bits for a part of the length, finds the payload too short and ends with the advice to start a newer
-//! version: it can pass over nothing that it does not understand.
+//! `level` is the feature level that a reader must support; the first release wrote zero. That release reads these bits
+//! as part of the length, finds the payload too short, and exits with the advice to upgrade. So it never skips an entry
+//! that it does not understand.
 //!
 //! An encrypted payload has an envelope before all of this. See [`crate::store::decrypting`].
 //!
-//! In a group's first entry, [`FOUNDING_MARK`] stands before the commands and counts among their bytes.
+//! In a group's first entry, [`FOUNDING_MARK`] precedes the commands and is included in `command_bytes`.
 //!
 //! Invariant: the records are the payload's tail, so a record's position is the payload's position
 //! plus its distance from the payload's start, on every member.
@@ -23,14 +23,14 @@ use super::level::{LEVEL, LIGHT_QUEUES, TOPIC_RULES};
 
 /// Bytes before the commands.
 pub const PREFIX_BYTES: usize = 8;
-/// Where the level begins in the first word.
+/// Bit offset of the feature level in the payload's first word.
 const LEVEL_SHIFT: u32 = 28;
 
-/// Says that an entry founds its group. To a reader of the commands it is field 15 with the value 1, which
-/// [`CommandBatch`] does not have, so every release skips it.
+/// Marks the entry that bootstraps a group. It decodes as protobuf field 15 with the value 1, which [`CommandBatch`]
+/// does not define, so every release skips it.
 pub(crate) const FOUNDING_MARK: [u8; 2] = [15 << 3, 1];
 
-/// An entry's payload, taken apart.
+/// An entry's parsed payload.
 #[derive(Debug, Clone)]
 pub struct Payload {
     /// Its commands.
@@ -43,10 +43,10 @@ pub struct Payload {
     pub records: Bytes,
 }
 
-/// A payload that no leader writes.
+/// A malformed payload.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
-    /// Shorter than it says.
+    /// The payload is shorter than its header declares.
     #[error("an entry's payload of {bytes} bytes is cut short")]
     Short {
         /// Its length.
@@ -57,16 +57,16 @@ pub enum PayloadError {
     Commands(String),
 }
 
-/// The feature level that a payload's reader must know; beyond [`LEVEL`] a newer program wrote it.
+/// Returns the feature level needed to read a payload. A value above [`LEVEL`] means that a newer version wrote it.
 pub fn level(payload: &[u8]) -> u32 {
     payload.first_chunk::<4>().map_or(0, |word| u32::from_be_bytes(*word) >> LEVEL_SHIFT)
 }
 
-/// Takes a payload apart without copying its records.
+/// Parses a payload without copying its records.
 ///
 /// # Errors
-/// When it is not one; the log's checksums make that a matter of versions, not of damage. One from a newer program
-/// counts as cut short, as it does for the first release: see [`level`].
+/// When the payload is malformed. The log is checksummed, so this indicates a version mismatch rather than corruption.
+/// A newer version's payload is reported as truncated, as in the first release: see [`level`].
 pub fn parse(payload: &Bytes) -> Result<Payload, PayloadError> {
     let (record_count, records_start) = prefix(payload)?;
     let batch = CommandBatch::decode(&payload[PREFIX_BYTES..records_start])
@@ -75,12 +75,12 @@ pub fn parse(payload: &Bytes) -> Result<Payload, PayloadError> {
     Ok(Payload { batch, record_count, records_start, records })
 }
 
-/// The numbers of the records that enter light queues.
+/// Returns the indexes of the records that are dispatched to light queues.
 ///
 /// # Errors
-/// As [`parse`].
+/// Same as [`parse`].
 pub fn entering_light_queues(payload: &Bytes) -> Result<Vec<u32>, PayloadError> {
-    // Most entries have no command of that level, and are not decoded for this.
+    // Most entries have no command of that feature level, so skip decoding them.
     if level(payload) < LIGHT_QUEUES {
         return Ok(Vec::new());
     }
@@ -92,11 +92,11 @@ pub fn entering_light_queues(payload: &Bytes) -> Result<Vec<u32>, PayloadError> 
     Ok(entering.flatten().collect())
 }
 
-/// The entry's store timestamp, if its records are carried: they have their places in their queue already. With it
-/// comes whether they still belong to their topics.
+/// For an entry of rewritten records, which already have queue offsets, returns its store timestamp and whether the
+/// records still belong to their topics.
 ///
 /// # Errors
-/// As [`parse`].
+/// Same as [`parse`].
 pub fn carried_at_ms(payload: &Bytes) -> Result<Option<(i64, bool)>, PayloadError> {
     if level(payload) < TOPIC_RULES {
         return Ok(None);
@@ -109,10 +109,10 @@ pub fn carried_at_ms(payload: &Bytes) -> Result<Option<(i64, bool)>, PayloadErro
     })
 }
 
-/// Where the records begin, and how many they are, without looking at the commands.
+/// Returns the record count and the byte offset of the first record, without decoding the commands.
 ///
 /// # Errors
-/// As [`parse`].
+/// Same as [`parse`].
 pub fn prefix(payload: &[u8]) -> Result<(u32, usize), PayloadError> {
     let short = PayloadError::Short { bytes: payload.len() };
     let Some((command_bytes, rest)) = payload.split_first_chunk::<4>() else { return Err(short) };
@@ -125,17 +125,17 @@ pub fn prefix(payload: &[u8]) -> Result<(u32, usize), PayloadError> {
     Ok((u32::from_be_bytes(*record_count), PREFIX_BYTES + command_bytes))
 }
 
-/// Whether a payload has the [`FOUNDING_MARK`].
+/// Returns whether a payload has the [`FOUNDING_MARK`].
 pub fn founds_group(payload: &[u8]) -> bool {
     prefix(payload).is_ok_and(|(_, end)| payload[PREFIX_BYTES..end].starts_with(&FOUNDING_MARK))
 }
 
-/// Writes what precedes the records.
+/// Writes the payload's header and commands.
 pub fn begin(batch: &CommandBatch, record_count: usize, payload: &mut bytes::BytesMut) {
     begin_with(&[], batch, record_count, payload);
 }
 
-/// As [`begin`], with a mark before the commands.
+/// Like [`begin`], with a mark before the commands.
 pub(crate) fn begin_with(
     mark: &[u8],
     batch: &CommandBatch,

@@ -1,13 +1,13 @@
-//! Messages in flight: a pop has handed them out, and nobody has acknowledged them.
+//! Unacked ("in-flight") POP messages: delivered to a consumer and not yet acknowledged.
 //!
-//! The messages that one pop takes from one queue are a batch. Its pop time and start offset name it, and stand in the
-//! receipt handle of each of its messages. A message is invisible until its batch's pop time plus its invisible time.
-//! Then the leader stores a copy for the next attempt, in the entry that also acknowledges the message.
+//! The messages that one pop takes from one queue form a batch. The pop time and start offset identify the batch, and
+//! are part of each message's receipt handle. A message is invisible until the pop time plus the visibility timeout.
+//! The leader then stores a copy for redelivery, in the same entry that acks the original.
 //!
-//! A group has one progress in a queue, whether it pulls or pops: its committed offset. A pop moves it on.
+//! A group has one committed offset per queue, whether it pulls or pops. A pop advances that offset.
 //!
-//! Invariant: a message is handed out by one pop. A pop that does not begin where the group's offset stands changes
-//! nothing, and neither does an acknowledgement of a message that is not in flight.
+//! Invariant: each message is delivered by only one pop. A pop that does not start at the group's committed offset is a
+//! no-op, and so is an ack of a message that is not in flight.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::popped_in_order::PoppedInOrder;
 use super::snapshot::Key;
 use super::{State, level};
 
-/// The most messages that a pop hands out.
+/// Maximum number of messages per pop.
 pub const POP_MESSAGES_MAX: usize = u32::BITS as usize;
 
 /// A queue, as one consumer group consumes it.
@@ -32,38 +32,38 @@ pub struct GroupQueue {
     pub queue_id: i32,
 }
 
-/// Names a batch within its queue.
+/// Identifies a popped batch within its queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BatchId {
-    /// When the messages were handed out.
+    /// The time of the pop.
     pub pop_time_ms: i64,
-    /// Offset of the first one.
+    /// Offset of the batch's first message.
     pub start_offset: i64,
 }
 
-/// Messages of one queue that were handed out together.
+/// Messages of one queue that one pop delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoppedBatch {
     /// The distance of each message's offset from the start offset, in ascending order.
     pub(super) distances: Box<[u32]>,
     /// A bit for each message that is not acknowledged.
     pub(super) unacked: u32,
-    /// How long the messages are invisible.
+    /// The visibility timeout.
     pub invisible_ms: i64,
 }
 
-/// The batches of one queue.
+/// The unacked batches of one queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct QueueInFlight {
     pub(super) batches: BTreeMap<BatchId, PoppedBatch>,
     message_count: usize,
-    /// What was popped in order, if one of the messages is not acknowledged.
+    /// The batch of an ordered pop, while it has unacked messages.
     pub(super) in_order: Option<PoppedInOrder>,
 }
 
 type ByTopic = BTreeMap<Arc<str>, BTreeMap<i32, QueueInFlight>>;
 
-/// All messages in flight.
+/// All unacked POP messages.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Popped {
     by_group: BTreeMap<Arc<str>, ByTopic>,
@@ -72,7 +72,7 @@ pub struct Popped {
 }
 
 impl QueueInFlight {
-    /// How many messages are not acknowledged.
+    /// Returns how many messages are not acknowledged.
     fn count(&self) -> usize {
         let in_order = self.in_order.as_ref();
         let in_order = in_order.map_or(0, |popped| popped.batch.unacked.count_ones() as usize);
@@ -85,14 +85,14 @@ impl QueueInFlight {
 }
 
 impl BatchId {
-    /// When the batch becomes visible again.
+    /// Returns the time at which the batch becomes visible again.
     pub(super) fn visible_at_ms(self, batch: &PoppedBatch) -> i64 {
         self.pop_time_ms.saturating_add(batch.invisible_ms)
     }
 }
 
 impl PoppedBatch {
-    /// The messages of a pop, if there are any.
+    /// Returns the messages of a pop, if there are any.
     pub(super) fn of(pop: &PopMessages) -> Option<PoppedBatch> {
         let count = u32::try_from(pop.distances.len()).ok().filter(|count| *count > 0)?;
         let unacked = u32::MAX >> u32::BITS.checked_sub(count)?;
@@ -107,13 +107,13 @@ impl PoppedBatch {
         acked.count_ones() as usize
     }
 
-    /// Distances of the messages that are not acknowledged.
+    /// Iterates over the unacked messages' offsets, relative to the batch's start offset.
     pub fn unacked(&self) -> impl Iterator<Item = u32> + '_ {
         let distances = self.distances.iter().enumerate();
         distances.filter(|(at, _)| self.unacked & 1 << at != 0).map(|(_, distance)| *distance)
     }
 
-    /// The bit of the message at a distance, if it is not acknowledged.
+    /// Returns the bit mask of the message at a relative offset, if that message is unacked.
     pub(super) fn bit(&self, distance: u32) -> Option<u32> {
         let at = self.distances.binary_search(&distance).ok()?;
         Some(1 << at).filter(|bit| self.unacked & bit != 0)
@@ -121,7 +121,7 @@ impl PoppedBatch {
 }
 
 impl Popped {
-    /// Whether any group has this message in flight, other than in order.
+    /// Returns whether any group has this message unacked, excluding ordered pops.
     pub fn has_message(&self, topic: &str, queue_id: i32, offset: i64) -> bool {
         let queues = self.by_group.values().filter_map(|topics| topics.get(topic)?.get(&queue_id));
         queues.flat_map(|queue| &queue.batches).any(|(id, batch)| {
@@ -130,7 +130,7 @@ impl Popped {
         })
     }
 
-    /// A batch, if one of its messages is in flight.
+    /// Returns a batch, if one of its messages is in flight.
     pub fn batch(
         &self,
         group: &str,
@@ -141,7 +141,8 @@ impl Popped {
         self.queue(group, topic, queue_id)?.batches.get(&id)
     }
 
-    /// The batch that a message has for itself, because its invisible time was changed after `pop_time_ms`.
+    /// Returns the single-message batch that was created by changing a message's visibility timeout after
+    /// `pop_time_ms`.
     #[doc(hidden)]
     pub fn renewed(
         &self,
@@ -156,23 +157,24 @@ impl Popped {
             .map(|(id, _)| *id)
     }
 
-    /// How many messages of a queue are in flight in a group.
+    /// Returns how many messages of a queue are in flight in a group.
     pub fn message_count(&self, group: &str, topic: &str, queue_id: i32) -> usize {
         self.queue(group, topic, queue_id).map_or(0, QueueInFlight::count)
     }
 
-    /// How many of those the group's offset has passed: all that were not popped in order.
+    /// Returns the number of unacked messages below the group's committed offset: all except those of ordered pops.
     pub fn passed_count(&self, group: &str, topic: &str, queue_id: i32) -> usize {
         self.queue(group, topic, queue_id).map_or(0, |queue| queue.message_count)
     }
 
-    /// Whether all of these messages are in flight.
+    /// Returns whether all of these messages are in flight.
     pub fn are_in_flight(&self, named: &AckedBatch) -> bool {
         let batch = self.batch(&named.group, &named.topic, named.queue_id, named.id());
         batch.is_some_and(|batch| named.distances.iter().all(|at| batch.bit(*at).is_some()))
     }
 
-    /// The messages that have become visible again, up to so many batches, and when the next batch will.
+    /// Returns up to `batches_max` batches whose visibility timeout has expired, and the time at which the next one
+    /// expires.
     pub fn visible_again(&self, now_ms: i64, batches_max: usize) -> (Vec<AckedBatch>, Option<i64>) {
         let mut visible = Vec::new();
         for (visible_at_ms, queue, id) in &self.by_visible_time {
@@ -194,7 +196,7 @@ impl Popped {
         (visible, None)
     }
 
-    /// Every queue with messages in flight, and how many.
+    /// Returns every queue with messages in flight, and how many.
     pub fn queues(&self) -> impl Iterator<Item = (GroupQueue, usize)> + '_ {
         let topics = self.by_group.iter().flat_map(|(group, topics)| {
             topics.iter().map(move |(topic, queues)| (group, topic, queues))
@@ -207,17 +209,17 @@ impl Popped {
         })
     }
 
-    /// The queues in which a group has messages in flight.
+    /// Returns the queues in which a group has messages in flight.
     pub(super) fn queues_of(&self, group: &str) -> Vec<GroupQueue> {
         self.queues().map(|(queue, _)| queue).filter(|queue| *queue.group == *group).collect()
     }
 
-    /// In each queue, the offset of the first message in flight that a group's offset has passed.
+    /// Returns, for each queue, the first unacked offset below the group's committed offset.
     pub fn first_in_flight(&self, group: &str) -> Vec<CommittedOffset> {
         self.queues_of(group).iter().filter_map(|queue| self.first_in(queue)).collect()
     }
 
-    /// As [`Popped::first_in_flight`], in one queue.
+    /// Like [`Popped::first_in_flight`], in one queue.
     #[doc(hidden)]
     pub fn first_in(
         &self,
@@ -243,7 +245,7 @@ impl Popped {
         self.by_group.get_mut(group)?.get_mut(topic)?.get_mut(&queue_id)
     }
 
-    /// Replaces what was popped in order from a queue.
+    /// Replaces a queue's ordered-pop batch.
     pub(super) fn set_in_order(&mut self, queue: &GroupQueue, popped: Option<PoppedInOrder>) {
         let topics = self.by_group.entry(Arc::clone(&queue.group)).or_default();
         let queues = topics.entry(Arc::clone(&queue.topic)).or_default();
@@ -260,7 +262,7 @@ impl Popped {
         in_flight.batches.insert(id, batch);
     }
 
-    /// Ends the flight of those of the named messages that are in flight. Returns their queue if there are any.
+    /// Acks the given messages. Returns their queue if any of them was unacked.
     fn acknowledge(&mut self, named: &AckedBatch) -> Option<GroupQueue> {
         let (group, topics) = self.by_group.get_key_value(&*named.group)?;
         let (topic, _) = topics.get_key_value(&*named.topic)?;
@@ -283,7 +285,7 @@ impl Popped {
         Some(queue)
     }
 
-    /// Checks that a queue's batches agree with their count and their order in time.
+    /// Checks that a queue's batches are consistent with its message count and the visibility index.
     pub(super) fn check(
         &self,
         queue: &GroupQueue,
@@ -315,7 +317,7 @@ impl Popped {
         }
     }
 
-    /// Forgets what is in flight in a queue. Returns whether there was anything.
+    /// Drops a queue's unacked batches. Returns whether there were any.
     fn end(&mut self, queue: &GroupQueue) -> bool {
         let topics = self.by_group.get_mut(&queue.group);
         let queues = topics.and_then(|topics| topics.get_mut(&queue.topic));
@@ -331,21 +333,21 @@ impl Popped {
 }
 
 impl AckedBatch {
-    /// The batch to which the messages belong.
+    /// Returns the batch to which the messages belong.
     pub fn id(&self) -> BatchId {
         BatchId { pop_time_ms: self.pop_time_ms, start_offset: self.start_offset }
     }
 }
 
 impl State {
-    /// Messages in flight.
+    /// Returns the unacked POP messages.
     pub fn popped(&self) -> &Popped {
         &self.popped
     }
 
     pub(super) fn pop_messages(&mut self, pop: &PopMessages) {
         let PopMessages { group, topic, queue_id, from, until, .. } = pop;
-        // A group or topic that went while this was under way must not leave anything behind.
+        // A group or topic deleted while this command was in flight must not get orphaned state.
         let Some(queue) = self.group_queue(group, topic, *queue_id) else { return };
         let id = BatchId { pop_time_ms: pop.pop_time_ms, start_offset: pop.start_offset };
         if self.offsets.get(group, topic, *queue_id) != *from
@@ -380,7 +382,7 @@ impl State {
         }
     }
 
-    /// The message leaves its batch and becomes one of its own.
+    /// Changes a message's visibility timeout by moving it into a batch of its own.
     pub(super) fn change_invisible_time(&mut self, change: &ChangeInvisibleTime) {
         let Some(message) = &change.message else { return };
         let AckedBatch { group, topic, queue_id, start_offset, distances, .. } = message;
@@ -400,21 +402,21 @@ impl State {
         }
     }
 
-    /// Forgets what is in flight in a queue.
+    /// Drops a queue's unacked batches.
     pub(super) fn end_popped(&mut self, queue: GroupQueue) {
         if self.popped.end(&queue) {
             self.changed.insert(Key::Popped(queue));
         }
     }
 
-    /// Forgets what is in flight in all queues of a topic or group that goes.
+    /// Drops the unacked batches in all queues of a deleted topic or group.
     pub(super) fn end_popped_where(&mut self, goes: impl Fn(&GroupQueue) -> bool) {
         let queues: Vec<GroupQueue> =
             self.popped.queues().map(|(queue, _)| queue).filter(goes).collect();
         queues.into_iter().for_each(|queue| self.end_popped(queue));
     }
 
-    /// The queue under the names that the state has for it, if group and topic exist.
+    /// Returns the queue with interned names, if the group and topic exist.
     pub(super) fn group_queue(
         &self,
         group: &str,
@@ -456,7 +458,7 @@ mod tests {
         state
     }
 
-    /// Pops messages of queue 1 for 50 ms.
+    /// Pops messages of queue 1 with a visibility timeout of 50 ms.
     fn pop(state: &mut State, pop_time_ms: i64, from: Option<i64>, until: i64, offsets: &[i64]) {
         let start_offset = offsets.first().copied().unwrap_or(until);
         let distances = offsets.iter().map(|offset| (offset - start_offset) as u32).collect();

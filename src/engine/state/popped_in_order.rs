@@ -1,10 +1,10 @@
-//! Messages that were popped by a consumer in order.
+//! Unacked messages of ordered (FIFO) pops.
 //!
-//! A queue has one such batch at most. The group's offset stays at the first of its messages that is not acknowledged,
-//! and moves on with the acknowledgements. While one of them is invisible, nobody else gets messages of the queue.
-//! Afterwards they are handed out again from the group's offset on, and their attempts are counted.
+//! A queue has at most one ordered batch. The group's offset stays at the batch's first unacked message, and advances
+//! with the acks. While any unacked message is invisible, no other consumer gets messages from the queue. After the
+//! timeout, messages are redelivered from the group's offset, and the attempts are counted.
 //!
-//! Invariant: only the acknowledgements of the last pop count.
+//! Invariant: only acks for the most recent pop take effect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,49 +14,49 @@ use super::command::{AckedBatch, ChangeInvisibleTime, CommittedOffset, PopMessag
 use super::popped::{BatchId, GroupQueue, Popped, PoppedBatch};
 use super::snapshot::Key;
 
-/// See the module.
+/// The unacked batch of an ordered pop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoppedInOrder {
-    /// The batch's name.
+    /// The batch's id.
     pub id: BatchId,
     /// The messages.
     pub(super) batch: PoppedBatch,
-    /// The same for each repetition of one pop, which gets the messages although they are invisible. Empty if the
-    /// consumer does not repeat its pops.
+    /// An id shared by all retries of one pop. A retry receives the messages even while they are invisible. Empty if
+    /// the consumer does not retry pops.
     pub attempt_id: Arc<str>,
-    /// When messages become visible that got an invisible time of their own, by distance.
+    /// Per-message overrides of the visibility deadline, by relative offset.
     pub(super) visible_at_ms: BTreeMap<u32, i64>,
-    /// How often each message was handed out before.
+    /// Each message's number of earlier deliveries.
     pub(super) attempts: Vec<u32>,
 }
 
 impl PoppedInOrder {
-    /// When all messages that are not acknowledged are visible again.
+    /// Returns the time by which all unacked messages are visible again.
     pub fn visible_at_ms(&self) -> i64 {
         let common_ms = self.id.visible_at_ms(&self.batch);
         let visible = self.batch.unacked().map(|at| self.visible_at_ms.get(&at).copied());
         visible.map(|at_ms| at_ms.unwrap_or(common_ms)).max().unwrap_or(i64::MIN)
     }
 
-    /// Whether the message at an offset is not acknowledged.
+    /// Returns whether the message at an offset is not acknowledged.
     pub fn is_in_flight(&self, offset: i64) -> bool {
         let distance = offset.checked_sub(self.id.start_offset);
         let distance = distance.and_then(|distance| u32::try_from(distance).ok());
         distance.is_some_and(|distance| self.batch.bit(distance).is_some())
     }
 
-    /// Whether a pop with that id repeats this one.
+    /// Returns whether a pop with `attempt_id` is a retry of this one.
     pub fn is_repeated_by(&self, attempt_id: &str) -> bool {
         !attempt_id.is_empty() && *self.attempt_id == *attempt_id
     }
 
-    /// Offset of each message, and how often it was handed out before.
+    /// Iterates over each message's offset and number of earlier deliveries.
     pub fn attempts(&self) -> impl Iterator<Item = (i64, u32)> + '_ {
         let offsets = self.batch.distances.iter().map(|at| self.id.start_offset + i64::from(*at));
         offsets.zip(self.attempts.iter().copied())
     }
 
-    /// The first offset that is not acknowledged.
+    /// Returns the first offset that is not acknowledged.
     fn next_offset(&self) -> i64 {
         let last = self.batch.distances.last().map_or(0, |last| i64::from(*last) + 1);
         let next = self.batch.unacked().next().map_or(last, i64::from);
@@ -65,13 +65,13 @@ impl PoppedInOrder {
 }
 
 impl Popped {
-    /// The messages of a queue that were handed out in order, if one of them is not acknowledged.
+    /// Returns a queue's ordered batch, if it has unacked messages.
     pub fn in_order(&self, group: &str, topic: &str, queue_id: i32) -> Option<&PoppedInOrder> {
         self.queue(group, topic, queue_id)?.in_order.as_ref()
     }
 
-    /// What was handed out in order by that pop, and which of its messages are named. After a change of its invisible
-    /// time, a message's handle has the message's own offset as the start offset.
+    /// Resolves an ack to its ordered batch and the relative offsets in that batch. After a change of visibility
+    /// timeout, a receipt handle uses the message's own offset as the start offset.
     fn named_in_order(&mut self, named: &AckedBatch) -> Option<(&mut PoppedInOrder, Vec<u32>)> {
         let in_flight = self.queue_mut(&named.group, &named.topic, named.queue_id)?;
         let popped = in_flight.in_order.as_mut()?;
@@ -89,7 +89,7 @@ impl Popped {
 }
 
 impl State {
-    /// Hands messages out in order, instead of those that were handed out before.
+    /// Records an ordered pop, replacing the previous ordered batch.
     pub(super) fn pop_in_order(&mut self, queue: GroupQueue, pop: &PopMessages, attempt_id: &str) {
         let id = BatchId { pop_time_ms: pop.pop_time_ms, start_offset: pop.start_offset };
         let Some(batch) = PoppedBatch::of(pop) else { return };
@@ -108,7 +108,7 @@ impl State {
         self.changed.insert(Key::Popped(queue));
     }
 
-    /// Acknowledges messages that were handed out in order, and moves the group's offset on behind them.
+    /// Acks messages of an ordered pop, and advances the group's offset past them.
     pub(super) fn ack_in_order(&mut self, named: &AckedBatch) {
         let Some((popped, distances)) = self.popped.named_in_order(named) else { return };
         if popped.batch.acknowledge(&distances) == 0 {
@@ -120,14 +120,14 @@ impl State {
         if is_done {
             self.popped.set_in_order(&queue, None);
         }
-        // A consumer that pulls may have moved the group on.
+        // A pull consumer may already have advanced the group's offset.
         if self.offsets.get(&group, &topic, queue_id).is_none_or(|committed| committed < offset) {
             self.set_offset(&CommittedOffset { group, topic, queue_id, offset });
         }
         self.changed.insert(Key::Popped(queue));
     }
 
-    /// Forgets what a group has popped in order. Its offsets stand before these messages, so they come again.
+    /// Drops a group's ordered batches. The committed offsets precede these messages, so they are redelivered.
     pub(super) fn end_popped_in_order(&mut self, group: &str) {
         for queue in self.popped.queues_of(group) {
             if self.popped.in_order(group, &queue.topic, queue.queue_id).is_some() {
@@ -137,7 +137,7 @@ impl State {
         }
     }
 
-    /// Gives a message that was handed out in order another time at which it becomes visible. It keeps its name.
+    /// Changes the visibility timeout of a message in an ordered batch. The batch id is unchanged.
     pub(super) fn change_in_order(&mut self, change: &ChangeInvisibleTime) {
         let Some(named) = &change.message else { return };
         let Some((popped, distances)) = self.popped.named_in_order(named) else { return };
@@ -166,7 +166,7 @@ mod tests {
         *state = State::restore(&state.snapshot()).unwrap();
     }
 
-    /// Messages 5 to 7 are popped in order at 100, for 50 ms.
+    /// Returns a state with an ordered pop of messages 5 to 7 at time 100, with a visibility timeout of 50 ms.
     fn with_popped() -> State {
         let mut state = State::default();
         apply(&mut state, Command::create_topic_if_absent(&TopicConfig::new("t", 4, 6)));

@@ -1,6 +1,6 @@
-//! Messages in flight as they are kept in snapshots and checkpoints: a piece for each queue of a group.
+//! The encoding of unacked POP messages in snapshots and checkpoints: one state item per group and queue.
 //!
-//! Invariant: a piece is a function of its queue's batches alone. One that no state writes is refused.
+//! Invariant: an item depends only on its queue's batches. Malformed items are rejected.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ struct InOrderValue {
     attempt_id: String,
     #[prost(uint32, repeated, tag = "3")]
     attempts: Vec<u32>,
-    /// Messages with an invisible time of their own.
+    /// Messages with their own visibility timeout.
     #[prost(uint32, repeated, tag = "4")]
     changed: Vec<u32>,
     #[prost(int64, repeated, tag = "5")]
@@ -48,7 +48,7 @@ struct BatchValue {
 }
 
 impl GroupQueue {
-    /// The name of the queue's piece. Other names hold no control characters, so a zero byte ends each.
+    /// Returns the key of the queue's state item. Names contain no control characters, so zero bytes separate them.
     pub(super) fn piece_name(&self) -> String {
         format!("{}\0{}\0{:08x}", self.group, self.topic, self.queue_id)
     }
@@ -62,7 +62,7 @@ impl GroupQueue {
 }
 
 impl Popped {
-    /// The piece of a queue, if messages of it are in flight.
+    /// Encodes a queue's state item, if the queue has unacked messages.
     pub(super) fn encode_piece(&self, queue: &GroupQueue) -> Option<Vec<u8>> {
         let in_flight = self.queue(&queue.group, &queue.topic, queue.queue_id)?;
         let batches = in_flight.batches.iter().map(|(id, batch)| BatchValue::of(*id, batch));
@@ -108,7 +108,7 @@ impl BatchValue {
         }
     }
 
-    /// None if there are more messages than a pop hands out.
+    /// Decodes the batch. Returns `None` if it exceeds the message limit of a pop.
     fn read(self) -> Option<(BatchId, PoppedBatch)> {
         let BatchValue { pop_time_ms, start_offset, distances, unacked, invisible_ms } = self;
         let id = BatchId { pop_time_ms, start_offset };

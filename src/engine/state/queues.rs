@@ -1,22 +1,22 @@
 //! The next offset of each queue of one topic.
 //!
-//! Invariant: offsets of a queue are dense: the record applied next carries exactly the offset that
-//! is stored here, from zero on.
+//! Invariant: a queue's offsets have no gaps. The next applied record has exactly the offset stored here, starting at
+//! zero.
 
 /// Next offsets by queue id; queues that never had a message are not stored or zero.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct QueueOffsets(Vec<i64>);
 
 impl QueueOffsets {
-    /// Offset that the queue's next message gets.
+    /// Returns the offset that the queue's next message gets.
     pub fn next(&self, queue_id: i32) -> i64 {
         usize::try_from(queue_id).ok().and_then(|id| self.0.get(id)).copied().unwrap_or(0)
     }
 
-    /// Takes `count` messages into the queue, the first at `first_offset`.
+    /// Advances a queue by `count` messages, the first at `first_offset`.
     ///
     /// # Panics
-    /// When the offsets do not follow on: the entry was not checked, and going on would hand out one offset
+    /// When `first_offset` is not the next offset: the entry was not validated, and continuing would assign an offset
     /// twice.
     pub fn advance(&mut self, queue_id: i32, first_offset: i64, count: u32) {
         let id = usize::try_from(queue_id).expect("a leader assigns no negative queue id");
@@ -31,14 +31,14 @@ impl QueueOffsets {
         *next += i64::from(count);
     }
 
-    /// Makes `offset` the next one of a queue.
+    /// Sets a queue's next offset.
     pub(super) fn set(&mut self, queue_id: i32, offset: i64) {
         let Ok(id) = usize::try_from(queue_id) else { return };
         self.0.resize(self.0.len().max(id + 1), 0);
         self.0[id] = offset;
     }
 
-    /// Next offsets, index = queue id.
+    /// Returns the next offsets, index = queue id.
     pub fn as_slice(&self) -> &[i64] {
         &self.0
     }

@@ -1,4 +1,4 @@
-//! How the consumers of a group get the messages of a topic, if an operator wants them to pop.
+//! The consume mode (pull or POP) that an operator has set for a group and topic.
 //!
 //! Invariant: there is a mode only for groups and topics that exist. Without one, consumers pull.
 
@@ -15,7 +15,7 @@ use super::snapshot::Key;
 /// or less means with all.
 pub type PoppedTopics = BTreeMap<Arc<str>, i32>;
 
-/// The groups that pop.
+/// The consumer groups in POP mode.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RequestModes {
     by_group: BTreeMap<Arc<str>, PoppedTopics>,
@@ -30,19 +30,20 @@ struct ModesValue {
 }
 
 impl RequestModes {
-    /// With how many other consumers a consumer of the group shares its queues of the topic. None if the group pulls.
+    /// Returns the number of other consumers with which a consumer shares its queues, or `None` if the group pulls this
+    /// topic.
     pub fn popped(&self, group: &str, topic: &str) -> Option<i32> {
         self.by_group.get(group)?.get(topic).copied()
     }
 
-    /// Each group and topic that is popped, with the number of [`RequestModes::popped`].
+    /// Iterates over each group and topic in POP mode, with the sharing count of [`RequestModes::popped`].
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<str>, i32)> {
         self.by_group.iter().flat_map(|(group, topics)| {
             topics.iter().map(move |(topic, sharing)| (group, topic, *sharing))
         })
     }
 
-    /// Every group that pops.
+    /// Returns every group that pops.
     pub(super) fn groups(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_group.keys()
     }
@@ -65,7 +66,7 @@ impl RequestModes {
 }
 
 impl State {
-    /// How consumers get their messages.
+    /// Returns the groups' consume modes (pull or POP).
     pub fn request_modes(&self) -> &RequestModes {
         &self.request_modes
     }
@@ -83,7 +84,7 @@ impl State {
         }
     }
 
-    /// Forgets the modes of groups and topics that go.
+    /// Removes the consume modes of the groups and topics that satisfy `goes`.
     pub(super) fn forget_request_modes(&mut self, goes: impl Fn(&str, &str) -> bool) {
         let changed = &mut self.changed;
         self.request_modes.by_group.retain(|group, topics| {

@@ -7,7 +7,7 @@ use super::command::SetRetired;
 use super::topics::bump;
 
 impl State {
-    /// The store timestamp of the entry that retired this group.
+    /// Returns the store timestamp of the entry that retired this group.
     pub fn retired_at_ms(&self) -> Option<i64> {
         self.retired_at_ms
     }
@@ -15,7 +15,7 @@ impl State {
     pub(super) fn set_retired(&mut self, command: &SetRetired) {
         if command.is_retired != self.retired_at_ms.is_some() {
             self.retired_at_ms = command.is_retired.then_some(self.last_store_timestamp_ms);
-            // Name servers take new permissions only with a new version of the topics.
+            // Name servers pick up changed permissions only when the topic table's version changes.
             bump(&mut self.topics.version, self.last_store_timestamp_ms);
         }
     }

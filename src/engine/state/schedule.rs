@@ -1,31 +1,30 @@
-//! How far the delivery of delayed messages is.
+//! The delivery progress of delayed messages.
 //!
-//! Messages of a delay level wait in a queue of their own in the schedule topic. An entry that brings
-//! some of them to their topics also moves the level on, so that each leaves its level once, whoever
-//! leads.
+//! Each delay level has its own queue in the schedule topic. The entry that delivers messages to their real topics also
+//! advances the level's offset, so each message is delivered exactly once across leader changes.
 //!
-//! Invariant: a level moves on from exactly where it stands. An entry that says otherwise would
-//! deliver a second time, or pass over what was not delivered.
+//! Invariant: a delay level advances from exactly its current offset. Any other entry would deliver messages twice or
+//! skip some.
 
 /// For each queue of the schedule topic, the offset of the first message that was not delivered.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Schedule(Vec<i64>);
 
 impl Schedule {
-    /// Offset in a level's queue of the first message that was not delivered.
+    /// Returns the offset in a level's queue of the first message that was not delivered.
     pub fn next(&self, queue_id: i32) -> i64 {
         usize::try_from(queue_id).ok().and_then(|id| self.0.get(id)).copied().unwrap_or(0)
     }
 
-    /// The same for each queue, index = queue id; queues behind the last one are at zero.
+    /// Returns the next offsets, indexed by queue id. Queues beyond the slice are at zero.
     pub fn as_slice(&self) -> &[i64] {
         &self.0
     }
 
-    /// Everything below `until` has left the level.
+    /// Marks a delay level's messages below `until` as delivered.
     ///
     /// # Panics
-    /// When the level does not stand at `from`: the log then holds what no leader may have written.
+    /// When the level's next offset is not `from`. No correct leader writes such an entry.
     pub(super) fn advance(&mut self, queue_id: i32, from: i64, until: i64) {
         let id = usize::try_from(queue_id).expect("a leader delivers from no negative queue id");
         if self.0.len() <= id {

@@ -1,4 +1,4 @@
-//! The settings that belong to the whole group, by their keys in a broker's file. The state does not interpret them.
+//! Group-wide settings, keyed as in the broker configuration file. The state does not interpret them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,12 +11,12 @@ pub struct StoredSetting {
     /// The value in effect.
     #[prost(string, tag = "1")]
     pub value: String,
-    /// The value that was last adopted from the members' files. It differs after an operator's change.
+    /// The value last adopted from the members' configuration files. Differs from `value` after an operator's change.
     #[prost(string, tag = "2")]
     pub file_value: String,
 }
 
-/// See the module.
+/// Group-wide settings by configuration key.
 pub type StoredSettings = BTreeMap<String, StoredSetting>;
 
 /// See [`super::Kind::SetSettings`].
@@ -28,7 +28,7 @@ pub struct SetSettings {
 }
 
 impl State {
-    /// The group's settings. Whoever keeps a clone can detect a change with [`Arc::ptr_eq`].
+    /// Returns the group's settings. Whoever keeps a clone can detect a change with [`Arc::ptr_eq`].
     pub fn settings(&self) -> &Arc<StoredSettings> {
         &self.settings
     }

@@ -1,4 +1,4 @@
-//! The state as keyed entries: the form of its snapshot and of its checkpoint.
+//! Encodes the state as key-value items ("pieces"), the format of snapshots and checkpoints.
 //!
 //! Invariant: equal states give equal bytes. Entries are written in the order of their keys, every
 //! value is a function of the state alone, and maps are ordered.
@@ -21,11 +21,11 @@ use super::storage::Storage;
 use super::topic_rules::GivenRules;
 use super::topics::{Ended, Topic};
 
-/// The format at feature level 0. Each level has the next one, so that a program which does not know a level
-/// refuses the state of a group that was raised to it.
+/// The format version at feature level 0. Each level increments it, so a program rejects the state of a group at a
+/// level that it does not support.
 const FORMAT: u32 = 1;
 
-/// What a piece of the state is kept under.
+/// The key of a state item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
     Meta,
@@ -35,7 +35,7 @@ pub(super) enum Key {
     Schedule,
     Locks(Arc<str>),
     Ended(Arc<str>),
-    /// A stretch of them.
+    /// A range of open transactions.
     Transactions(i64),
     ResumedTransactions,
     Timers,
@@ -47,9 +47,9 @@ pub(super) enum Key {
     LightQueuesBegin,
     Account(Arc<str>),
     Audit(u64),
-    /// With the number of a chunk, or for the rest.
+    /// A pipeline's bitmap chunk by number, or for `None` its metadata.
     DoneInputs(Arc<Pipeline>, Option<i64>),
-    /// With the last offset of a stretch, or for the rest.
+    /// A queue's rewritten range by last offset, or for `None` the queue's bounds.
     KeptQueue(Arc<str>, i32, Option<i64>),
     Row(Gateway, Arc<str>),
 }
@@ -57,7 +57,7 @@ pub(super) enum Key {
 /// A snapshot or checkpoint that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// Not readable as one.
+    /// The bytes do not decode.
     #[error("the state does not decode ({0}): it is damaged or of a newer version")]
     Decode(String),
     /// Readable, but of another format.
@@ -68,7 +68,7 @@ pub enum SnapshotError {
     Newer(u32),
 }
 
-/// One changed piece: its key and its value, none when it is gone.
+/// A changed state item: its key and value, or `None` if it was deleted.
 pub type Change = (Vec<u8>, Option<Vec<u8>>);
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -188,12 +188,12 @@ impl Key {
             Key::Meta => vec![0],
             Key::Topic(name) => [&[1], name.as_bytes()].concat(),
             Key::Group(name) => [&[2], name.as_bytes()].concat(),
-            // Names hold no control characters, so a zero byte ends the first.
+            // Names contain no control characters, so a zero byte separates group and topic.
             Key::Offsets(group, topic) => [&[3], group.as_bytes(), &[0], topic.as_bytes()].concat(),
             Key::Schedule => vec![4],
             Key::Locks(group) => [&[5], group.as_bytes()].concat(),
             Key::Ended(name) => [&[6], name.as_bytes()].concat(),
-            // As long as each other, so that the order is that of the numbers.
+            // Fixed width, so that keys sort numerically.
             Key::Transactions(piece) => [&[7], format!("{piece:016x}").as_bytes()].concat(),
             Key::ResumedTransactions => vec![8],
             Key::Timers => vec![12],
@@ -222,13 +222,13 @@ fn numbered(kind: u8, name: &str, number: Option<i64>) -> Vec<u8> {
 }
 
 impl State {
-    /// The whole state, byte for byte the same on every member that applied the same entries.
+    /// Returns the whole state, byte for byte the same on every member that applied the same entries.
     pub fn snapshot(&self) -> Vec<u8> {
         let entries = self.entries().map(|(key, value)| Entry { key, value }).collect();
         SnapshotFile { format: self.format(), entries }.encode_to_vec()
     }
 
-    /// The state that [`State::snapshot`] wrote.
+    /// Returns the state that [`State::snapshot`] wrote.
     ///
     /// # Errors
     /// When the bytes are not a snapshot this version reads.
@@ -238,10 +238,10 @@ impl State {
         State::from_entries(file.entries.into_iter().map(|entry| (entry.key, entry.value)))
     }
 
-    /// The state whose pieces these are.
+    /// Rebuilds the state from its key-value items.
     ///
     /// # Errors
-    /// When a piece does not decode or none says which format they have.
+    /// When an item does not decode, or the format version is missing.
     pub fn from_entries(
         entries: impl Iterator<Item = (Vec<u8>, Vec<u8>)>,
     ) -> Result<State, SnapshotError> {
@@ -251,7 +251,7 @@ impl State {
             mistake!(RestoresHalf => if key.first() == Some(&3) { continue });
             if key == [0] {
                 let meta = MetaValue::decode(&value[..]).map_err(decode_error)?;
-                // The other pieces of another format need not decode.
+                // Check the format first, because the remaining items of another format may not decode.
                 check_format(meta.format)?;
                 format = meta.format;
                 state.read_meta(&meta);
@@ -264,7 +264,7 @@ impl State {
         Ok(state)
     }
 
-    /// Every piece, in the order of the keys.
+    /// Iterates over all encoded state items, in key order.
     pub fn entries(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
         self.keys().filter_map(|key| {
             let value = self.value(&key)?;
@@ -272,7 +272,7 @@ impl State {
         })
     }
 
-    /// The keys of all pieces, and of some that may be absent.
+    /// Iterates over the keys of all state items. Some keys may have no value.
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> + '_ {
         let meta = std::iter::once(Key::Meta);
         let topics = self.topics.iter().map(|(name, _)| Key::Topic(Arc::clone(name)));
@@ -296,12 +296,12 @@ impl State {
         keys.chain(self.done_inputs.keys()).chain(self.kept_queues.keys()).chain(self.row_keys())
     }
 
-    /// How many pieces that are no topics have changed at least.
+    /// Returns a lower bound on the number of changed items other than topics.
     pub(crate) fn changes_beside_topics(&self) -> usize {
         self.changed.len().saturating_sub(self.topics.by_name.len())
     }
 
-    /// Hands out the pieces changed since the last call.
+    /// Returns the items changed since the last call.
     pub fn take_changes(&mut self) -> Vec<Change> {
         let mut keys = std::mem::take(&mut self.changed);
         for key in &keys {
@@ -316,7 +316,7 @@ impl State {
         keys.iter().map(|key| (key.encode(), self.value(key))).collect()
     }
 
-    /// A number that differs, but for chance, when the states do.
+    /// Returns a checksum of the whole state.
     pub fn digest(&self) -> u32 {
         crc32fast::hash(&self.snapshot())
     }

@@ -1,7 +1,7 @@
 //! How and where the group stores its log: its encryption, the part that only the archive has, and its last restore.
 //!
-//! Invariant: the tiers are in the order of the log, and cover it without a gap from the first kept position to the
-//! position from which members have it on their disks.
+//! Invariant: the archived ranges ("tiers") are in log order, and cover the log without gaps from the first retained
+//! position to the start of the local log.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub struct Tier {
     /// Where the part ends: the start of a segment.
     #[prost(uint64, tag = "1")]
     pub until: u64,
-    /// The run of the archive that has it.
+    /// The archive run that contains this range.
     #[prost(string, tag = "2")]
     pub run: String,
 }
@@ -34,18 +34,18 @@ pub struct Restore {
     /// The restored log ended here.
     #[prost(uint64, tag = "1")]
     pub position: u64,
-    /// The store timestamp of the first entry of a leader behind it.
+    /// The store timestamp of the first entry that a leader wrote after the restore.
     #[prost(int64, optional, tag = "2")]
     pub resumed_ms: Option<i64>,
 }
 
-/// See the module.
+/// The replicated state of encryption, archiving and the last restore.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Storage {
     /// The master key of the last encrypted entry.
     #[prost(fixed64, tag = "1")]
     key: u64,
-    /// The number of its cipher; zero while no entry is encrypted.
+    /// The cipher id of the last encrypted entry; zero while no entry is encrypted.
     #[prost(uint32, tag = "2")]
     cipher: u32,
     #[prost(message, repeated, tag = "3")]
@@ -58,7 +58,7 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    /// None while nothing of it is used, so that the state has the bytes of earlier releases.
+    /// Returns `None` while all fields are at their defaults, so that the state encodes as in earlier releases.
     pub(super) fn if_used(&self) -> Option<Storage> {
         (*self != Storage::default()).then(|| self.clone())
     }
@@ -75,13 +75,13 @@ impl Storage {
 }
 
 impl State {
-    /// How the group encrypts: as its last encrypted entry.
+    /// Returns the group's active key and cipher: those of its last encrypted entry.
     pub fn seal(&self) -> Option<Seal> {
         let cipher = Cipher::of_number(u8::try_from(self.storage.cipher).ok()?)?;
         Some(Seal { key: KeyId(self.storage.key), cipher })
     }
 
-    /// Notes how the entry that is being applied was encrypted.
+    /// Records how the entry that is being applied was encrypted.
     #[doc(hidden)]
     pub fn note_seal(&mut self, seal: Seal) {
         if let Some(former) = self.seal().filter(|former| former.key != seal.key)
@@ -92,7 +92,7 @@ impl State {
         (self.storage.key, self.storage.cipher) = (seal.key.0, seal.cipher as u32);
     }
 
-    /// Tells a member's keys which of them the group uses, and which it has replaced.
+    /// Updates a member's keyring with the group's active and replaced keys.
     #[doc(hidden)]
     pub fn order_keys(&self, keys: &Keys) {
         if let Some(seal) = self.seal() {
@@ -100,17 +100,17 @@ impl State {
         }
     }
 
-    /// The parts of the kept log that only the archive has.
+    /// Returns the parts of the kept log that only the archive has.
     pub fn tiers(&self) -> &[Tier] {
         &self.storage.tiers
     }
 
-    /// Members have the log on their disks from here on.
+    /// Returns the first position that members keep on their local disks.
     pub fn local_position(&self) -> Position {
         self.tiers().last().map_or(self.min_position, |tier| Position(tier.until))
     }
 
-    /// The last restore from a backup.
+    /// Returns the last restore from a backup.
     pub fn last_restore(&self) -> Option<Restore> {
         self.storage.restore
     }
@@ -123,8 +123,9 @@ impl State {
         self.storage.tiers.push(tier.clone());
     }
 
-    /// Consumers that still run may be ahead of the restored queues, and would skip the messages that get those offsets
-    /// next. So every committed offset stands as a reset. Those who pop keep no offsets of their own.
+    /// Records a restore and turns every committed offset into a pending reset. Running consumers may be ahead of the
+    /// restored queues, and would skip new messages that reuse those offsets. POP consumers keep no local offsets and
+    /// are exempt.
     pub(super) fn mark_restored(&mut self, at: Position) {
         self.storage.restore = Some(Restore { position: at.0, resumed_ms: None });
         mistake!(RestoresWithoutResets => return);

@@ -1,4 +1,4 @@
-//! What consumer groups subscribe to, as far as a member must know it before the group's next heartbeat.
+//! The consumer group subscriptions that a member needs before it receives the group's next heartbeat.
 //!
 //! Invariant: there is a subscription only for groups and topics that exist.
 
@@ -14,7 +14,7 @@ use super::snapshot::Key;
 /// A group's subscription to a topic.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct KeptSubscription {
-    /// The SQL92 expression. None stands for tags, which consumers compare themselves.
+    /// The SQL92 expression, or `None` for a tag filter, which consumers check themselves.
     #[prost(string, optional, tag = "1")]
     pub expression: Option<String>,
     /// The version that the consumers gave the expression.
@@ -29,7 +29,7 @@ pub struct Subscriptions {
 }
 
 impl Subscriptions {
-    /// The subscription of a group to a topic.
+    /// Returns the subscription of a group to a topic.
     pub fn get(&self, group: &str, topic: &str) -> Option<&KeptSubscription> {
         self.by_group.get(group)?.get(topic)
     }
@@ -57,7 +57,7 @@ impl Subscriptions {
 }
 
 impl State {
-    /// What consumer groups subscribe to.
+    /// Returns what consumer groups subscribe to.
     pub fn subscriptions(&self) -> &Subscriptions {
         &self.subscriptions
     }
@@ -71,13 +71,13 @@ impl State {
         self.changed.insert(Key::Subscription(Arc::clone(group), Arc::clone(topic)));
     }
 
-    /// Forgets the subscriptions of a group that is deleted.
+    /// Removes the subscriptions of a group that is deleted.
     pub(super) fn forget_subscriptions_of(&mut self, group: &Arc<str>) {
         let topics = self.subscriptions.by_group.remove(group).unwrap_or_default();
         self.changed.extend(topics.into_keys().map(|it| Key::Subscription(Arc::clone(group), it)));
     }
 
-    /// Forgets the subscriptions to a topic that is deleted.
+    /// Removes the subscriptions to a topic that is deleted.
     pub(super) fn forget_subscriptions_to(&mut self, topic: &Arc<str>) {
         self.subscriptions.by_group.retain(|group, topics| {
             if topics.remove(topic).is_some() {
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
     use crate::state::{Command, CommandBatch};
 
-    /// Applies a command, and restores the state from a checkpoint that got only the changed pieces.
+    /// Applies a command, and restores the state from a checkpoint that got only the changed state items.
     fn apply(state: &mut State, command: Command) {
         let mut pieces: BTreeMap<_, _> = state.entries().collect();
         let batch = CommandBatch { commands: vec![command], store_timestamp_ms: 1 };

@@ -154,7 +154,7 @@ fn a_delay_level_moves_on_and_is_kept() {
     let restored = State::restore(&state.snapshot()).unwrap();
     assert_eq!(restored.schedule(), state.schedule());
     assert_ne!(state.snapshot(), before);
-    // What was written before levels were kept opens as: nothing was delivered.
+    // A snapshot without delay level progress restores with nothing delivered.
     assert_eq!(State::restore(&before).unwrap().schedule(), &Schedule::default());
 }
 
@@ -233,7 +233,7 @@ fn a_level_is_never_lowered_and_its_state_is_closed_to_older_programs() {
     let mut state = at_level_1("t");
     state.apply_entry(Position(24), &batch(vec![Command::raise_level(0)], 100), &[]);
     assert_eq!((state.level(), with_topic("t").level()), (1, 0));
-    // The format is the first field: tag 1, a number.
+    // The format version is the first protobuf field: tag 1, a varint.
     assert_eq!(
         (&state.snapshot()[..2], &with_topic("t").snapshot()[..2]),
         (&[8, 2][..], &[8, 1][..])
@@ -277,18 +277,18 @@ enum Step {
         group: String,
         resumes: Option<i64>,
     },
-    /// Something becomes of one of the transactions.
+    /// Applies a command to one of the transactions.
     Transaction {
         nth: usize,
         becomes: fn(i64) -> Command,
     },
-    /// A group pops from where it stands.
+    /// A group pops from its committed offset.
     Pop {
         group: String,
         topic: String,
         count: u32,
     },
-    /// A batch of popped messages is acknowledged, or the first of them gets another invisible time.
+    /// A batch of popped messages is acknowledged, or the first of them gets another visibility timeout.
     Popped {
         nth: usize,
         acks: bool,
@@ -411,7 +411,7 @@ proptest! {
                             None => drop(kept.remove(&key)),
                         }
                     }
-                    // What was changed since the start, piece by piece, is the whole.
+                    // The accumulated changes must add up to the whole state.
                     let loaded = State::from_entries(kept.clone().into_iter()).unwrap();
                     prop_assert_eq!(loaded.snapshot(), state.snapshot());
                     continue;

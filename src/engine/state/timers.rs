@@ -1,12 +1,12 @@
-//! Timers: messages that wait for a delivery time of their own.
+//! Timers: messages scheduled for an individual delivery time.
 //!
-//! The messages lie in the timer topic. The state holds how far their delivery has got, as one place in the order of
-//! delivery, and which of the others were recalled. An entry that brings messages to their topics also moves this
-//! place on. Before retention removes a part of the log, the timers that still wait there are stored again, and
-//! [`TimerProgress::rolled_to`] says that the first copies no longer count.
+//! The messages are stored in the timer topic. The state holds a cursor into the delivery order, and the set of
+//! recalled (cancelled) pending timers. The entry that delivers messages to their real topics also advances the cursor.
+//! Before retention deletes part of the log, the pending timers there are rewritten, and [`TimerProgress::rolled_to`]
+//! invalidates the originals.
 //!
-//! Invariant: a timer leaves once. An entry that moves the progress on from elsewhere than where it stands is void, and
-//! so are its messages.
+//! Invariant: the cursor passes each timer exactly once. An entry that does not advance from the current cursor is
+//! void, and so are its messages.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use super::command::{AdvanceTimers, Command, Kind, RecallTimers, TimerMark};
 use super::fit::Misfit;
 use super::snapshot::Key;
 
-/// A timer, by its place in the order of delivery.
+/// Identifies a timer. Sorts in delivery order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct TimerPlace {
     /// The time from which consumers may see the message.
@@ -27,54 +27,54 @@ pub struct TimerPlace {
     pub position: Position,
 }
 
-/// How far timers have left.
+/// The delivery cursor of timers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TimerProgress {
-    /// All timers up to this one have left.
+    /// No timer up to and including this one is pending.
     pub delivered: TimerPlace,
-    /// All timers below this position have left, or were stored again behind it.
+    /// All timers before this position are finished, or were rewritten after it.
     pub rolled_to: Position,
 }
 
 impl TimerProgress {
-    /// Whether a timer no longer waits.
+    /// Returns whether a timer record is no longer pending.
     pub fn has_left(&self, timer: TimerPlace) -> bool {
         timer <= self.delivered || timer.position < self.rolled_to
     }
 
-    /// Whether this is farther than `other`.
+    /// Returns whether this cursor is strictly ahead of `other`.
     fn is_behind(&self, other: &TimerProgress) -> bool {
         self != other && self.delivered >= other.delivered && self.rolled_to >= other.rolled_to
     }
 }
 
-/// The progress of timers, and those that were recalled.
+/// The timer cursor and the recalled timers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Timers {
     progress: TimerProgress,
-    /// How many have left the timer topic, in whatever way.
+    /// Number of records in the timer topic that are no longer pending, for any reason.
     left: u64,
-    /// Recalled timers that have not left yet.
+    /// Recalled timers that the cursor has not passed yet.
     recalled: BTreeSet<TimerPlace>,
 }
 
 impl Timers {
-    /// How far timers have left.
+    /// Returns the delivery cursor.
     pub fn progress(&self) -> TimerProgress {
         self.progress
     }
 
-    /// How many of the messages that were ever stored in the timer topic still wait there.
+    /// Returns the number of pending timers, given the number ever stored in the timer topic.
     pub fn waiting(&self, stored: u64) -> u64 {
         stored.saturating_sub(self.left)
     }
 
-    /// Recalled timers that have not left yet.
+    /// Returns the recalled timers that the cursor has not passed yet.
     pub fn recalled(&self) -> &BTreeSet<TimerPlace> {
         &self.recalled
     }
 
-    /// How many recalled timers leave when the progress gets there.
+    /// Returns the number of recalled timers that advancing to `until` would pass.
     pub fn recalled_until(&self, until: &TimerProgress) -> usize {
         let leave = |timer: &&TimerPlace| until.has_left(**timer);
         match until.rolled_to == self.progress.rolled_to {
@@ -83,7 +83,7 @@ impl Timers {
         }
     }
 
-    /// Whether the commands of an entry fit, one after the other.
+    /// Validates an entry's timer commands, in order.
     pub(super) fn check(&self, commands: &[Command]) -> Result<(), Misfit> {
         let mut progress = self.progress;
         for command in commands {
@@ -98,7 +98,7 @@ impl Timers {
         Ok(())
     }
 
-    /// Notes what a command changes in timers.
+    /// Applies a command's effect on timers.
     pub(crate) fn apply_command(&mut self, command: &Command) {
         match &command.kind {
             Some(Kind::AdvanceTimers(advance)) => self.advance(advance),
@@ -126,7 +126,7 @@ impl Timers {
         self.recalled.extend(waiting);
     }
 
-    /// The progress, if a timer has left.
+    /// Encodes the cursor, if it has ever advanced.
     pub(super) fn encode_progress(&self) -> Option<Vec<u8>> {
         let progress = TimerMark::from(self.progress);
         let value = ProgressValue { progress: Some(progress), left: self.left };
@@ -140,7 +140,7 @@ impl Timers {
         Ok(())
     }
 
-    /// The recalled timers, if there are any.
+    /// Encodes the recalled timers, if there are any.
     pub(super) fn encode_recalled(&self) -> Option<Vec<u8>> {
         let recalled = RecallTimers::of(self.recalled.iter().copied());
         (!self.recalled.is_empty()).then(|| recalled.encode_to_vec())
@@ -201,20 +201,20 @@ impl RecallTimers {
 }
 
 impl Command {
-    /// Moves the progress of timers on from where it stands. `left` is how many leave.
+    /// Advances the timer cursor from `from` to `until`. `left` is the number of timers passed.
     pub fn advance_timers(from: TimerProgress, until: TimerProgress, left: u64) -> Command {
         let (from, until) = (Some(from.into()), Some(until.into()));
         Kind::AdvanceTimers(AdvanceTimers { from, until, left }).into()
     }
 
-    /// Recalls timers. Those that have left stay delivered.
+    /// Recalls (cancels) timers. Already delivered timers are unaffected.
     pub fn recall_timers(timers: &[TimerPlace]) -> Command {
         Kind::RecallTimers(RecallTimers::of(timers.iter().copied())).into()
     }
 }
 
 impl State {
-    /// How far timers have left, and which were recalled.
+    /// Returns the timer cursor and the recalled timers.
     pub fn timers(&self) -> &Timers {
         &self.timers
     }

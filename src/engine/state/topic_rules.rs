@@ -1,9 +1,9 @@
-//! The rules that few topics have: a retention of their own, compaction, and the mapping of a static topic.
+//! Optional per-topic rules: retention, compaction, and the queue mapping of a static topic.
 //!
-//! Earlier releases stored the attributes for the first two without any effect. Such an attribute must not begin to
-//! remove or refuse messages by an upgrade. So it counts only once an operator has named it at this feature level.
+//! Earlier releases stored the retention and compaction attributes but ignored them. An upgrade alone must not start
+//! deleting or rejecting messages, so an attribute takes effect only once an operator sets it at this feature level.
 //!
-//! Invariant: an attribute's value is in the topic's settings alone. Rules end with their topic.
+//! Invariant: an attribute's value is stored only in the topic's settings. Rules are deleted with their topic.
 
 use std::sync::Arc;
 
@@ -15,13 +15,13 @@ use raftmq_protocol::topic::TopicConfig;
 use super::command::{TopicSettings, topic_settings};
 use super::{Command, Effects, Kind, State, Topic};
 
-/// What commands have given to a topic beside its settings.
+/// The rules that commands have enabled for a topic, in addition to its settings.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct GivenRules {
-    /// The attribute `reserve.time` counts.
+    /// Whether the attribute `reserve.time` is in effect.
     #[prost(bool, tag = "1")]
     pub confirms_reserve_time: bool,
-    /// The attribute `cleanup.policy` counts.
+    /// Whether the attribute `cleanup.policy` is in effect.
     #[prost(bool, tag = "2")]
     pub confirms_cleanup_policy: bool,
     /// The [`Mapping`] as JSON.
@@ -35,31 +35,31 @@ pub struct SetTopicRules {
     /// The topic's settings from now on.
     #[prost(message, required, tag = "1")]
     pub settings: TopicSettings,
-    /// What is false or absent here stays as it is.
+    /// The rules to add. False or absent fields leave the current rule unchanged.
     #[prost(message, required, tag = "2")]
     pub rules: GivenRules,
 }
 
-/// The rules that hold for a topic.
+/// A topic's effective rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicRules {
-    /// For how long it keeps its messages, if not as long as the log.
+    /// The topic's retention time, if it overrides the log's.
     pub reserve_ms: Option<i64>,
-    /// It keeps the newest message of each key.
+    /// Whether the topic is compacted, keeping the newest message of each key.
     pub is_compacted: bool,
-    /// Its logical queues, if it is static.
+    /// The logical queue mapping, if the topic is static.
     pub mapping: Option<Mapping>,
 }
 
 impl TopicRules {
-    /// Whether the topic keeps its messages otherwise than the log does.
+    /// Returns whether the topic has its own retention time or is compacted.
     pub fn has_own_retention(&self) -> bool {
         self.reserve_ms.is_some() || self.is_compacted
     }
 }
 
 impl GivenRules {
-    /// The mapping, if there is one.
+    /// Returns the mapping, if there is one.
     pub fn mapping(&self) -> Option<Mapping> {
         Mapping::decode(self.mapping_json.as_ref()?).ok()
     }
@@ -77,7 +77,7 @@ impl Command {
 }
 
 impl Topic {
-    /// The rules that hold for it, if any.
+    /// Returns the topic's effective rules, if any.
     pub(crate) fn rules(&self) -> Option<TopicRules> {
         let given = self.given_rules.as_ref()?;
         let rules = TopicRules {

@@ -1,10 +1,9 @@
 //! Topics: settings, where each was created, its queues' next offsets.
 //!
-//! A consumer may go on while its topic is deleted and created again. So that its offset does not lie ahead of
-//! what is sent next, the new topic's queues go on where those of the former ended. Level 0 began them at zero.
+//! A consumer may keep running while its topic is deleted and recreated. So that its offset is not ahead of new
+//! messages, the new topic's queues continue from the old end offsets. At feature level 0 they restart at zero.
 //!
-//! Invariant: a topic that is deleted and created again is another topic of the same name: records below its
-//! `created_position` are not its own.
+//! Invariant: a recreated topic is a new incarnation. Records before its `created_position` do not belong to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,25 +20,25 @@ use super::topic_rules::GivenRules;
 pub struct Topic {
     /// Its settings.
     pub config: Arc<TopicConfig>,
-    /// Position of the entry that created it: records below belong to a former topic of that name.
+    /// Position of the entry that created the topic. Earlier records belong to a previous incarnation.
     pub created_position: Position,
     /// Next offset of each queue.
     pub queues: QueueOffsets,
-    /// Where its queues began, if not at zero: behind a former topic of that name, or where a command said.
+    /// The queues' start offsets, if not zero: inherited from a previous incarnation, or set by a command.
     pub(super) begins: QueueOffsets,
-    /// None for nearly all topics.
+    /// The per-topic rules. `None` for nearly all topics.
     pub(super) given_rules: Option<Box<GivenRules>>,
     /// Changed since the last checkpoint. No part of the replicated state.
     pub(super) dirty: bool,
 }
 
 impl Topic {
-    /// Offset that the queue's first message got, or will get.
+    /// Returns the offset that the queue's first message got, or will get.
     pub fn first_offset(&self, queue_id: i32) -> i64 {
         self.begins.next(queue_id)
     }
 
-    /// Whether the queue has never had a message.
+    /// Returns whether the queue has never had a message.
     pub(crate) fn is_unused(&self, queue_id: i32) -> bool {
         self.queues.next(queue_id) == self.first_offset(queue_id)
     }
@@ -54,7 +53,7 @@ pub(super) struct Ended {
     pub(super) position: Position,
 }
 
-/// Counts a change made by an entry of that store time.
+/// Increments a version for a change made by the entry with this store timestamp.
 pub(super) fn bump(version: &mut DataVersion, store_timestamp_ms: i64) {
     version.counter += 1;
     version.timestamp = store_timestamp_ms;
@@ -64,28 +63,28 @@ pub(super) fn bump(version: &mut DataVersion, store_timestamp_ms: i64) {
 #[derive(Debug, Clone, Default)]
 pub struct Topics {
     pub(super) by_name: BTreeMap<Arc<str>, Topic>,
-    /// Where deleted topics ended, if they ever had a message.
+    /// The end offsets of deleted topics that ever had a message.
     pub(super) ended: BTreeMap<Arc<str>, Ended>,
     pub(super) version: DataVersion,
 }
 
 impl Topics {
-    /// The topic of that name.
+    /// Returns the topic of that name.
     pub fn get(&self, topic: &str) -> Option<&Topic> {
         self.by_name.get(topic)
     }
 
-    /// Every topic, by name.
+    /// Returns every topic, by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Topic)> {
         self.by_name.iter()
     }
 
-    /// How many there are.
+    /// Returns the number of topics.
     pub fn count(&self) -> usize {
         self.by_name.len()
     }
 
-    /// Offset that the next message of a queue gets, also if its topic has yet to be created again.
+    /// Returns a queue's next offset, even if its topic is deleted and not yet recreated.
     pub fn next_offset(&self, topic: &str, queue_id: i32) -> i64 {
         match (self.by_name.get(topic), self.ended.get(topic)) {
             (Some(topic), _) => topic.queues.next(queue_id),
@@ -94,13 +93,13 @@ impl Topics {
         }
     }
 
-    /// Deleted topics of which the log holds nothing from a position on, so many at most.
+    /// Returns up to `topics_max` topics that were deleted before `position`.
     pub fn ended_below(&self, position: Position, topics_max: usize) -> Vec<String> {
         let ended = self.ended.iter().filter(|(_, ended)| ended.position < position);
         ended.map(|(name, _)| name.to_string()).take(topics_max).collect()
     }
 
-    /// Takes over what is known of one name.
+    /// Copies a live or deleted topic's state into `to`.
     pub(super) fn copy(&self, name: &str, to: &mut Topics) {
         if let Some((name, topic)) = self.by_name.get_key_value(name) {
             to.by_name.insert(Arc::clone(name), topic.clone());
@@ -110,7 +109,7 @@ impl Topics {
         }
     }
 
-    /// Changes to any topic's settings.
+    /// Returns the version, which changes with any topic's settings.
     pub fn version(&self) -> DataVersion {
         self.version
     }

@@ -1,6 +1,6 @@
-//! Open transactions as they are kept in snapshots and checkpoints: a stretch of them to a piece.
+//! The encoding of open transactions in snapshots and checkpoints: one state item per range of transactions.
 //!
-//! Invariant: a piece is a function of its transactions alone. One that says too little of a transaction is refused.
+//! Invariant: an item depends only on its transactions. An item with an incomplete transaction is rejected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ struct PieceValue {
     check_at_ms: Vec<i64>,
     #[prost(string, repeated, tag = "6")]
     producer_groups: Vec<String>,
-    /// For each transaction the place of its group among those.
+    /// For each transaction, the index of its group in `producer_groups`.
     #[prost(uint32, repeated, tag = "7")]
     groups: Vec<u32>,
 }
@@ -38,7 +38,7 @@ struct ResumedValue {
     positions: Vec<u64>,
 }
 
-/// A piece that cannot be read.
+/// A state item that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PieceError {
     #[error(transparent)]
@@ -70,7 +70,7 @@ impl PieceValue {
 }
 
 impl Transactions {
-    /// A piece, if it has a transaction.
+    /// Encodes one range of transactions, or returns `None` if it is empty.
     pub(super) fn encode_piece(&self, piece: i64) -> Option<Vec<u8>> {
         let mut value = PieceValue::default();
         let mut groups: BTreeMap<&str, u32> = BTreeMap::new();
@@ -93,7 +93,7 @@ impl Transactions {
         Ok(())
     }
 
-    /// What was resumed, if anything was.
+    /// Encodes the resumed transactions, if there are any.
     pub(super) fn encode_resumed(&self) -> Option<Vec<u8>> {
         let offsets: Vec<i64> = self.resumed.keys().copied().collect();
         let positions = self.resumed.values().map(|position| position.0).collect();

@@ -1,10 +1,10 @@
-//! Open transactions: half messages of which no producer has said yet what becomes of them.
+//! Open transactions: half messages that no producer has committed or rolled back yet.
 //!
-//! A half message lies in queue 0 of the half topic, and its offset there names the transaction. The entry that
-//! ends a transaction also holds the committed message, if there is one.
+//! A half message is stored in queue 0 of the half topic, and its offset there is the transaction id. The entry that
+//! ends a transaction also holds the committed message, if any.
 //!
-//! Invariant: a transaction ends once. An entry that ends, checks or keeps one that is not open is void, and so is
-//! what else it holds; so a message is committed once or never, whoever leads and however often it is asked for.
+//! Invariant: a transaction ends once. An entry that ends, checks or keeps a transaction that is not open is void as a
+//! whole. So a message is committed at most once, despite leader changes and retries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,60 +19,59 @@ use super::fit::Misfit;
 use super::invariants::{Broken, holds};
 use super::snapshot::Key;
 
-/// Transactions that share a piece of the snapshot, by offset.
+/// Number of consecutive transaction ids per snapshot item.
 const PIECE_TRANSACTIONS: i64 = 256;
 
-/// One of them.
+/// An open transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    /// Whose members may end it, and are asked for its outcome.
+    /// The producer group that may end the transaction and receives its status checks.
     pub producer_group: Arc<str>,
     /// Position of the entry that holds its half message.
     pub position: Position,
-    /// Offset of that message. Another one than the transaction's after retention wanted its place.
+    /// Offset of the half message. Differs from the transaction id once the message was rewritten to survive retention.
     pub half_offset: i64,
-    /// How often producers were asked.
+    /// Number of status checks so far.
     pub checks: u32,
-    /// When they are to be asked again.
+    /// Time of the next status check.
     pub check_at_ms: i64,
 }
 
-/// All of them, by the offset that names each.
+/// All open transactions, by id.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Transactions {
     open: BTreeMap<i64, Transaction>,
-    /// The same by the time of their next check.
+    /// The open transactions, ordered by the time of their next status check.
     due: BTreeSet<(i64, i64)>,
-    /// Each producer group with one, and how many: they share the name.
+    /// Number of open transactions per producer group. The keys also intern the group names.
     groups: BTreeMap<Arc<str>, usize>,
-    /// Messages of transactions that were given up and resumed, by their offset among those given up, with the
-    /// position of the entry that resumed them. Remembered as long as the log may have such a message.
+    /// Abandoned transactions that were resumed: maps the abandoned message's offset to the position of the resuming
+    /// entry. Kept while the log may still hold that message.
     pub(super) resumed: BTreeMap<i64, Position>,
 }
 
 impl Transactions {
-    /// A transaction, if it is open.
+    /// Returns a transaction, if it is open.
     pub fn get(&self, transaction: i64) -> Option<&Transaction> {
         self.open.get(&transaction)
     }
 
-    /// All that are open.
+    /// Iterates over the open transactions.
     pub fn iter(&self) -> impl Iterator<Item = (i64, &Transaction)> {
         self.open.iter().map(|(offset, transaction)| (*offset, transaction))
     }
 
-    /// How many are open.
+    /// Returns the number of open transactions.
     pub fn count(&self) -> usize {
         self.open.len()
     }
 
-    /// How many of each producer group are open.
+    /// Returns the number of open transactions per producer group.
     pub fn groups(&self) -> impl Iterator<Item = (&Arc<str>, usize)> {
         self.groups.iter().map(|(group, count)| (group, *count))
     }
 
-    /// Those whose producers are to be asked, in the order in which they became due, and when the first of the
-    /// others will be.
+    /// Returns the transactions due for a status check, earliest first, and the time at which the next becomes due.
     pub fn due(&self, now_ms: i64, count_max: usize) -> (Vec<i64>, Option<i64>) {
         let due = self.due.range(..=(now_ms, i64::MAX)).take(count_max);
         let due = due.map(|(_, transaction)| *transaction).collect();
@@ -80,20 +79,20 @@ impl Transactions {
         (due, next.map(|(check_at_ms, _)| *check_at_ms))
     }
 
-    /// Those whose half messages lie below a position.
+    /// Returns the open transactions whose half messages are stored before `position`.
     pub fn below(&self, position: Position) -> impl Iterator<Item = i64> + '_ {
         let below = self.open.iter().filter(move |(_, open)| open.position < position);
         below.map(|(transaction, _)| *transaction)
     }
 
-    /// Whether a transaction that was given up has been resumed.
+    /// Returns whether an abandoned transaction has been resumed.
     pub fn is_resumed(&self, given_up_offset: i64) -> bool {
         self.resumed.contains_key(&given_up_offset)
     }
 
-    /// Whether the commands of an entry fit, one after the other.
+    /// Validates an entry's transaction commands, in order.
     pub(super) fn check(&self, commands: &[Command]) -> Result<(), Misfit> {
-        // What the entry has made of a transaction so far.
+        // Whether each transaction is open after the entry's commands so far.
         let mut is_open: BTreeMap<i64, bool> = BTreeMap::new();
         let mut expect = |transaction: i64, expected: bool, after: bool| {
             let open = is_open.entry(transaction).or_insert(self.open.contains_key(&transaction));
@@ -135,7 +134,7 @@ impl Transactions {
     }
 
     fn remove(&mut self, offset: i64) {
-        // Retention may have ended it by an earlier command of the same entry.
+        // An earlier retention command in the same entry may have ended the transaction.
         let Some(removed) = self.open.remove(&offset) else { return };
         self.due.remove(&(removed.check_at_ms, offset));
         if let Some(count) = self.groups.get_mut(&removed.producer_group) {
@@ -146,14 +145,14 @@ impl Transactions {
         }
     }
 
-    /// The transactions of one piece of the snapshot.
+    /// Iterates over the transactions in one snapshot item.
     pub(super) fn of_piece(&self, piece: i64) -> impl Iterator<Item = (i64, &Transaction)> {
         let first = piece * PIECE_TRANSACTIONS;
         let open = self.open.range(first..first.saturating_add(PIECE_TRANSACTIONS));
         open.map(|(offset, transaction)| (*offset, transaction))
     }
 
-    /// Checks that the transactions of a piece are known by their time and by their producer group.
+    /// Checks that a snapshot item's transactions are indexed by check time and by producer group.
     pub(super) fn check_piece(&self, piece: i64) -> Result<(), Broken> {
         holds(self.due.len() == self.open.len(), "only open transactions are checked")?;
         self.of_piece(piece).try_for_each(|(offset, open)| {
@@ -165,7 +164,7 @@ impl Transactions {
         })
     }
 
-    /// Every piece with a transaction.
+    /// Iterates over the numbers of the non-empty snapshot items.
     pub(super) fn pieces(&self) -> impl Iterator<Item = i64> + '_ {
         let mut last = None;
         let pieces = self.open.keys().map(|offset| piece_of(*offset));
@@ -178,7 +177,7 @@ fn piece_of(offset: i64) -> i64 {
 }
 
 impl State {
-    /// Transactions without an outcome.
+    /// Returns the open transactions.
     pub fn transactions(&self) -> &Transactions {
         &self.transactions
     }
@@ -224,7 +223,7 @@ impl State {
         }
     }
 
-    /// Transactions whose half messages are given up can only end without them.
+    /// Ends, without an outcome, the transactions whose half messages retention deletes.
     pub(super) fn retain_transactions(&mut self, position: Position) {
         let lost: Vec<i64> = self.transactions.below(position).collect();
         for offset in &lost {
@@ -353,7 +352,7 @@ mod tests {
         let mut read = Transactions::default();
         read.read_piece(&piece).unwrap();
         assert_eq!(&read, transactions);
-        // The last field says the groups of both.
+        // Truncate the last field, which holds the groups of both transactions.
         let short = &piece[..piece.len() - 4];
         assert!(Transactions::default().read_piece(short).is_err());
     }

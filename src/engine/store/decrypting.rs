@@ -1,9 +1,10 @@
-//! The log as it was before it was encrypted.
+//! A decrypted view of the log.
 //!
-//! An encrypted payload is an envelope and a text of the plain payload's length, and records name their positions in
-//! that text. So a record is decrypted where it lies, without the rest of its entry.
+//! An encrypted payload is an envelope followed by ciphertext as long as the plaintext, and record positions point into
+//! that ciphertext. So a record can be decrypted without the rest of its entry.
 //!
-//! Invariant: a whole entry is returned only if its tag matches. A record is checked by the log's checksums.
+//! Invariant: a whole entry is returned only if its authentication tag matches. A single record is verified by the
+//! log's checksums.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,19 +17,19 @@ use super::StoreError;
 use super::log::{CommittedLog, LogEntry};
 use super::tiered::outside;
 
-/// See the module.
+/// A log wrapper that decrypts on read.
 pub struct DecryptingLog {
     log: Arc<dyn CommittedLog>,
     keys: Arc<Keys>,
 }
 
-/// A payload's plain bytes in the log, and its envelope if it is encrypted.
+/// The log range of a payload's content, and its envelope if it is encrypted.
 struct Text {
     positions: Range<Position>,
     envelope: Option<Envelope>,
 }
 
-/// Replaces an encrypted payload by the plain one, and moves its position behind the envelope.
+/// Replaces an encrypted payload by the plain one, and moves its position after the envelope.
 ///
 /// # Errors
 /// When the key is not known or the tag does not match. Nothing is changed then.
@@ -45,10 +46,10 @@ pub fn decrypt_payload(
     Ok(())
 }
 
-/// The state in a snapshot behind the entry `index`, decrypted if it is encrypted.
+/// Returns the state bytes of the snapshot taken after entry `index`, decrypted if necessary.
 ///
 /// # Errors
-/// As [`decrypt_payload`].
+/// Same as [`decrypt_payload`].
 pub fn decrypt_snapshot(keys: &Keys, index: LogIndex, state: Bytes) -> Result<Bytes, KeyError> {
     if is_encrypted(&state) { keys.decrypt(index.0, &state).map(Bytes::from) } else { Ok(state) }
 }
@@ -57,7 +58,7 @@ pub(crate) fn key_error(position: Position, error: KeyError) -> StoreError {
     StoreError::Log { position, message: error.to_string() }
 }
 
-/// An entry with its plain payload.
+/// Returns an entry with its plain payload.
 pub(crate) fn decrypted(keys: &Keys, mut entry: LogEntry) -> Result<LogEntry, StoreError> {
     let LogEntry { index, position, payload_position, payload, .. } = &mut entry;
     decrypt_payload(keys, *index, payload_position, payload)
@@ -89,7 +90,7 @@ impl CommittedLog for DecryptingLog {
     }
 
     fn read_parts(&self, parts: &[(Position, usize)]) -> Result<Bytes, StoreError> {
-        // A copy from a file is taken over, and a slice of the log's memory is copied.
+        // This reuses a buffer read from a file, and copies a slice of the log's shared memory.
         let mut all = BytesMut::from(self.log.read_parts(parts)?);
         let (mut rest, mut last): (&mut [u8], Option<Text>) = (&mut all, None);
         for (position, bytes) in parts {

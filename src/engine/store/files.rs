@@ -1,7 +1,7 @@
 //! The directory of derived files.
 //!
-//! Invariant: a file appears under its name only when it is complete. Its end is not synced: a file that
-//! a loss of power damaged fails its checksum, and is rebuilt.
+//! Invariant: a file appears under its name only when it is complete. Its tail is not fsynced: a file torn by a power
+//! loss fails its checksum, and is rebuilt.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,7 @@ const PART_BYTES: usize = 256 << 10;
 
 /// A directory of files that are written once.
 pub trait DerivedFiles: Send + Sync {
-    /// Names of all files.
+    /// Returns the names of all files.
     ///
     /// # Errors
     /// When the directory cannot be read.
@@ -28,7 +28,7 @@ pub trait DerivedFiles: Send + Sync {
     /// When the disk fails. Then no file appears under `name`.
     fn write(&self, name: &str, content: &[u8]) -> Result<(), StoreError>;
 
-    /// The file's content, mapped where possible.
+    /// Returns the file's content, mapped where possible.
     ///
     /// # Errors
     /// When it cannot be opened.

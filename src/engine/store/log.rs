@@ -26,7 +26,7 @@ pub struct LogEntry {
 }
 
 impl LogEntry {
-    /// Position behind the payload.
+    /// Returns the position after the payload.
     pub fn end(&self) -> Position {
         Position(self.payload_position.0 + self.payload.len() as u64)
     }
@@ -50,13 +50,13 @@ pub trait CommittedLog: Send + Sync {
     /// `bytes` bytes from `position` on, checked if they come from a file.
     ///
     /// # Errors
-    /// When the log does not hold them, or they are damaged.
+    /// When the log does not hold them, or they are corrupt.
     fn read(&self, position: Position, bytes: usize) -> Result<Bytes, StoreError>;
 
     /// Several parts of the log, each given by position and length, one after the other.
     ///
     /// # Errors
-    /// As [`CommittedLog::read`].
+    /// Same as [`CommittedLog::read`].
     fn read_parts(&self, parts: &[(Position, usize)]) -> Result<Bytes, StoreError> {
         if let [(position, bytes)] = parts {
             return self.read(*position, *bytes);
@@ -68,41 +68,41 @@ pub trait CommittedLog: Send + Sync {
         Ok(all.freeze())
     }
 
-    /// Where the payload lies that holds the byte at `position`. Only an encrypted log is asked.
+    /// Returns the range of the payload that contains `position`. Called only for an encrypted log.
     ///
     /// # Errors
-    /// As [`CommittedLog::read`].
+    /// Same as [`CommittedLog::read`].
     fn payload_around(&self, position: Position) -> Result<Range<Position>, StoreError> {
         Err(StoreError::Log { position, message: "this log cannot be encrypted".to_owned() })
     }
 
-    /// Announces that a reader needs about `bytes` bytes from `position` on next, and will read on from there. Returns
-    /// `false` when they are in memory.
+    /// Hints that a sequential read of about `bytes` bytes from `position` is coming. Returns `false` if the bytes are
+    /// in memory.
     fn will_read(&self, position: Position, bytes: usize) -> bool;
 
     /// Verified entries, beginning with the one whose header is at `position`: about `limit_bytes`,
     /// and at least one unless the log ends there.
     ///
     /// # Errors
-    /// When the log does not hold the entries, or they are damaged.
+    /// When the log does not hold the entries, or they are corrupt.
     fn entries_from(
         &self,
         position: Position,
         limit_bytes: usize,
     ) -> Result<Vec<LogEntry>, StoreError>;
 
-    /// Position of an entry's header.
+    /// Returns the position of an entry's header.
     fn position_of(&self, index: LogIndex) -> Option<Position>;
 
-    /// Where the log begins.
+    /// Returns where the log begins.
     fn first_position(&self) -> Position;
 
-    /// How often the log was found damaged since it was opened.
+    /// Returns how often the log was found corrupt since it was opened.
     fn damages(&self) -> u64 {
         0
     }
 
-    /// Whether this stretch of the log has a void entry.
+    /// Returns whether this range of the log has a void entry.
     fn leaves_out_in(&self, _stretch: &Range<Position>) -> bool {
         false
     }
@@ -173,7 +173,7 @@ pub fn entry_at_or_below(
                 found = Some(at);
                 low = middle;
             }
-            // A compacted entry lies below everything in the log.
+            // A compacted entry precedes everything in the log.
             None => low = middle,
         }
     }

@@ -19,7 +19,7 @@ pub mod worker;
 /// Why derived data is not available.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
-    /// The log cannot be read at a position, because that part was removed or is damaged.
+    /// The log cannot be read at a position, because that part was removed or is corrupt.
     #[error("reading the log at {position}: {message}")]
     Log {
         /// The position.
@@ -27,7 +27,7 @@ pub enum StoreError {
         /// The log's error message.
         message: String,
     },
-    /// The log is damaged at a position and is being repaired, or that part is being fetched from the archive.
+    /// The log is corrupt at a position and is being repaired, or that part is being fetched from the archive.
     #[error(
         "the log at {position} is being fetched from the archive, or is damaged and is being repaired; try again"
     )]

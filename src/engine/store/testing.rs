@@ -1,7 +1,7 @@
 //! A log and a directory in memory, for tests of derived data.
 //!
-//! Invariant: entries lie as in the real log: with a header before each payload, aligned, and never
-//! across the end of a segment.
+//! Invariant: entries are laid out as in the real log: a header before each payload, aligned, and never across a
+//! segment boundary.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl TestLog {
         TestLog { segment_bytes, inner: Arc::default() }
     }
 
-    /// The payload position of an entry that is appended now.
+    /// Returns the payload position of an entry that is appended now.
     pub fn place(&self, payload_bytes: usize) -> Position {
         Position(self.header_position(payload_bytes).0 + HEADER_BYTES)
     }
@@ -75,7 +75,7 @@ impl TestLog {
         inner.entries = inner.entries.split_off(&start.0);
     }
 
-    /// Drops the entries behind `index`.
+    /// Drops the entries after `index`.
     pub fn truncate_after(&self, index: LogIndex) {
         let mut inner = self.inner.lock();
         inner.entries.retain(|_, entry| entry.index <= index);

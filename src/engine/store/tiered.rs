@@ -1,7 +1,8 @@
-//! The log with its two beginnings: records below the local one are read from the archive.
+//! Tiered storage: records before the start of the local log are read from the archive.
 //!
-//! A record that has to be fetched first is [`StoreError::Damaged`], as one that is being repaired: readers wait for
-//! it, and never take it for removed. Only records are read there. Whole entries are read from the local log alone.
+//! A record that must be fetched first is reported as [`StoreError::Damaged`], like one under repair, so readers wait
+//! for it instead of treating it as deleted. Only records are read from the archive. Whole entries come from the local
+//! log alone.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,10 +15,10 @@ use super::StoreError;
 use super::log::{CommittedLog, LogEntry};
 use crate::state::State;
 
-/// The archive, as a group reads it.
+/// Read access to the archive.
 pub trait ArchivedLog: Send + Sync {
-    /// The last entry that begins at or before a position, in a run that has the log up to `until`. None while it is
-    /// being fetched.
+    /// Returns the last entry that starts at or before `position`, from an archive run that covers the log up to
+    /// `until`. `None` while it is being fetched.
     fn entry_at_or_before(
         &self,
         run: &Arc<str>,
@@ -25,47 +26,48 @@ pub trait ArchivedLog: Send + Sync {
         position: Position,
     ) -> Option<StoredEntry>;
 
-    /// Whether that entry is known to be lost, and an operator has given it up.
+    /// Returns whether the entry at `position` is lost and an operator has accepted the loss.
     fn is_given_up(&self, run: &Arc<str>, until: Position, position: Position) -> bool;
 
     /// Begins to fetch the entries at these ascending positions.
     fn prefetch(&self, run: &Arc<str>, positions: &[Position]);
 }
 
-/// See the module.
+/// A log that falls back to the archive for positions before the local log.
 pub struct TieredLog {
     local: Arc<dyn CommittedLog>,
     archive: Option<Arc<dyn ArchivedLog>>,
-    /// A copy of the state's, so that no read waits for an entry that is being applied.
+    /// A copy of the state's archived ranges, so that reads never wait for an entry being applied.
     kept: RwLock<Kept>,
 }
 
 #[derive(Default)]
 struct Kept {
     from: Position,
-    /// The end of each tier, and its run.
+    /// The end position and archive run of each archived range.
     tiers: Vec<(Position, Arc<str>)>,
 }
 
 impl TieredLog {
-    /// A log without tiers.
+    /// Returns a log without tiers.
     pub fn new(local: Arc<dyn CommittedLog>, archive: Option<Arc<dyn ArchivedLog>>) -> TieredLog {
         TieredLog { local, archive, kept: RwLock::default() }
     }
 
-    /// Takes the tiers of a state.
+    /// Copies the archived ranges from the state.
     pub fn follow(&self, state: &State) {
         let tiers = state.tiers().iter().map(|tier| (Position(tier.until), tier.run[..].into()));
         *self.kept.write() = Kept { from: state.min_position(), tiers: tiers.collect() };
     }
 
-    /// Whether kept messages may lie below the local log. A member that was given a snapshot has a log that begins
-    /// there before it applies the entry that names the tier, so an archive is enough.
+    /// Returns whether retained messages may precede the local log. A configured archive suffices: after a snapshot
+    /// install, the local log starts at the snapshot before the member applies the entry that records the archived
+    /// range.
     pub fn reaches_below(&self) -> bool {
         self.archive.is_some() || !self.kept.read().tiers.is_empty()
     }
 
-    /// The run that has a position, and where its tier ends.
+    /// Returns the archive run that contains a position, and the end of its archived range.
     pub fn tier_of(&self, position: Position) -> Option<(Arc<str>, Position)> {
         let kept = self.kept.read();
         let (until, run) = kept.tiers.iter().find(|(until, _)| position < *until)?;
@@ -79,14 +81,14 @@ impl TieredLog {
             .is_some_and(|((run, until), it)| it.is_given_up(&run, until, position))
     }
 
-    /// Whether only the archive has a kept position.
+    /// Returns whether a retained position exists only in the archive.
     pub fn is_archived(&self, position: Position) -> bool {
         self.reaches_below()
             && position >= self.kept.read().from
             && position < self.local.first_position()
     }
 
-    /// The archived entry with a byte at this position in its payload.
+    /// Returns the archived entry with a byte at this position in its payload.
     fn archived(&self, position: Position) -> Result<StoredEntry, StoreError> {
         let fetched = self
             .tier_of(position)
@@ -96,7 +98,8 @@ impl TieredLog {
         if payload_of(&entry).contains(&position) { Ok(entry) } else { Err(outside(position)) }
     }
 
-    /// The messages of a quiet queue each lie in another block. Without this, a pull would get one of them at a time.
+    /// Prefetches the blocks for these reads. In a low-traffic queue each message is in a different block, so a pull
+    /// would otherwise get one message at a time.
     fn prefetch(&self, parts: &[(Position, usize)]) {
         let tier = parts.first().and_then(|(first, _)| self.tier_of(*first));
         let Some(((run, until), archive)) = tier.zip(self.archive.as_ref()) else { return };
@@ -105,7 +108,7 @@ impl TieredLog {
         archive.prefetch(&run, &Vec::from_iter(positions));
     }
 
-    /// The local log comes first, so that its readers pay nothing for the archive.
+    /// Falls back to the archive if the local read failed, so that local reads pay nothing for tiering.
     fn or_archived<T>(
         &self,
         local: Result<T, StoreError>,
@@ -130,7 +133,7 @@ pub(super) fn outside(position: Position) -> StoreError {
 impl CommittedLog for TieredLog {
     fn read(&self, position: Position, bytes: usize) -> Result<Bytes, StoreError> {
         self.or_archived(self.local.read(position, bytes), position, || {
-            // The placeholder of a lost message. If its block is back, the index is made again soon.
+            // A zero-size read is a lost message's placeholder. If its block is restored, the index is soon rebuilt.
             if bytes == 0 {
                 return Err(StoreError::Damaged { position });
             }
@@ -160,7 +163,7 @@ impl CommittedLog for TieredLog {
     }
 
     fn will_read(&self, position: Position, bytes: usize) -> bool {
-        // Readers of the archive take turns with other readers that are far behind.
+        // Archive reads are throttled together with other lagging readers.
         self.local.will_read(position, bytes) || self.is_archived(position)
     }
 

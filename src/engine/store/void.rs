@@ -1,6 +1,6 @@
 //! The log as readers of messages see it: without the content of void entries.
 //!
-//! Invariant: a void entry keeps its index and its place and has no content. None of its bytes is read as a message.
+//! Invariant: a void entry keeps its index and position but has no content. None of its bytes is read as a message.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,17 +14,17 @@ use raftmq_base::read_lock::RwLock;
 use super::StoreError;
 use super::log::{CommittedLog, LogEntry};
 
-/// A log that hides void entries; see the module.
+/// A log that hides void entries.
 pub struct VoidingLog {
     log: Arc<dyn CommittedLog>,
-    /// The ends of the void entries, by their starts.
+    /// Maps each void entry's start position to its end.
     voids: RwLock<BTreeMap<Position, Position>>,
     /// Whether there are void entries. Every read checks this first.
     any: AtomicBool,
 }
 
 impl VoidingLog {
-    /// A log in which the entries that begin at these positions are void.
+    /// Returns a log in which the entries that begin at these positions are void.
     ///
     /// # Errors
     /// When one of the entries cannot be read.
@@ -42,23 +42,23 @@ impl VoidingLog {
         Ok(voiding)
     }
 
-    /// Makes another entry void.
+    /// Marks an entry as void.
     pub fn leave_out(&self, entry: &LogEntry) {
         self.voids.write().insert(entry.position, entry.end());
         self.any.store(true, Ordering::Release);
     }
 
-    /// Forgets the void entries that retention has removed.
+    /// Stops tracking the void entries that retention has deleted.
     pub fn forget_below(&self, position: Position) {
         self.voids.write().retain(|_, end| *end > position);
     }
 
-    /// The stretches of the log that void entries occupy.
+    /// Returns the ranges of the log that void entries occupy.
     pub fn void_stretches(&self) -> Vec<Range<Position>> {
         self.voids.read().iter().map(|(start, end)| *start..*end).collect()
     }
 
-    /// Forgets all void entries, because the log was replaced.
+    /// Clears the set of void entries, because the log was replaced.
     pub fn clear(&self) {
         self.voids.write().clear();
         self.any.store(false, Ordering::Release);

@@ -12,7 +12,7 @@ const QUEUE_JOBS: usize = 8;
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// A thread for blocking work, or none.
+/// Runs blocking jobs on a background thread, or inline.
 pub struct Worker {
     jobs: Option<SyncSender<Job>>,
     thread: Mutex<Option<std::thread::JoinHandle<()>>>,

@@ -1,4 +1,4 @@
-//! Messages that outlive the log at their offsets, and messages that expire before it.
+//! Tests of per-topic retention: messages that outlive their segment with unchanged offsets, or expire before it.
 
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
 
@@ -41,7 +41,7 @@ fn is_carried(node: &mut Node, carried: Carried) -> bool {
     outcome.lock().take().unwrap().is_ok()
 }
 
-/// Removes all that the log has now, as the leader does it.
+/// Rewrites the live messages and then deletes the existing log, as the leader does.
 fn turn_over(node: &mut Node) {
     let (below, view) = (next_segment(node), node.group.view.clone());
     let mut table = KeyTable::new(view.topic("t").unwrap().created_position);
@@ -59,7 +59,7 @@ fn turn_over(node: &mut Node) {
     assert_eq!(view.min_position(), below);
 }
 
-/// What a new consumer reads.
+/// Returns what a new consumer reads.
 fn read(node: &Node) -> Vec<(i64, String)> {
     let ((mut next, end), mut all) = (node.bounds("t", 0), Vec::new());
     while next < end {

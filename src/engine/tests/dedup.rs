@@ -26,7 +26,7 @@ fn keyed_message(unique_key: &str, more: &[(&str, &str)]) -> NewMessage {
     NewMessage { properties: properties.build(), ..message(unique_key, "", "") }
 }
 
-/// Proposes messages for topic `t`, which wait in `topic`.
+/// Proposes messages destined for topic `t`, to be stored in `topic`.
 fn offer_in(node: &mut Node, topic: &str, queue_id: i32, messages: Vec<NewMessage>) {
     let keys = messages.iter().map(|message| MessageKey::of("t", &message.properties).unwrap());
     let keys = keys.collect();
@@ -50,7 +50,7 @@ fn outcomes(node: &Node) -> Vec<SendOutcome> {
     std::mem::take(&mut node.outcomes.lock())
 }
 
-/// The places of the messages of each send, and whether the send was a copy.
+/// Returns each send's message locations, and whether the send was a duplicate.
 fn stored(node: &Node) -> Vec<(i32, i64, Vec<Position>, bool)> {
     let outcomes = outcomes(node).into_iter();
     let stored = outcomes.map(|outcome| match outcome {
@@ -102,7 +102,7 @@ fn a_copy_begins_anew_when_leadership_is_lost() {
     node.group.sequencer.end_term();
     let not_leader = SendOutcome::Refused(Refusal::NotLeader { leader: None });
     assert_eq!(outcomes(&node), [not_leader]);
-    // The entry of the first one was lost.
+    // The original's entry was lost.
     node.in_flight.clear();
     node.disk.log.truncate_after(LogIndex(node.disk.log.last_index().0 - 1));
     node.group.sequencer.begin_term(Term(2));
@@ -181,7 +181,7 @@ fn a_delayed_message_is_recognised_when_it_is_sent() {
     assert_eq!((places[0].0, places[1].0), (1, 3), "a copy is told the queue that was meant");
     assert_eq!(places[0].2, places[1].2);
     assert_eq!(node.bounds(SCHEDULE_TOPIC, 1), (0, 1));
-    // Its delivery is no copy.
+    // Delivering the delayed message does not count as a duplicate.
     node.send_message("t", 3, keyed_message("a", &[]));
     assert_eq!(send(&mut node, 0, &["a"]).2, places[0].2);
 }
@@ -220,13 +220,13 @@ fn a_half_message_may_be_sent_again_after_a_rollback() {
     node.settle();
     let offsets = |node: &Node| stored(node).iter().map(|place| place.1).collect::<Vec<_>>();
     assert_eq!(offsets(&node), [0, 0, 0]);
-    // A rollback, and the message once more while the rollback is in flight.
+    // Roll back, and resend the message while the rollback is in flight.
     offer_change(&mut node, TransactionChange::End { transaction: 0 }, "");
     offer_change(&mut node, open(), HALF_TOPIC);
     node.settle();
     outcomes(&node);
     assert_eq!(node.bounds(HALF_TOPIC, 0), (0, 2));
-    // A commit, and the message once more while the commit is in flight, afterwards, and after a restart.
+    // Commit, and resend the message while the commit is in flight, afterwards, and after a restart.
     offer_change(&mut node, TransactionChange::End { transaction: 1 }, "t");
     assert!(node.sequence());
     offer_change(&mut node, open(), HALF_TOPIC);

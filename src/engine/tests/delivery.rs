@@ -1,4 +1,4 @@
-//! Delayed messages leave their level exactly once.
+//! Delayed messages are delivered exactly once.
 
 use raftmq_protocol::names::SCHEDULE_TOPIC;
 
@@ -6,7 +6,7 @@ use super::*;
 
 type Outcomes = Arc<Mutex<Vec<DeliveryOutcome>>>;
 
-/// A group with a topic, and two messages for that topic that wait in a delay level's queue.
+/// Returns a group with a topic, and two messages for that topic that wait in a delay level's queue.
 fn with_waiting() -> Node {
     let mut node = Node::new();
     node.create_topic("t");
@@ -22,7 +22,7 @@ fn due(topic: &str, queue_id: i32, bodies: &[&str]) -> DueMessages {
     DueMessages { topic: Arc::from(topic), queue_id, messages }
 }
 
-/// Proposes to deliver a stretch of the level. Its outcome is the next one in `outcomes`.
+/// Proposes delivering an offset range of the delay level. The outcome is appended to `outcomes`.
 fn offer(
     node: &mut Node,
     outcomes: &Outcomes,

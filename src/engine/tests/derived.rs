@@ -1,4 +1,4 @@
-//! All files but the log can be lost.
+//! Every file except the log can be lost and rebuilt.
 
 use proptest::prelude::*;
 
@@ -8,7 +8,7 @@ use crate::store::StoreError;
 use crate::store::checkpoint::{CheckpointStore as _, Tally, seal};
 use crate::store::log::CommittedLog as _;
 
-/// A node with messages in several queues, extents and segments.
+/// Returns a node with messages in several queues, extents and segments.
 fn filled(messages: usize) -> Node {
     let mut node = Node::new();
     node.create_topic("t");
@@ -34,7 +34,7 @@ impl Group {
     }
 }
 
-/// The files that a power failure leaves of a node: an old checkpoint, and the files of all extents.
+/// Returns the files that a power failure leaves of a node: an old checkpoint, and the files of all extents.
 fn with_checkpoint_of(old: &Node, node: &Node) -> Disk {
     let (log, files) = (node.disk.log.clone(), node.disk.files.clone());
     Disk { log, files, ..old.disk.clone() }
@@ -149,7 +149,7 @@ fn files_of_a_tail_that_was_lost_are_not_used() {
     same(&node, &again);
 }
 
-/// A node whose segment is so full that a long message goes to the next segment, and a short one does not.
+/// Returns a node whose segment is so full that a long message goes to the next segment, and a short one does not.
 fn almost_full_segment() -> Node {
     let mut node = Node::new();
     node.create_topic("t");
@@ -251,7 +251,7 @@ fn retention_gives_the_same_minimum_everywhere() {
     let rebuilt = Node::start(disk);
     same(&node, &rebuilt);
 
-    // A member that is far behind gets the snapshot, and then the log behind it.
+    // A lagging member installs the snapshot, and then receives the log after it.
     let mut behind = filled(5);
     behind.disk.log.install(at_boundary.0, Position(boundary));
     behind.disk.snapshot = Some(at_boundary.clone());

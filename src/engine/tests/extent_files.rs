@@ -18,7 +18,7 @@ fn start(disk: &Disk) -> Node {
     node
 }
 
-/// A queue whose first extent has a file of several pages, and that file.
+/// Returns a queue whose first extent has a file of several pages, and that file.
 fn filled() -> (Disk, Bytes) {
     let disk = Disk::new();
     let mut node = start(&disk);
@@ -42,7 +42,7 @@ fn assert_reads_all(node: &Node) {
 #[test]
 fn a_pull_checks_only_the_blocks_that_it_needs_and_goes_on_behind_damage() {
     let (disk, good) = filled();
-    // The tag's hash of a unit in the fourth page: only the checksum can tell.
+    // Corrupt a tag hash in the fourth page, which only the checksum can detect.
     let units_at = HEADER_BYTES + 8 + 1 + 24;
     disk.files.damage(FIRST_FILE, |file| file[units_at + 1_200 * 12 + 8] ^= 1);
     let node = start(&disk);
@@ -85,7 +85,7 @@ fn a_file_that_is_damaged_while_it_is_closed_hides_no_message() {
     (0..count).for_each(|i| drop(node.send("t", 0, &long(&i.to_string()))));
     assert_eq!(node.visible()[0].3.len(), count);
     let good = node.disk.files.get(FIRST_FILE).unwrap();
-    // The tag's hash of the first unit.
+    // Corrupt the tag hash of the first index entry.
     node.disk.files.damage(FIRST_FILE, |file| file[HEADER_BYTES + 8 + 1 + 24 + 8] ^= 1);
     let is_untagged = |hash| hash == 0;
     let fetched = node.group.view.fetch("t", 0, 0, ALL, Some(&is_untagged)).unwrap();

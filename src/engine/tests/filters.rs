@@ -1,4 +1,4 @@
-//! What consumers with an SQL92 filter get, however others read before them.
+//! SQL92 filter results do not depend on what other consumers read earlier.
 
 use proptest::prelude::*;
 use raftmq_protocol::filter::PropertyFilter;
@@ -8,7 +8,7 @@ use super::*;
 const EXPRESSIONS: [&str; 4] =
     ["KEYS = '1'", "KEYS <> '1'", "TAGS = 'a' OR KEYS = '2'", "KEYS = 9"];
 
-/// The keys of the messages of a queue. Each message has its offset as body.
+/// Builds a queue with one message per key. Each message's body is its offset.
 fn queue_of(keys: &[u8]) -> Node {
     let mut node = Node::new();
     node.create_topic("t");
@@ -29,7 +29,7 @@ fn queue_of(keys: &[u8]) -> Node {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// Compares each answer with what the filter says of each message.
+    /// Compares each fetch result with evaluating the filter on every message.
     #[test]
     fn a_filter_selects_what_it_says_of_each_message(
         keys in prop::collection::vec(0..4_u8, 1..150),

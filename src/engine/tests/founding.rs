@@ -1,4 +1,4 @@
-//! A group is new from its founding by this program until its level is raised.
+//! A group counts as new from its bootstrap by this version until its feature level is raised.
 
 use super::*;
 use crate::state::{CommandBatch, payload};

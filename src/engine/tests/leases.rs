@@ -27,7 +27,7 @@ impl Node {
         self.group.sequencer.begin_term(self.term);
     }
 
-    /// The time since the lock was granted, as this member measures it.
+    /// Returns the time since the lock was granted, as this member measures it.
     fn age_ms(&self) -> i64 {
         let lock = self.group.view.queue_lock("g", "t", 0).unwrap();
         self.group.view.lease_time_ms() - lock.granted_ms

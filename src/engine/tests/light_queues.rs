@@ -7,7 +7,7 @@ use raftmq_protocol::properties::{self, INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_
 use super::*;
 use crate::state::level;
 
-/// A group with a topic and light queues.
+/// Returns a group with a topic and light queues.
 fn with_light_queues() -> Node {
     let mut node = Node::new();
     node.group.view.enable_light_queues();
@@ -16,7 +16,7 @@ fn with_light_queues() -> Node {
     node
 }
 
-/// A message for these light queues, named without their prefix.
+/// Returns a message for these light queues, named without their prefix.
 fn light(body: &str, queues: &[&str]) -> NewMessage {
     let names: Vec<String> = queues.iter().map(|queue| format!("%LMQ%{queue}")).collect();
     let mut message = message(body, "", "");
@@ -25,7 +25,7 @@ fn light(body: &str, queues: &[&str]) -> NewMessage {
     message
 }
 
-/// The bodies in a light queue, and its bounds.
+/// Returns the bodies in a light queue, and its bounds.
 fn content(node: &Node, queue: &str) -> ((i64, i64), Vec<String>) {
     let name = format!("%LMQ%{queue}");
     let (min, max) = node.bounds(&name, 0);
@@ -144,7 +144,7 @@ fn a_queue_whose_messages_went_is_forgotten_and_begins_behind_them() {
     node.settle();
     let known = node.group.view.with_state(|state| state.light_queues().count());
     assert_eq!(known, 3);
-    // A consumer that waits at offset 3 gets them.
+    // A consumer waiting at offset 3 receives the new messages.
     let expected = ["in the same entry", "in flight"].map(str::to_owned).to_vec();
     assert_eq!(content(&node, "idle"), ((3, 5), expected));
     assert_eq!(content(&node, "new"), ((3, 4), vec!["in flight".to_owned()]));
@@ -181,7 +181,7 @@ fn what_waits_enters_when_it_is_delivered_and_copies_do_not() {
     node.settle();
     let expected = ["first", "late", "later"].map(str::to_owned).to_vec();
     assert_eq!(content(&node, "a"), ((0, 3), expected.clone()));
-    // A consumer sends back what it got, with its offsets.
+    // A consumer sends a message back for retry, with its light queue offsets.
     let stored = node.fetch("%LMQ%a", 0, 2).records;
     let record = record::RecordView::parse(&stored).unwrap();
     assert_eq!(properties::get(record.properties, INNER_MULTI_QUEUE_OFFSET), Some("2"));

@@ -1,4 +1,4 @@
-//! A topic that is deleted and created again serves each new message, and none of its former lives.
+//! A recreated topic serves every new message, and none from its earlier incarnations.
 
 use proptest::prelude::*;
 use raftmq_protocol::filter::PropertyFilter;
@@ -13,13 +13,13 @@ const QUEUES: i32 = 3;
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// To a queue, with a body of so many bytes.
+    /// Sends a message with this queue id and body size.
     Send(i32, usize),
     /// Fills the extent with a message of another topic.
     Fill,
-    /// Deletes the topic and creates it with so many queues; with one entry, if `true`.
+    /// Recreates the topic with this number of queues; within one entry if `true`.
     Again(i32, bool),
-    /// Gives the topic so many queues.
+    /// Sets the topic's number of queues.
     Resize(i32),
     Restart,
     /// Starts with nothing but the log and its snapshot.
@@ -48,7 +48,7 @@ fn with_queues(queues: i32) -> Command {
     Command::upsert_topic(&TopicConfig::new("t", queues, 6))
 }
 
-/// Every way to read the topic gives these messages.
+/// Asserts that every read path returns exactly these messages.
 fn assert_serves(node: &Node, sent: &[(Stored, String)]) {
     let view = &node.group.view;
     let filter = PropertyFilter::parse("KEYS = 'k'").unwrap();
@@ -137,7 +137,7 @@ proptest! {
     }
 }
 
-/// Stores a message for `t` in a topic in which messages wait. Returns it as a leader reads it for its delivery.
+/// Stores a message for `t` in an internal holding topic. Returns the message as the leader reads it for delivery.
 fn waiting_in(node: &mut Node, topic: &str, body: &str) -> NewMessage {
     let mut waiting = message(body, "", "");
     let mut text = BytesMut::from(&waiting.properties[..]);
@@ -218,7 +218,7 @@ fn a_commit_that_a_deletion_overtakes_stores_nothing() {
     let committed = waiting_in(&mut node, TRANSACTION_HALF_TOPIC, "old");
     node.command(Command::open_transaction(0, "p", 0, None));
     offer_again(&mut node);
-    // Behind the deletion in flight, and behind the applied one.
+    // Once with the deletion in flight, and once after it is applied.
     for _ in 0..2 {
         let (tell, told) = std::sync::mpsc::channel();
         let (topic, message) = (Arc::from("t"), committed.clone());

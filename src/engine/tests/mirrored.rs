@@ -1,4 +1,4 @@
-//! Copies from another cluster are stored once.
+//! Records mirrored from another cluster are stored exactly once.
 
 use std::ops::Range;
 
@@ -54,7 +54,7 @@ fn copies_follow_what_producers_have_sent() {
     assert_eq!(bodies(&node.fetch("t", 0, 0).records), ["sent", "a", "b"]);
 }
 
-/// The level that a reader of the last entry must know, and the entry's commands.
+/// Returns the level that a reader of the last entry must know, and the entry's commands.
 fn last_entry(node: &Node) -> (u32, Vec<Kind>) {
     let entry = node.disk.log.entries().pop().unwrap();
     let commands = payload::parse(&entry.payload).unwrap().batch.commands;

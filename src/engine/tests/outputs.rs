@@ -1,9 +1,9 @@
-//! The output of an input is stored once.
+//! A pipeline stores the output for each input message exactly once.
 
 use super::*;
 use crate::state::{CommittedOffset, InputState, Pipeline};
 
-/// A node with so many inputs in queue 0 of `in`.
+/// Returns a node with `count` input messages in queue 0 of `in`.
 fn with_inputs(count: usize) -> (Node, Vec<Input>) {
     let mut node = Node::new();
     ["in", "out"].iter().for_each(|topic| node.create_topic(topic));
@@ -38,7 +38,7 @@ fn offer(node: &mut Node, outputs: &[(Option<&Input>, &str)]) {
     node.propose(Write { guard: Guard::Outputs(inputs), ..Proposal::Messages(messages).into() });
 }
 
-/// The queue offset in each answer so far, or none for a refusal.
+/// Returns the queue offset in each response so far, or `None` for a rejection.
 fn answers(node: &Node) -> Vec<Option<i64>> {
     let offset = |outcome| match outcome {
         SendOutcome::Stored(stored) => Some(stored.first_queue_offset),

@@ -1,4 +1,4 @@
-//! Popped messages that nobody acknowledged are copied once, and not at all beside an acknowledgement.
+//! An unacked POP message is requeued once, and never concurrently with its ack.
 
 use raftmq_protocol::group::SubscriptionGroupConfig;
 
@@ -7,7 +7,7 @@ use crate::state::{AckedBatch, Kind, PopMessages};
 
 const RETRY: &str = "%RETRY%g_t";
 
-/// A group that has popped two messages of queue 1.
+/// Returns a group that has popped two messages of queue 1.
 fn with_popped() -> Node {
     let mut node = Node::new();
     node.create_topic("t");
@@ -42,7 +42,7 @@ fn named(distances: &[u32]) -> AckedBatch {
     }
 }
 
-/// Proposes copies of messages, and returns where the outcome will be.
+/// Proposes requeuing messages, and returns the cell that receives the outcome.
 fn revive(node: &mut Node, distances: &[u32]) -> Arc<Mutex<Option<DeliveryOutcome>>> {
     let outcome: Arc<Mutex<Option<DeliveryOutcome>>> = Arc::default();
     let told = Arc::clone(&outcome);

@@ -1,4 +1,4 @@
-//! The same tests over the log and files of the operating system.
+//! Engine tests against the real log and file system.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Programs of the release 53e8eb0 propose through the types that it had.
+//! Programs written against release 53e8eb0 can still propose through that release's types.
 
 use super::*;
 use crate::released;

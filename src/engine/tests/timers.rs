@@ -1,4 +1,4 @@
-//! Timers leave exactly once, in their order, and none is passed over.
+//! Timers are delivered exactly once and in order, and none is skipped.
 
 use raftmq_protocol::names::TIMER_TOPIC;
 use raftmq_protocol::properties::{self, TIMER_OUT_MS};
@@ -11,7 +11,7 @@ type Outcomes = Arc<Mutex<Vec<DeliveryOutcome>>>;
 
 const DELIVERED: DeliveryOutcome = DeliveryOutcome::Delivered { discarded: 0 };
 
-/// A group with a topic, and timers that are due at these times.
+/// Returns a group with a topic, and timers that are due at these times.
 fn with_timers(due_ms: &[i64]) -> Node {
     let mut node = Node::new();
     node.create_topic("t");
@@ -29,7 +29,7 @@ fn send(node: &mut Node, due_ms: i64) -> Stored {
     node.send_message(TIMER_TOPIC, timer::queue_of(due_ms), waiting)
 }
 
-/// The times at which waiting timers are due, as the timeline has them.
+/// Returns the times at which waiting timers are due, as the timeline has them.
 async fn waiting(node: &Node, timeline: &mut Timeline) -> (TimersRead, Vec<i64>) {
     let read = timeline.read(&node.group.view, node.now_ms).await.unwrap();
     (read, timeline.timers().map(|timer| timer.place.due_ms).collect())
@@ -74,7 +74,7 @@ fn propose(
 
 #[tokio::test]
 async fn timers_are_found_in_the_order_in_which_they_are_due() {
-    // The last one waits in another queue, and the second queue's turn comes again after a lap.
+    // The last timer is in another queue: the timer wheel wraps around to the second queue.
     let slot_ms = 1 << 22;
     let due_ms = [9_000, 2_000, slot_ms + 5, 2_000, slot_ms - 1, 257 * slot_ms];
     let mut node = with_timers(&due_ms);
@@ -155,7 +155,7 @@ async fn a_delivery_passes_over_no_timer_that_was_stored_since() {
     let (mut node, outcomes) = (with_timers(&[1_500]), Outcomes::default());
     let mut timeline = Timeline::default();
     let (read, _) = waiting(&node, &mut timeline).await;
-    // Another one comes that is due earlier.
+    // Store another timer that is due earlier.
     send(&mut node, 1_400);
     assert_eq!(node.group.view.may_deliver_until(&read), 1_400);
     node.now_ms = 1_500;
@@ -165,13 +165,13 @@ async fn a_delivery_passes_over_no_timer_that_was_stored_since() {
     let (read, both) = waiting(&node, &mut timeline).await;
     assert_eq!(both, [1_400, 1_500]);
     assert_eq!(node.group.view.may_deliver_until(&read), i64::MAX);
-    // One that is due later is not passed over.
+    // A new timer that is due later is not skipped.
     send(&mut node, 1_501);
     offer(&mut node, &outcomes, read, &timeline, 1);
     node.settle();
     assert_eq!(outcomes.lock().pop(), Some(DELIVERED));
     assert_eq!(waiting(&node, &mut timeline).await.1, [1_500, 1_501]);
-    // What comes behind an entry of that time is due later.
+    // Timers stored after an entry with that timestamp are due later.
     node.command(Command::raise_level(2));
     let (later, _) = waiting(&node, &mut timeline).await;
     assert_eq!((read.store_timestamp_ms, later.store_timestamp_ms), (1_000, 1_500));
@@ -200,7 +200,7 @@ async fn a_recalled_timer_is_not_delivered() {
     let (read, _) = waiting(&node, &mut timeline).await;
     let places: Vec<TimerPlace> = timeline.timers().map(|timer| timer.place).collect();
     node.now_ms = 1_600;
-    // The delivery was prepared before the recall, and comes behind it.
+    // The delivery was prepared before the recall, but is sequenced after it.
     propose(&mut node, &outcomes, Advance::Recall(vec![places[1]]), 0, Vec::new());
     let messages = vec![due_now(&["1500", "1600"])];
     let until = TimerProgress { delivered: places[1], ..read.progress };
@@ -233,7 +233,7 @@ async fn timers_that_were_stored_again_come_once() {
     assert_eq!((some.timers.len(), some.are_all), (1, false));
     let old = node.group.view.timers_below(end, 9).await.unwrap();
     assert_eq!((old.timers.len(), old.are_all), (2, true));
-    // A delivery that was prepared before comes behind the copies.
+    // A delivery prepared earlier is sequenced after the rewritten timers.
     let (before, _) = waiting(&node, &mut timeline).await;
     let copies = old.timers.iter().map(|timer| {
         let stored = node.fetch(TIMER_TOPIC, timer.queue_id, timer.offset).records;

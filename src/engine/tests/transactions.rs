@@ -7,7 +7,7 @@ use super::*;
 
 type Outcomes = Arc<Mutex<Vec<TransactionOutcome>>>;
 
-/// A group with a topic, and the open transactions 0 and 1 for that topic.
+/// Returns a group with a topic, and the open transactions 0 and 1 for that topic.
 fn with_two_open() -> (Node, Outcomes) {
     let (mut node, outcomes) = (Node::new(), Outcomes::default());
     node.create_topic("t");
@@ -135,7 +135,7 @@ fn retention_ends_what_was_not_kept_and_nothing_else() {
     node.settle();
     let kept = node.disk.log.entries().last().unwrap().position;
     node.propose(Command::retain(kept));
-    // This command is in the same entry, behind the first one.
+    // This command is in the same entry, after the first one.
     offer(&mut node, &outcomes, end(1), Some(("t", "second")));
     offer(&mut node, &outcomes, end(0), Some(("t", "first")));
     node.settle();

@@ -1,4 +1,4 @@
-//! Entries that do not fit the state, and queues of topics that are deleted and created again.
+//! Tests of entries that are inconsistent with the state, and of the queues of recreated topics.
 
 use raftmq_replication::machine::Refusal;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::state::{CommandBatch, payload};
 
 impl Node {
-    /// An entry that a leader with a damaged state wrote: a message at an offset of its own choice.
+    /// Returns an entry that a leader with a corrupt state wrote: a message at an offset of its own choice.
     fn append_rogue(&mut self, topic: &str, queue_offset: i64, body: &str) -> LogEntry {
         let batch = CommandBatch { commands: Vec::new(), store_timestamp_ms: self.now_ms };
         let message = message(body, "", "rogue");
@@ -22,8 +22,7 @@ impl Node {
     }
 }
 
-/// Stores three messages, a message at a taken offset, one behind a gap, one of an unknown topic, and two more
-/// messages.
+/// Stores three messages, a message at a taken offset, one after a gap, one of an unknown topic, and two more messages.
 fn with_rogues() -> (Node, Vec<LogEntry>) {
     let mut node = Node::new();
     node.create_topic("t");
@@ -85,7 +84,7 @@ fn a_wrong_state_leaves_no_index_behind_that_hides_messages() {
         wrong.apply(entry, None);
     }
     assert_eq!(wrong.group.view.with_state(|state| state.void_entries().iter().count()), 12);
-    // The power of that member fails. It starts again with a right state, from a snapshot behind these messages.
+    // That member loses power, and restarts with a correct state from a snapshot taken after these messages.
     let snapshot = Some((disk.log.last_index(), node.group.machine.snapshot().into()));
     let next = Node::start(Disk { snapshot, checkpoint: MemoryCheckpoint::default(), ..disk });
     assert_eq!(bodies(&next.fetch("t", 0, 0).records), expected);

@@ -1,4 +1,4 @@
-//! The progress that delayed messages, timers and popped messages make when they stop waiting.
+//! The progress updates that accompany delivering delayed messages and timers, or requeuing popped messages.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use raftmq_protocol::topic::TopicConfig;
 use crate::state::{AckedBatch, Command, TimerPlace, TimerProgress};
 use crate::store::extent::Unit;
 
-/// What a leader had applied when it read which timers wait.
+/// The applied timer state at the time the leader read the pending timers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TimersRead {
-    /// How far timers had left.
+    /// The timer delivery cursor.
     pub progress: TimerProgress,
     /// Number of messages that were ever stored in the timer topic.
     pub stored: u64,
@@ -20,21 +20,21 @@ pub struct TimersRead {
     pub store_timestamp_ms: i64,
 }
 
-/// Moves the progress of timers on from where it was read.
+/// Advances the timer cursor from the value that was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimersAdvance {
-    /// What was read.
+    /// The timer state on which this advance is based.
     pub read: TimersRead,
-    /// The progress from now on.
+    /// The new cursor.
     pub until: TimerProgress,
-    /// How many timers leave.
+    /// Number of timers that the cursor passes.
     pub left: u64,
-    /// How many of those were recalled, and are left out for that.
+    /// Number of passed timers that were recalled and are therefore skipped.
     pub recalled: usize,
 }
 
 impl TimersRead {
-    /// The place of a timer in the order of delivery, from its queue and what the index says.
+    /// Computes a timer's sort key in delivery order from its queue id and index entry.
     pub(crate) fn place(&self, queue_id: i32, unit: Unit) -> TimerPlace {
         let due_ms = timer::due_ms(queue_id, unit.tag_hash, self.store_timestamp_ms);
         TimerPlace { due_ms, position: unit.position }
@@ -42,7 +42,7 @@ impl TimersRead {
 }
 
 impl TimersAdvance {
-    /// Whether the timers are stored again.
+    /// Returns whether this advance rewrites timers so that they survive retention.
     pub(crate) fn rolls(&self) -> bool {
         self.until.rolled_to != self.read.progress.rolled_to
     }
@@ -52,7 +52,7 @@ impl TimersAdvance {
     }
 }
 
-/// Popped messages that are visible again.
+/// Popped messages whose visibility timeout has expired.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revival {
     /// The messages.
@@ -61,21 +61,21 @@ pub struct Revival {
     pub create_topics: Vec<Arc<TopicConfig>>,
 }
 
-/// The progress of messages that leave the place where they waited.
+/// A progress update for delayed messages, timers or unacked messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Advance {
-    /// A delay level moves on.
+    /// Advances a delay level.
     Level {
         /// The level's queue in the schedule topic.
         queue_id: i32,
-        /// The offset in this queue at which the level stands.
+        /// The delay level's expected current offset.
         from: i64,
-        /// The offset behind the last message that leaves.
+        /// The offset after the last delivered message.
         until: i64,
     },
-    /// Timers are delivered, or stored again.
+    /// Delivers or rewrites timers.
     Timers(TimersAdvance),
-    /// Timers are recalled. They leave later, without a delivery.
+    /// Recalls (cancels) timers. The cursor later passes them without delivery.
     Recall(Vec<TimerPlace>),
     /// Popped messages become visible again.
     Revival(Revival),

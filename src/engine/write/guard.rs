@@ -1,4 +1,4 @@
-//! The conditions under which a write enters the log.
+//! Guards: the preconditions under which a write is appended to the log.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -10,23 +10,24 @@ use raftmq_protocol::gateway::Gateway;
 use super::{Advance, NewMessage};
 use crate::state::{Carry, Pipeline, Row};
 
-/// What must hold behind all entries in flight. The write's entry also has the commands after which it holds no longer,
-/// so a guarded write is idempotent.
+/// A write's precondition, evaluated against the state including in-flight entries. The write's own commands invalidate
+/// the precondition, so a guarded write is idempotent.
 pub enum Guard {
-    /// No condition but that the queue has not moved to another group.
+    /// Requires only that the queue has not moved to another group.
     None,
-    /// The progress stands where the advance begins, and `due_ms` has come.
+    /// Requires that the delivery cursor is at the start of `advance`, and that `due_ms` has been reached.
     Advance { advance: Advance, due_ms: i64 },
-    /// The transaction is open. The write has at most one message.
+    /// Requires that the transaction is open. The write has at most one message.
     Transaction(TransactionChange),
-    /// A mirror has copied the write's one queue from the cluster `origin` up to where the `span` of offsets begins.
+    /// Requires that the write's single queue has been mirrored from the cluster `origin` exactly up to the start of
+    /// `span`.
     Mirror { origin: Arc<str>, span: Range<i64> },
-    /// The input of each message, if it has one; no input is there twice. A message whose input has its output already
-    /// is left out. The answer then has no queue offset, and position 0 for that message.
+    /// The pipeline input of each message, if any; inputs are distinct. A message whose input already has an output is
+    /// dropped. The response then has no queue offset, and position 0 for that message.
     Outputs(Vec<Option<Input>>),
-    /// The queue is as it was read.
+    /// Requires that the queue's rewritten ranges are unchanged since they were read.
     Carry(Box<CarriedPart>),
-    /// The term is the one in which the gateway has read its rows.
+    /// Requires that the term is still the one in which the gateway read its rows.
     Gateway(Box<GatewayStep>),
 }
 
@@ -39,7 +40,7 @@ pub enum TransactionChange {
         producer_group: Arc<str>,
         /// The time from now until the producers are asked for the outcome.
         check_after_ms: i64,
-        /// If a given-up transaction is opened again: the offset of its given-up message.
+        /// If this resumes an abandoned transaction, the offset of its abandoned message.
         resumes: Option<i64>,
     },
     /// Ends a transaction. The message is the committed one, if there is one.
@@ -52,31 +53,31 @@ pub enum TransactionChange {
         /// The transaction.
         transaction: i64,
     },
-    /// Notes that producers are asked about these transactions. Some of them may have ended meanwhile.
+    /// Records a status check of these transactions. Some may have ended meanwhile.
     Check {
         /// The transactions.
         transactions: Vec<i64>,
-        /// The time from now until the transactions are due again.
+        /// The delay until the next status check.
         check_after_ms: i64,
     },
 }
 
-/// The input of one output.
+/// The input message from which a pipeline output was derived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Input {
-    /// Its queue, and the way to the output.
+    /// The pipeline, which includes the input's queue.
     pub pipeline: Pipeline,
     /// Its offset.
     pub offset: i64,
-    /// Its position, which tells to which life of its topic it belongs.
+    /// The input's log position, which identifies its topic's incarnation.
     pub position: Position,
 }
 
-/// What replaces a part of a queue.
+/// The rewritten records that replace an offset range of a queue.
 pub struct CarriedPart {
-    /// The command, without the stretch's position.
+    /// The command. The rewritten range's position is not yet set.
     pub(crate) carry: Carry,
-    /// The records that stay, as they were read.
+    /// The surviving records, as they were read.
     pub(crate) records: Vec<u8>,
     pub(crate) record_count: usize,
     /// The position at which the topic was created.
@@ -85,11 +86,11 @@ pub struct CarriedPart {
     pub(crate) read_at: LogIndex,
 }
 
-/// One step of a gateway.
+/// One atomic update by a gateway: row changes and messages.
 pub struct GatewayStep {
     /// The gateway.
     pub gateway: Gateway,
-    /// The term in which it has read its rows. In a later term they may be others.
+    /// The term in which the gateway read its rows. They may be stale in a later term.
     pub term: Term,
     /// The rows that change.
     pub rows: Vec<Row>,
@@ -105,7 +106,7 @@ pub struct GatewayMessage {
     pub topic: Arc<str>,
     /// Messages with the same number go to the same queue of the topic.
     pub spread: u32,
-    /// The gateway's light queues that it enters, beside those to which routes lead it.
+    /// Gateway queues to dispatch the message to, in addition to those that routes match.
     pub queues: Vec<u64>,
     /// The message.
     pub message: NewMessage,

@@ -1,4 +1,4 @@
-//! The messages of a write, and the places that they get.
+//! The messages of a write, and the locations assigned to them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use raft_log::Position;
 use raftmq_protocol::record;
 use smallvec::SmallVec;
 
-/// About how many bytes of memory a write takes beside its content.
+/// About how many bytes of memory a write takes in addition to its content.
 pub(crate) const OVERHEAD_BYTES: usize = 256;
 
 /// Messages for one queue, stored in their order.
@@ -16,13 +16,13 @@ pub(crate) const OVERHEAD_BYTES: usize = 256;
 pub struct Records {
     /// The topic.
     pub topic: Arc<str>,
-    /// The queue. If it is negative, the leader takes the topic's queues in turn.
+    /// The queue. If negative, the leader picks one of the topic's queues round-robin.
     pub queue_id: i32,
     /// The messages.
     pub messages: SmallVec<[NewMessage; 1]>,
 }
 
-/// A message that has no place in the log yet.
+/// A message that has no offset or log position yet.
 #[derive(Debug, Clone)]
 pub struct NewMessage {
     /// The user's flag, opaque.
@@ -45,7 +45,7 @@ pub struct NewMessage {
     pub properties: Bytes,
 }
 
-/// The places at which messages were stored.
+/// The offsets and positions at which messages were stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
     /// The queue.
@@ -58,19 +58,19 @@ pub struct Stored {
     pub more_positions: Vec<Position>,
     /// Time at which the messages were stored.
     pub store_timestamp_ms: i64,
-    /// An earlier send stored the first message.
+    /// Whether the send was a duplicate: an earlier send stored the first message.
     pub is_copy: bool,
 }
 
 impl Stored {
-    /// Position of each message.
+    /// Returns the position of each message.
     pub fn positions(&self) -> impl Iterator<Item = Position> + '_ {
         std::iter::once(self.first_position).chain(self.more_positions.iter().copied())
     }
 }
 
 impl Records {
-    /// The bytes that they take in an entry; none when a field does not fit its record.
+    /// Returns the messages' encoded size, or `None` if a field is too long for the record format.
     pub(crate) fn encoded_len(&self) -> Option<usize> {
         self.messages.iter().try_fold(0, |sum, message| {
             let parts = message.parts(&self.topic);
@@ -81,7 +81,7 @@ impl Records {
 }
 
 impl NewMessage {
-    /// A copy of a stored message that this broker is to store again. `stored` holds the record.
+    /// Returns a copy of a stored message that this broker is to store again. `stored` holds the record.
     pub fn like(record: &record::RecordView<'_>, stored: &Bytes, store_host: SocketAddr) -> Self {
         NewMessage {
             flag: record.flag,
@@ -96,12 +96,12 @@ impl NewMessage {
         }
     }
 
-    /// About how many bytes the message takes in memory.
+    /// Returns about how many bytes the message takes in memory.
     pub(crate) fn weight(&self) -> usize {
         self.body.len() + self.properties.len() + OVERHEAD_BYTES
     }
 
-    /// The fields of the message's record, without its place in the log.
+    /// Returns the fields of the message's record, without offset and position.
     pub(crate) fn parts<'a>(&'a self, topic: &'a str) -> record::RecordParts<'a> {
         record::RecordParts {
             queue_id: 0,

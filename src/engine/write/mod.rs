@@ -1,7 +1,7 @@
-//! The one form in which anything is proposed to the group, and its outcome.
+//! The single type for all proposals to the group, and its outcome.
 //!
-//! Invariant: one entry holds all of a [`Write`], or no entry holds any of it. Its `reply` is called exactly once,
-//! after this member applied the entry or with an error. Only [`Refusal::Unknown`] leaves open whether it took effect.
+//! Invariant: a [`Write`] is atomic: one entry holds all of it, or none of it is written. Its `reply` is called exactly
+//! once, after this member applies the entry or with an error. Only [`Refusal::Unknown`] leaves the outcome uncertain.
 
 mod advance;
 mod guard;
@@ -27,21 +27,21 @@ use crate::state::{Command, Kind};
 pub type Reply = Box<dyn FnOnce(WriteOutcome) + Send>;
 pub type WriteOutcome = Result<Written, WriteError>;
 
-/// See the module.
+/// An atomic proposal: a guard (precondition), commands and records.
 pub struct Write {
     pub guard: Guard,
     pub commands: Vec<Command>,
     pub records: SmallVec<[Records; 1]>,
     /// Topics that the same entry creates if they do not exist.
     pub create_topics: Vec<Arc<TopicConfig>>,
-    /// With these, messages that are stored already are left out.
+    /// Deduplication keys. If set, messages that are already stored are dropped.
     pub dedup: Option<DedupKeys>,
     pub reply: Reply,
 }
 
 /// The keys of messages for a topic that deduplicates.
 pub struct DedupKeys {
-    /// The topic to which the messages were sent, even if they wait elsewhere.
+    /// The topic to which the messages were sent, even if they are first held in an internal topic.
     pub topic: Arc<str>,
     /// The key of each message.
     pub keys: Vec<MessageKey>,
@@ -59,7 +59,7 @@ pub enum Written {
 /// Why a write failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    /// The guard does not hold. The caller may read the state again, and propose anew.
+    /// The write's precondition failed. The caller may reread the state and retry.
     #[error("the state has changed since it was read, and nothing was written")]
     Stale,
     #[error("the topic was deleted meanwhile, and nothing was written")]
@@ -69,7 +69,7 @@ pub enum WriteError {
 }
 
 impl Write {
-    /// A write whose outcome is ignored.
+    /// Returns a write whose outcome is ignored.
     pub fn new(guard: Guard, records: impl IntoIterator<Item = Records>) -> Write {
         let (records, reply) = (records.into_iter().collect(), Box::new(drop));
         Write {
@@ -82,7 +82,7 @@ impl Write {
         }
     }
 
-    /// Whether the write stores messages.
+    /// Returns whether the write stores messages.
     pub fn has_records(&self) -> bool {
         matches!(self.guard, Guard::Carry(_)) || self.messages().next().is_some()
     }
@@ -93,7 +93,8 @@ impl Write {
         self.records.iter().flat_map(|it| &it.messages).chain(unrouted.iter().map(|it| &it.message))
     }
 
-    /// About how many bytes the write takes in memory. Never zero: the queue wakes nobody for a write without weight.
+    /// Returns the write's approximate memory size. Never zero, because a zero-weight write would not wake the proposal
+    /// queue's reader.
     pub(crate) fn weight(&self) -> usize {
         let messages: usize = self.messages().map(NewMessage::weight).sum();
         let commands: usize = self.commands.iter().map(Command::encoded_len).sum();
@@ -112,7 +113,7 @@ impl Write {
             matches!(command.kind, Some(Kind::Retain(_) | Kind::Offload(_) | Kind::Expire(_)))
         };
         match &self.guard {
-            // Retention waits for these.
+            // Retention cannot free space until these rewrites are done.
             Guard::Carry(_) | Guard::Transaction(TransactionChange::Keep { .. }) => {
                 Urgency::MakesRoom
             }
@@ -130,7 +131,7 @@ impl Write {
         }
     }
 
-    /// Takes the reply, for an answer that does not come from this write's entry.
+    /// Takes the reply callback, for a response that does not come from this write's entry.
     pub(crate) fn take_reply(&mut self) -> Reply {
         std::mem::replace(&mut self.reply, Box::new(drop))
     }
@@ -153,12 +154,12 @@ impl From<Command> for Write {
 pub struct GroupPending(pub(crate) Vec<(Reply, Written)>);
 
 impl GroupPending {
-    /// Answers all callers: the entry is applied.
+    /// Replies to all callers with success, once the entry is applied.
     pub(crate) fn applied(self) {
         self.0.into_iter().for_each(|(reply, written)| reply(Ok(written)));
     }
 
-    /// Answers all callers with a refusal.
+    /// Replies to all callers with an error.
     pub(crate) fn refused(self, refusal: &Refusal) {
         self.0.into_iter().for_each(|(reply, _)| reply(Err(refusal.clone().into())));
     }

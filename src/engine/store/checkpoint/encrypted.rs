@@ -1,7 +1,7 @@
-//! A checkpoint whose pieces are encrypted, with their names: those hold the names of users and topics.
+//! A checkpoint that encrypts its items, including their names, which contain user and topic names.
 //!
-//! Invariant: a checkpoint with a piece that is plain, or under an alias of another key, counts as none. It is then
-//! deleted and made again, so no plain piece outlives the first start with a key.
+//! Invariant: a checkpoint is treated as absent if any item is plaintext, or is stored under an alias derived from
+//! another key. It is then deleted and rebuilt, so no plaintext item survives the first startup with a key.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use super::{Checkpoint, CheckpointStore};
 use crate::state::Change;
 use crate::store::StoreError;
 
-/// A piece belongs to no entry.
+/// The placeholder log index for encrypting checkpoint items, which belong to no entry.
 const NO_INDEX: u64 = 0;
 
-/// See the module.
+/// A wrapper that encrypts a checkpoint store.
 pub struct EncryptedCheckpoint {
     store: Box<dyn CheckpointStore>,
     keys: Arc<Keys>,
-    /// The current key at the start. It gives the aliases until the next start.
+    /// The active key at startup. Item names are aliased with this key until the next restart.
     seal: Seal,
 }
 

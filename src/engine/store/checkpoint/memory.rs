@@ -12,7 +12,7 @@ use super::{Checkpoint, CheckpointStore};
 use crate::state::Change;
 use crate::store::StoreError;
 
-/// A checkpoint in memory; see the module.
+/// A checkpoint in memory.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryCheckpoint {
     content: Arc<Mutex<Option<Content>>>,

@@ -1,8 +1,8 @@
-//! The checkpoint: the pieces of the state, with the index up to which they are valid.
+//! The checkpoint: the state's key-value items, with the applied index.
 //!
-//! Invariant: pieces and index change in one step, and everything here can be rebuilt. A checkpoint that does not open,
-//! is incomplete, or is ahead of the log is deleted. The state then comes from a boundary snapshot and the log behind
-//! it.
+//! Invariant: the items and the index change atomically, and all of it can be rebuilt. A checkpoint that fails to open,
+//! is incomplete, or is ahead of the log is deleted. The state is then recovered from a boundary snapshot and the log
+//! after it.
 
 mod encrypted;
 mod memory;
@@ -21,21 +21,21 @@ pub use self::tally::{StateDigest, Tally, seal, unseal};
 use super::StoreError;
 use crate::state::Change;
 
-/// The pieces of the state after an entry.
+/// The state items after an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Checkpoint {
-    /// The last entry whose effect the pieces contain.
+    /// The last entry whose effect the state items contain.
     pub applied: LogIndex,
-    /// Keys and values of the pieces.
+    /// Keys and values of the state items.
     pub entries: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// Stores the pieces of the state.
+/// Stores the state items.
 pub trait CheckpointStore: Send {
-    /// The checkpoint that was saved last; `None` when there is no usable one.
+    /// Returns the checkpoint that was saved last; `None` when there is no usable one.
     fn load(&mut self) -> Option<Checkpoint>;
 
-    /// Replaces the changed pieces and the index in one step.
+    /// Atomically saves the changed items and the applied index.
     ///
     /// # Errors
     /// When the store fails. The previous checkpoint is then unchanged, or none is left.

@@ -1,9 +1,9 @@
 //! The checkpoint in a sled database.
 //!
 //! Invariant: nothing relies on sled being correct. Its flush does not survive a loss of power, and it may fail to open
-//! after an abrupt stop. With damaged files it panics, or skips records and reads on. Each of these costs a replay of
+//! after an abrupt stop. With corrupt files it panics, or skips records and reads on. Each of these costs a replay of
 //! the log, never a message. sled has no flush thread here and a small cache, because the whole state is in memory
-//! anyway. A database that is still in use is never taken for a damaged one.
+//! anyway. A database that is still in use is never taken for a corrupt one.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -15,16 +15,16 @@ use super::{Checkpoint, CheckpointStore};
 use crate::state::Change;
 use crate::store::StoreError;
 
-/// The key of the applied index. No piece of the state has this key.
+/// The key of the applied index. No state item has this key.
 const APPLIED_KEY: &[u8] = b"\xffapplied";
 /// sled's file in the directory. sled locks it while the database is open.
 const LOCKED_FILE: &str = "db";
-/// Pages that sled may keep, in bytes on disk. Small pieces take four times as much in memory.
+/// Pages that sled may keep, in bytes on disk. Small state items take four times as much in memory.
 const CACHE_BYTES: u64 = 2 << 20;
-/// The most changes in one batch. Until a batch ends, sled keeps about 4 KiB for each.
+/// Maximum number of changes in one batch. Until a batch ends, sled keeps about 4 KiB for each.
 const BATCH_CHANGES_MAX: usize = 1_024;
 
-/// The checkpoint in a sled database; see the module.
+/// The checkpoint in a sled database.
 pub struct SledCheckpoint {
     dir: PathBuf,
     database: Option<sled::Db>,
@@ -70,7 +70,8 @@ impl SledCheckpoint {
         }
     }
 
-    /// Writes one batch. Without an index it leaves no checkpoint, so a crash within a save costs a replay.
+    /// Writes one batch. Without `applied`, the checkpoint is left invalid, so a crash in the middle of a save only
+    /// costs a replay.
     fn apply(&mut self, changes: &[Change], applied: Option<LogIndex>) -> Result<(), StoreError> {
         let mut batch = sled::Batch::default();
         let index = (APPLIED_KEY.to_vec(), applied.map(|it| it.0.to_be_bytes().to_vec()));

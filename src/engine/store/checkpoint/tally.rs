@@ -1,7 +1,7 @@
-//! One digest over all pieces of the state, updated with each changed piece.
+//! One digest over all state items, updated with each changed state item.
 //!
-//! Invariant: the digest depends only on the pieces, not on their order. So members with the same state have the same
-//! digest, and a checkpoint is used only if its pieces give the digest that was saved with them.
+//! Invariant: the digest depends only on the state items, not on their order. So members with the same state have the
+//! same digest, and a checkpoint is used only if its state items give the digest that was saved with them.
 
 use raft_log::LogIndex;
 use raftmq_base::hash::{FastMap, hash_bytes};
@@ -9,28 +9,29 @@ use raftmq_base::hash::{FastMap, hash_bytes};
 use super::Checkpoint;
 use crate::state::Change;
 
-/// The key of the seal. No piece of the state has this key. An older program rebuilds a checkpoint that contains it.
+/// The key of the seal, the item that stores the checkpoint's digest. No state item has this key. An older version
+/// rebuilds a checkpoint that contains it.
 const SEAL_KEY: &[u8] = b"\xffseal";
 
-/// The digest of all pieces of the state.
+/// The digest of all state items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct StateDigest {
-    /// The number of pieces.
+    /// The number of state items.
     pub pieces: u64,
-    /// The sum of their hashes.
+    /// The sum of the items' hashes.
     pub sum: u64,
 }
 
-/// The hashes of all pieces.
+/// The hashes of all state items.
 #[derive(Debug, Clone, Default)]
 pub struct Tally {
-    /// The hash of each piece, by the hash of its key.
+    /// The hash of each state item, by the hash of its key.
     hashes: FastMap<u64, u64>,
     sum: u64,
 }
 
 impl Tally {
-    /// Updates the hashes for changed pieces.
+    /// Updates the hashes for changed state items.
     pub fn take<'a>(&mut self, changes: impl IntoIterator<Item = &'a Change>) {
         for (key, value) in changes {
             match value {
@@ -45,8 +46,7 @@ impl Tally {
         }
     }
 
-    /// Counts a piece instead of the former one with the same key. Returns the hash of the former
-    /// one.
+    /// Adds an item to the digest, replacing any with the same key. Returns the replaced item's hash.
     fn put(&mut self, key: &[u8], value: &[u8]) -> Option<u64> {
         let key = hash_bytes(0, key);
         let hash = hash_bytes(key, value);
@@ -55,25 +55,25 @@ impl Tally {
         before
     }
 
-    /// Whether a piece exists.
+    /// Returns whether a state item exists.
     pub(crate) fn has(&self, key: &[u8]) -> bool {
         self.hashes.contains_key(&hash_bytes(0, key))
     }
 
-    /// The digest of all pieces.
+    /// Returns the digest of all state items.
     pub fn digest(&self) -> StateDigest {
         StateDigest { pieces: self.hashes.len() as u64, sum: self.sum }
     }
 }
 
-/// The seal that is saved with the pieces: their digest, and the last applied entry.
+/// Returns the seal that is saved with the state items: their digest, and the last applied entry.
 pub fn seal(digest: StateDigest, applied: LogIndex) -> Change {
     let numbers = [applied.0, digest.pieces, digest.sum];
     (SEAL_KEY.to_vec(), Some(numbers.map(u64::to_be_bytes).concat()))
 }
 
-/// Removes the seal from a checkpoint. Returns `None` if there is no seal, or if it does not fit the pieces: some of
-/// them are damaged, missing, or from another time.
+/// Verifies and strips a checkpoint's stored digest (its seal). Returns `None` if the digest is absent or does not
+/// match, because items are corrupt, missing or stale.
 pub fn unseal(mut checkpoint: Checkpoint) -> Option<(Checkpoint, Tally)> {
     let at = checkpoint.entries.iter().position(|(key, _)| key == SEAL_KEY)?;
     let (_, sealed) = checkpoint.entries.swap_remove(at);
@@ -87,7 +87,7 @@ pub fn unseal(mut checkpoint: Checkpoint) -> Option<(Checkpoint, Tally)> {
     (Some(sealed) == wanted).then_some((checkpoint, tally))
 }
 
-/// A checkpoint with the seal that fits its pieces, even wrong ones: for simulations of wrong states.
+/// Recomputes a checkpoint's digest so that even wrong items verify. Used to simulate a diverged state.
 #[cfg(madsim)]
 pub fn sealed_as_it_is(mut checkpoint: Checkpoint) -> Checkpoint {
     checkpoint.entries.retain(|(key, _)| key != SEAL_KEY);

@@ -3,8 +3,8 @@
 //! A pull needs a few pages of a file that has megabytes. A check of the whole file would make the first pull in each
 //! part of the log read those megabytes.
 //!
-//! Invariant: whoever has read a damaged block finds [`Blocks::is_damaged`] true afterwards, and discards the result.
-//! That verdict is final for the file.
+//! Invariant: after reading a corrupt block, a reader sees [`Blocks::is_damaged`] return true and discards its result.
+//! The flag is never cleared for that file.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use crc32fast::Hasher;
 
 use super::unit::be_u32;
 
-/// A block is what the body has of one page of the file.
+/// Log2 of the block size. A block is the part of the body within one page of the file.
 const BLOCK_BITS: u32 = 12;
 const CRC_BYTES: usize = 4;
 const WORD_BITS: usize = u64::BITS as usize;
@@ -25,22 +25,22 @@ pub(super) struct Layout {
     body: Range<usize>,
     block_bits: u32,
     checksums_at: usize,
-    /// Ties the blocks to their file.
+    /// The checksum seed, which ties the blocks to their file.
     seed: u32,
 }
 
 impl Layout {
-    /// Blocks whose checksums follow the body.
+    /// Returns the layout with page-sized blocks, whose checksums follow the body.
     pub(super) fn of_pages(body: Range<usize>, seed: u32) -> Layout {
         Layout { checksums_at: body.end, body, block_bits: BLOCK_BITS, seed }
     }
 
-    /// One block, whose checksum stands before the body.
+    /// Returns the layout with a single block, whose checksum precedes the body.
     pub(super) fn of_whole(body: Range<usize>, checksum_at: usize) -> Layout {
         Layout { body, block_bits: usize::BITS - 1, checksums_at: checksum_at, seed: 0 }
     }
 
-    /// The length of the file.
+    /// Returns the length of the file.
     pub(super) fn file_bytes(&self) -> usize {
         self.body.end.max(self.checksums_at + self.count() * CRC_BYTES)
     }
@@ -60,14 +60,14 @@ impl Layout {
     fn checksum(&self, file: &[u8], block: usize) -> u32 {
         let begin = (block << self.block_bits).max(self.body.start);
         let end = ((block + 1) << self.block_bits).min(self.body.end);
-        // With the block's number, a block in the wrong place does not pass.
+        // Seeding with the block number detects misplaced blocks.
         let mut hasher = Hasher::new_with_initial(self.seed ^ block as u32);
         hasher.update(&file[begin..end]);
         hasher.finalize()
     }
 }
 
-/// A file's content, and what is known of its blocks.
+/// A file's content, with the verification status of its blocks.
 #[derive(Debug)]
 pub(super) struct Blocks {
     pub(super) content: Bytes,
@@ -78,19 +78,19 @@ pub(super) struct Blocks {
 }
 
 impl Blocks {
-    /// Nothing is checked yet. The content has the length that the layout says.
+    /// Wraps unverified content, whose length must match the layout.
     pub(super) fn new(content: Bytes, layout: Layout) -> Blocks {
         assert_eq!(content.len(), layout.file_bytes(), "the caller has checked the length");
         let intact = (0..layout.count().div_ceil(WORD_BITS)).map(|_| AtomicU64::new(0)).collect();
         Blocks { content, layout, is_damaged: AtomicBool::new(false), intact }
     }
 
-    /// Has each block verified again at its next use.
+    /// Forces each block to be verified again on its next use.
     pub(super) fn doubt(&self) {
         self.intact.iter().for_each(|word| word.store(0, Ordering::Relaxed));
     }
 
-    /// A part of the body. Its blocks are checked, unless they have been.
+    /// Returns a range of the body, verifying any blocks not yet verified.
     pub(super) fn read(&self, range: Range<usize>) -> &[u8] {
         if !range.is_empty() {
             let bits = self.layout.block_bits;
@@ -99,13 +99,13 @@ impl Blocks {
         &self.content[range]
     }
 
-    /// Whether all blocks are intact.
+    /// Returns whether all blocks are intact.
     pub(super) fn are_intact(&self) -> bool {
         (0..self.layout.count()).for_each(|block| self.check(block));
         !self.is_damaged()
     }
 
-    /// Whether a damaged block has been read.
+    /// Returns whether a corrupt block has been read.
     pub(super) fn is_damaged(&self) -> bool {
         self.is_damaged.load(Ordering::Acquire)
     }

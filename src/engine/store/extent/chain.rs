@@ -1,11 +1,11 @@
-//! The units of an extent in memory: those of all queues in one list, in log order.
+//! The in-memory index entries ("units") of an extent: one list for all queues, in log order.
 //!
-//! A cluster may have ten thousand queues, and an extent only a few messages of each. A separate list for each queue
-//! would cost an allocation for those few messages, and a cache miss at almost every message. Here a message costs one
-//! place at the list's end and an update of its queue's record.
+//! A cluster may have ten thousand queues, each with only a few messages per extent. A list per queue would cost an
+//! allocation for those few messages, and a cache miss for almost every message. Here a message costs one append to the
+//! shared list and an update of its queue's run.
 //!
-//! Invariant: each unit links to the one before it in its run, and every sixteenth unit of a run is marked. So any unit
-//! is found from a mark in at most fifteen steps.
+//! Invariant: each index entry links to its predecessor in its queue's run, and every sixteenth has a skip pointer (a
+//! "mark"). So any index entry is at most fifteen steps from a skip pointer.
 
 use std::ops::Range;
 
@@ -13,61 +13,61 @@ use raft_log::Position;
 
 use super::unit::Unit;
 
-/// The distance between two marks, in units of a run.
+/// Number of index entries between two skip pointers of a run.
 const STRIDE: usize = 16;
 
-/// The units of all runs of an extent.
+/// The index entries of all runs of an extent.
 #[derive(Debug, Default)]
 pub(super) struct Chain {
     /// Position of the extent's first byte.
     start: u64,
     links: Vec<Link>,
-    /// For each run with a full stride: the places of the last units of its full strides.
+    /// Skip pointers, for each run with a full stride: the slot of the last index entry of each full stride.
     marks: Vec<Vec<u32>>,
 }
 
-/// A unit, with a link to the one before it in its run.
+/// An index entry, with a link to the one before it in its run.
 #[derive(Debug, Clone, Copy)]
 struct Link {
     /// Distance of the record from the extent's start.
     distance: u32,
     size: u32,
     tag_hash: i32,
-    /// Place of the unit before in the same run. Undefined for the first unit of a run.
+    /// Slot of the previous index entry in the same run. Undefined for a run's first.
     previous: u32,
 }
 
-/// Consecutive offsets of one queue, whose units are in a [`Chain`].
+/// Consecutive offsets of one queue, whose index entries are in a [`Chain`].
 #[derive(Debug)]
 pub(super) struct ChainedRun {
     pub(super) first_offset: i64,
     count: u32,
-    /// Places of the run's first and last unit.
+    /// Slots of the run's first and last index entries.
     oldest: u32,
     newest: u32,
-    /// Its index in [`Chain::marks`], once it has a full stride. Most runs of light queues never have one.
+    /// The run's index in [`Chain::marks`], once it has a full stride. Most runs of light queues never do.
     marks: u32,
 }
 
 impl Chain {
-    /// An empty chain for the extent that starts at `start`, with capacity for `room` units.
+    /// Returns an empty chain for the extent that starts at `start`, with capacity for `room` index entries.
     pub(super) fn new(start: u64, room: usize) -> Chain {
         Chain { start, links: Vec::with_capacity(room), marks: Vec::new() }
     }
 
-    /// The number of units in all runs.
+    /// Returns the number of index entries in all runs.
     pub(super) fn len(&self) -> usize {
         self.links.len()
     }
 
-    /// Adds a unit to a run of this chain. The unit is behind all others in the log.
+    /// Appends an index entry to a run. Entries must be appended in log order.
     pub(super) fn append(&mut self, run: &mut ChainedRun, unit: Unit) {
         let at = self.links.len() as u32;
         debug_assert!(
             unit.position.0.checked_sub(self.start).is_some_and(|distance| distance >> 32 == 0),
             "a record belongs to the extent in which it starts"
         );
-        // A record has a unit in its topic and in each of its light queues.
+        // A record has an index entry in its topic and in each of its light queues.
         debug_assert!(
             at == 0 || self.unit(at - 1).position <= unit.position,
             "units are in log order"
@@ -94,13 +94,12 @@ impl Chain {
         }
     }
 
-    /// The unit of a run by its number.
+    /// Returns the index entry of a run by its number.
     pub(super) fn get(&self, run: &ChainedRun, number: usize) -> Unit {
         self.unit(self.place(run, number))
     }
 
-    /// Calls `visit` with the run's units in `range` and their numbers, oldest first, until it
-    /// returns `false`.
+    /// Calls `visit` with the run's index entries in `range` and their numbers, oldest first, until it returns `false`.
     pub(super) fn visit(
         &self,
         run: &ChainedRun,
@@ -152,17 +151,17 @@ impl Chain {
 }
 
 impl ChainedRun {
-    /// An empty run.
+    /// Returns an empty run.
     pub(super) fn begin(first_offset: i64) -> ChainedRun {
         ChainedRun { first_offset, count: 0, oldest: 0, newest: 0, marks: 0 }
     }
 
-    /// The number of units.
+    /// Returns the number of index entries.
     pub(super) fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// Offset of the record that would continue the run.
+    /// Returns the offset of the record that would continue the run.
     pub(super) fn next_offset(&self) -> i64 {
         self.first_offset + i64::from(self.count)
     }
@@ -172,7 +171,7 @@ impl ChainedRun {
 mod tests {
     use super::*;
 
-    /// Runs whose units are interleaved.
+    /// Runs whose index entries are interleaved.
     fn filled(counts: &[usize]) -> (Chain, Vec<ChainedRun>, Vec<Vec<Unit>>) {
         let mut chain = Chain::new(1 << 33, 0);
         let mut runs: Vec<_> = counts.iter().map(|_| ChainedRun::begin(7)).collect();

@@ -11,8 +11,8 @@
 //! Everything is big-endian. Distances count from the extent's first byte. Version 1 has no checksums at
 //! its end, but one in its header.
 //!
-//! Invariant: no answer comes from a block whose checksum was not verified. The disk may still damage the file later.
-//! So no content makes a reader panic, and a reader that finds an unexpected record has the checksums verified again.
+//! Invariant: no result comes from a block whose checksum is unverified. The file may still be corrupted later, so no
+//! content may panic a reader, and a reader that finds an unexpected record triggers re-verification.
 
 use bytes::{BufMut as _, Bytes};
 use raft_log::{LogIndex, Position, Term};
@@ -23,7 +23,7 @@ use super::unit::{FILE_UNIT_BYTES, Run, Units, be_u32, be_u64};
 
 const MAGIC: u32 = 0x7271_5854;
 const VERSION: u32 = 2;
-/// Still read, because a new index costs a scan of its extent, which may be in the archive.
+/// The old format, still supported because rebuilding an index scans its extent, which may be in the archive.
 const VERSION_WITH_ONE_CHECKSUM: u32 = 1;
 const HEADER_BYTES: usize = 92;
 const TOPIC_BYTES: usize = 8;
@@ -111,39 +111,38 @@ impl ExtentFile {
         })
     }
 
-    /// The whole content.
+    /// Returns the whole content.
     #[cfg(madsim)]
     pub(super) fn content(&self) -> &Bytes {
         &self.blocks.content
     }
 
-    /// Whether all checksums are right. Each is computed once, and again after [`ExtentFile::doubt`].
+    /// Returns whether all checksums are right. Each is computed once, and again after [`ExtentFile::doubt`].
     pub fn intact(&self) -> bool {
         self.blocks.are_intact()
     }
 
-    /// Whether a reader has met a damaged block. Then what was read of the file is void.
+    /// Returns whether a reader has hit a corrupt block. If so, results read from the file are invalid.
     pub(super) fn is_damaged(&self) -> bool {
         self.blocks.is_damaged()
     }
 
-    /// Has the checksums verified again, because a reader found something wrong or the last check
-    /// was long ago.
+    /// Forces the checksums to be verified again, after a reader found an inconsistency or a long time has passed.
     pub fn doubt(&self) {
         self.blocks.doubt();
     }
 
-    /// The last entry that begins in the extent.
+    /// Returns the last entry that begins in the extent.
     pub fn last_entry(&self) -> EntryMark {
         self.last_entry
     }
 
-    /// Store timestamps of the first and last record; `None` when there is no record.
+    /// Returns the store timestamps of the first and last record; `None` when there is no record.
     pub fn store_times_ms(&self) -> Option<(i64, i64)> {
         self.store_times_ms
     }
 
-    /// Runs of a queue, oldest first.
+    /// Returns the runs of a queue, oldest first.
     pub(super) fn runs(
         &self,
         topic: &str,
@@ -169,7 +168,7 @@ impl ExtentFile {
         })
     }
 
-    /// Positions of records with this key hash, oldest first.
+    /// Returns the positions of records with this key hash, oldest first.
     pub(super) fn find_key(&self, hash: u32) -> Vec<Position> {
         let key = |i| self.item::<KEY_BYTES>(self.keys, i);
         let count = count_in::<KEY_BYTES>(self.keys);
@@ -193,7 +192,7 @@ impl ExtentFile {
         (i < count && name_of(i) == name.as_bytes()).then_some(i as u32)
     }
 
-    /// An item of a section whose items have this length.
+    /// Returns item `i` of a section of fixed-size items.
     fn item<const BYTES: usize>(&self, (start, _): (usize, usize), i: usize) -> &[u8] {
         self.blocks.read(start + i * BYTES..start + (i + 1) * BYTES)
     }
@@ -203,7 +202,7 @@ fn count_in<const BYTES: usize>((start, end): (usize, usize)) -> usize {
     (end - start) / BYTES
 }
 
-/// The first of `0..count` for which `below` is false.
+/// Returns the first of `0..count` for which `below` is false.
 fn partition(count: usize, below: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high) = (0, count);
     while low < high {
@@ -253,7 +252,7 @@ pub fn encode(extent: &OpenExtent, extent_bytes: u64) -> Vec<u8> {
         [topics.len() / TOPIC_BYTES, names.len(), runs.len() / RUN_BYTES, unit_count, keys.len()];
     let mut out = header(extent, extent_bytes, counts);
     let body_bytes = topics.len() + names.len() + runs.len() + units.len() + keys.len() * KEY_BYTES;
-    // The checksums take a thousandth.
+    // The checksums add about 0.1 %.
     out.reserve(body_bytes + body_bytes / 1000 + 8);
     for section in [topics, names, runs, units] {
         out.extend_from_slice(&section);
@@ -265,7 +264,7 @@ pub fn encode(extent: &OpenExtent, extent_bytes: u64) -> Vec<u8> {
     out
 }
 
-/// The header. Its checksum is still zero.
+/// Returns the header. Its checksum is still zero.
 fn header(extent: &OpenExtent, extent_bytes: u64, counts: [usize; 5]) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEADER_BYTES);
     out.put_u32(MAGIC);

@@ -1,4 +1,4 @@
-//! Extents below the local log whose index is missing. The broker reads their entries from the archive.
+//! Archived extents whose index is missing. The broker rebuilds the index from the archive.
 //!
 //! Invariant: the closed extents have no gap. A search that needs a missing index fails, and is repeated later.
 
@@ -15,24 +15,24 @@ use crate::Lost;
 use crate::store::StoreError;
 use crate::store::log::LogEntry;
 
-/// Makes the index of one extent from the entries of its stretch of the log.
+/// Builds the index of one extent from its range of the log.
 pub struct ExtentBuilder {
     pub(super) index: OpenExtent,
     stretch: Range<Position>,
     /// Some entries could not be read.
     is_partial: bool,
-    /// The messages that still need their placeholders, the next ones last.
+    /// Lost messages that still need placeholders, in reverse log order.
     lost: Vec<Lost>,
 }
 
 impl ExtentBuilder {
-    /// The extent's positions.
+    /// Returns the extent's range of log positions.
     pub fn stretch(&self) -> Range<Position> {
         self.stretch.clone()
     }
 
-    /// Says, before the first entry, that some will be left out. Their messages get units of size zero, so that queues
-    /// keep their offsets, and readers stop there.
+    /// Declares lost messages; call before adding the first entry. They get zero-size index entries, so that queues
+    /// keep their offsets and readers stop there.
     pub fn leave_out(&mut self, mut lost: Vec<Lost>) {
         lost.retain(|it| self.stretch.contains(&it.position));
         self.index.lost.clone_from(&lost);
@@ -50,7 +50,7 @@ impl ExtentBuilder {
         }
     }
 
-    /// Takes the next entry, which may begin before the extent or end behind it.
+    /// Indexes the next entry, which may start before the extent or end after it.
     ///
     /// # Errors
     /// When a record does not parse.
@@ -81,7 +81,7 @@ impl Extents {
         Position(number * self.extent_bytes)
     }
 
-    /// Adds an extent without an index for each of these numbers that has none.
+    /// Registers each extent in `numbers` that is not known yet, with its index marked as missing.
     pub(super) fn add_missing(&self, numbers: Range<u64>) {
         for number in numbers {
             if self.closed.read().binary_search_by_key(&number, |extent| extent.number).is_err() {
@@ -91,26 +91,26 @@ impl Extents {
         self.note_missing();
     }
 
-    /// To be called when an index has been lost or made.
+    /// Recomputes `complete_from`. Call after an index is lost or rebuilt.
     pub(super) fn note_missing(&self) {
-        // Exclusive, so that the last call counts.
+        // Take the write lock, so that the last call wins.
         let closed = self.closed.write();
         let newest = closed.iter().rfind(|extent| extent.is_missing());
         self.complete_from.store(newest.map_or(0, |extent| extent.number + 1), Ordering::Release);
     }
 
-    /// The bytes of the log whose index is missing.
+    /// Returns the bytes of the log whose index is missing.
     pub fn missing_bytes(&self) -> u64 {
         let missing = self.closed.read().iter().filter(|extent| extent.is_missing()).count();
         missing as u64 * self.extent_bytes
     }
 
-    /// A builder for the newest missing index. Consumers that are behind need that one first.
+    /// Returns a builder for the newest missing index, which lagging consumers need first.
     pub fn newest_missing(&self) -> Option<ExtentBuilder> {
         Some(self.builder(self.complete_from.load(Ordering::Acquire).checked_sub(1)?))
     }
 
-    /// As [`Extents::newest_missing`], among the extents that begin below a position.
+    /// Like [`Extents::newest_missing`], among the extents that begin below a position.
     pub(crate) fn newest_missing_below(&self, position: Position) -> Option<ExtentBuilder> {
         let position = position.min(self.start_of(self.complete_from.load(Ordering::Acquire)));
         let closed = self.closed.read();
@@ -118,7 +118,7 @@ impl Extents {
         Some(self.builder(below.iter().rfind(|extent| extent.is_missing())?.number))
     }
 
-    /// Drops the index of an archived extent, so that it is made again.
+    /// Drops the index of an archived extent, so that it is rebuilt.
     pub(crate) fn mark_missing(&self, position: Position) {
         if let Some(extent) =
             self.closed.read().iter().find(|it| it.number == self.number_of(position))
@@ -128,14 +128,14 @@ impl Extents {
         self.note_missing();
     }
 
-    /// Takes an index that was missing, unless retention has removed its extent meanwhile.
+    /// Installs a rebuilt index, unless retention has removed its extent meanwhile.
     pub fn fill(&self, mut builder: ExtentBuilder) {
         builder.add_placeholders_below(Position(u64::MAX));
         let index = Arc::new(builder.index);
         let extent = self.closed.read().iter().find(|it| it.number == index.number).cloned();
         if let Some(extent) = extent.filter(|extent| extent.is_missing()) {
             *extent.place.write() = Place::Memory(Arc::clone(&index));
-            // A file would outlive the repair of the archive.
+            // A partial index is not persisted, because the file would be stale once the archive is repaired.
             if !builder.is_partial {
                 self.seal(extent, index);
             }
@@ -143,7 +143,7 @@ impl Extents {
         self.note_missing();
     }
 
-    /// The messages of a topic or light queue that the indexes lack, from a position on.
+    /// Returns the messages of a topic or light queue that the indexes lack, from a position on.
     pub(crate) fn lost_of(&self, topic: &str, from: Position) -> Vec<Lost> {
         let (closed, mut lost) = (Arc::clone(&self.closed.read()), Vec::new());
         for extent in closed.iter() {
@@ -160,10 +160,10 @@ impl Extents {
         lost
     }
 
-    /// The store time of the first message in the closed extents that begin in a stretch.
+    /// Returns the store time of the first message in the closed extents that begin in a range.
     ///
     /// # Errors
-    /// While an index before that message is missing.
+    /// When an index before that message is missing.
     pub fn first_store_time_ms(&self, stretch: Range<Position>) -> Result<Option<i64>, StoreError> {
         let closed = Arc::clone(&self.closed.read());
         for extent in closed.iter().filter(|it| stretch.contains(&self.start_of(it.number))) {
@@ -177,7 +177,7 @@ impl Extents {
         Ok(None)
     }
 
-    /// The store times of the first and last message of the closed extent with this position.
+    /// Returns the store times of the first and last message of the closed extent with this position.
     pub fn store_times_ms_around(&self, position: Position) -> Option<(i64, i64)> {
         let closed = self.closed.read();
         let at = closed.binary_search_by_key(&self.number_of(position), |it| it.number).ok()?;

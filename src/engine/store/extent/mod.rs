@@ -1,12 +1,10 @@
 //! Consume queues and key index, by extent.
 //!
-//! An extent is a fixed stretch of the log. The index of the newest extent is in memory. When the
-//! log has passed an extent's end, its index is written to a file once. A record belongs to the
-//! extent in which it starts.
+//! An extent is a fixed range of the log. The index of the newest extent is in memory. When the log has passed an
+//! extent's end, its index is written to a file once. A record belongs to the extent in which it starts.
 //!
-//! Invariant: an extent's index depends only on its own stretch of the log, so any index can be
-//! rebuilt at any time. Deleting a topic rewrites none of them: the position of a message tells to
-//! which life of its topic it belongs.
+//! Invariant: an extent's index depends only on its own range of the log, so any index can be rebuilt at any time.
+//! Deleting a topic rewrites no index: a message's position identifies its topic's incarnation.
 
 mod blocks;
 mod chain;

@@ -1,8 +1,7 @@
 //! The index of the newest extent, in memory.
 //!
-//! Invariant: the index depends only on the inserted records, in log order. So indexing the same stretch of the log
-//! again gives the same index. Inserting costs no allocation for a record, nor for a queue if the extent before had as
-//! many.
+//! Invariant: the index depends only on the inserted records, in log order, so reindexing the same log range gives the
+//! same index. Inserting allocates nothing per record, nor per queue if the previous extent had as many queues.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +36,7 @@ pub struct OpenExtent {
     pub(super) queues: QueueNames,
     /// The run of each queue that gets new records, by the queue's number.
     newest: Vec<ChainedRun>,
-    /// The units of all queues.
+    /// The index entries of all queues.
     pub(super) chain: Chain,
     /// Runs before the newest one, oldest first. Only few queues have any.
     earlier: BTreeMap<u32, Vec<ChainedRun>>,
@@ -46,7 +45,7 @@ pub struct OpenExtent {
     pub(super) last_entry: EntryMark,
     /// The earliest and the latest store timestamp.
     pub(super) store_times_ms: Option<(i64, i64)>,
-    /// The messages that it lacks, because the archive has lost them. Such an index gets no file.
+    /// Messages missing from this index because the archive lost them. Such an index is not persisted.
     pub(super) lost: Vec<Lost>,
     /// The numbers of the queues, by [`queue_hash`].
     numbers: HashTable<u32>,
@@ -82,13 +81,13 @@ impl QueueNames {
 }
 
 impl OpenExtent {
-    /// An empty index of extent `number`.
+    /// Returns an empty index of extent `number`.
     pub fn new(number: u64, extent_bytes: u64) -> OpenExtent {
         let start = number * extent_bytes;
         OpenExtent { number, start, chain: Chain::new(start, 0), ..OpenExtent::default() }
     }
 
-    /// An empty index of the extent behind this one, with the capacity that this one needed.
+    /// Returns an empty index of the extent after this one, with the capacity that this one needed.
     pub fn next(&self, extent_bytes: u64) -> OpenExtent {
         let mut next = OpenExtent::new(self.number + 1, extent_bytes);
         next.chain = Chain::new(next.start, self.chain.len());
@@ -126,7 +125,7 @@ impl OpenExtent {
         }
     }
 
-    /// Adds a record's unit to a queue.
+    /// Adds a record's index entry to a queue.
     pub(super) fn append(&mut self, topic: &str, queue_id: i32, offset: i64, unit: Unit) {
         let number =
             self.find((topic, queue_id)).unwrap_or_else(|| self.add((topic, queue_id), offset));
@@ -148,7 +147,7 @@ impl OpenExtent {
         self.last_entry = mark;
     }
 
-    /// Runs of a queue, oldest first.
+    /// Returns the runs of a queue, oldest first.
     pub(super) fn runs(
         &self,
         topic: &str,
@@ -157,7 +156,7 @@ impl OpenExtent {
         self.find((topic, queue_id)).into_iter().flat_map(|number| self.runs_of(number))
     }
 
-    /// Runs of a queue by its number, oldest first.
+    /// Returns the runs of a queue by its number, oldest first.
     pub(super) fn runs_of(&self, queue: u32) -> impl DoubleEndedIterator<Item = Run<'_>> {
         let earlier = self.earlier.get(&queue).into_iter().flatten();
         let runs = earlier.chain(std::iter::once(&self.newest[queue as usize]));
@@ -167,13 +166,13 @@ impl OpenExtent {
         })
     }
 
-    /// Positions of records with this key hash, oldest first.
+    /// Returns the positions of records with this key hash, oldest first.
     pub(super) fn find_key(&self, hash: u32) -> Vec<Position> {
         let matching = self.keys.iter().filter(|key| (**key >> 32) as u32 == hash);
         matching.map(|key| Position(self.start + (key & u64::from(u32::MAX)))).collect()
     }
 
-    /// The number of a queue that has records here.
+    /// Returns the number of a queue that has records here.
     fn find(&self, queue: (&str, i32)) -> Option<u32> {
         if self.last_queue < self.queues.count() && self.queues.get(self.last_queue) == queue {
             return Some(self.last_queue);

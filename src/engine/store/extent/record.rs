@@ -1,7 +1,6 @@
 //! The fields of a record that the indexes need.
 //!
-//! Invariant: they depend only on the record's bytes, so an index that is rebuilt from the log is
-//! the same.
+//! Invariant: the indexed fields depend only on the record's bytes, so an index rebuilt from the log is identical.
 
 use raft_log::Position;
 use raftmq_base::hash::hash_bytes;
@@ -14,10 +13,10 @@ use raftmq_protocol::timer;
 
 use crate::store::StoreError;
 
-/// Stands for the queue of a carried record, which has its place in its queue already.
+/// The sentinel queue id of a rewritten record, which already has an offset in its queue.
 const CARRIED_QUEUE_ID: i32 = i32::MIN;
 
-/// The indexed facts of one record.
+/// The indexed fields of one record.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordFacts<'a> {
     /// Position in the log.
@@ -34,15 +33,15 @@ pub struct RecordFacts<'a> {
     pub store_timestamp_ms: i64,
     /// Property string.
     pub properties: &'a [u8],
-    /// Its entry has it enter the light queues that its properties name.
+    /// Whether the record is dispatched to the light queues listed in its properties.
     pub enters_light_queues: bool,
 }
 
 impl<'a> RecordFacts<'a> {
-    /// The facts of the first record in `records`, which is at `position` in the log.
+    /// Parses the first record in `records`, which is at `position` in the log.
     ///
     /// # Errors
-    /// When the record does not parse, or contains another position.
+    /// When the record does not parse, or its header has a different position.
     pub fn parse(records: &'a [u8], position: Position) -> Result<RecordFacts<'a>, StoreError> {
         let bad = |message: String| StoreError::Record { position, message };
         let record = RecordView::parse(records).map_err(|error| bad(error.to_string()))?;
@@ -61,25 +60,26 @@ impl<'a> RecordFacts<'a> {
         })
     }
 
-    /// The facts of a record that an entry of this time carries. Only its keys are indexed, under that time, because
-    /// the times of extents tell retention how old the log is. A record that its topic has given up has no keys.
+    /// Marks the record as rewritten by an entry with this timestamp. Only its keys are indexed, under that timestamp,
+    /// because retention takes the log's age from extent timestamps. A record that is no longer in its topic gets no
+    /// keys.
     pub(super) fn carried_at(self, store_timestamp_ms: i64, is_in_topic: bool) -> RecordFacts<'a> {
         let properties = if is_in_topic { self.properties } else { &[] };
         RecordFacts { queue_id: CARRIED_QUEUE_ID, store_timestamp_ms, properties, ..self }
     }
 
-    /// Whether the record was stored again under its offset.
+    /// Returns whether the record is a rewritten copy that keeps its original offset.
     pub fn is_carried(&self) -> bool {
         self.queue_id == CARRIED_QUEUE_ID
     }
 
-    /// The light queues that the record entered, and its offset in each.
+    /// Returns the light queues that the record entered, and its offset in each.
     pub fn light_places(&self) -> impl Iterator<Item = (&'a str, i64)> + use<'a> {
         let properties = self.enters_light_queues.then_some(self.properties);
         properties.into_iter().flat_map(light_queue::places)
     }
 
-    /// What the index holds to choose records by: the hash of the tag, or when a timer is due.
+    /// Returns the index's filter value: the tag hash, or a timer's due time.
     pub(super) fn tag_hash(&self, indexed: &Indexed<'_>) -> i32 {
         if self.topic == TIMER_TOPIC {
             return timer::tag_of(timer::due_of(self.properties));
@@ -88,24 +88,24 @@ impl<'a> RecordFacts<'a> {
         indexed.tags_code() as i32
     }
 
-    /// The indexed properties, found in one pass.
+    /// Returns the indexed properties, found in one pass.
     pub(super) fn indexed(&self) -> Indexed<'a> {
         Indexed::of(self.properties)
     }
 }
 
-/// The part of a key's hash that its topic determines.
+/// Returns the part of a key's hash that its topic determines.
 pub fn topic_seed(topic: &str) -> u64 {
     hash_bytes(0, topic.as_bytes())
 }
 
-/// The hash under which a key is indexed.
+/// Returns the hash under which a key is indexed.
 pub fn key_hash(topic_seed: u64, key: &str) -> u32 {
     // The lower half is enough: all bits of the hash are equally good.
     hash_bytes(topic_seed, key.as_bytes()) as u32
 }
 
-/// Store timestamp from the first bytes of a record; `None` when they end before it.
+/// Returns the store timestamp from the first bytes of a record; `None` when they end before it.
 pub fn store_timestamp_ms(head: &[u8]) -> Option<i64> {
     const SYS_FLAG_AT: usize = 36;
     const BORN_HOST_AT: usize = 48;

@@ -1,9 +1,9 @@
-//! Takes over the files of the extents at a start.
+//! Recovers the extent index files at startup.
 //!
-//! Invariant: afterwards every extent up to the last applied entry is indexed, either by a file made from this very log
-//! or by a new index. With all files in place this scans at most one extent.
+//! Invariant: after recovery, every extent up to the last applied entry is indexed, by a file built from this same log
+//! or by a rebuilt index. If no file is missing, recovery scans at most one extent.
 //!
-//! A file is used only if an entry behind its extent's end is applied. Otherwise the entry that closed the extent may
+//! A file is used only if an entry after its extent's end is applied. Otherwise the entry that closed the extent may
 //! have been lost with the unsynced end of the log. A shorter entry may then take its place inside the extent. The
 //! replay indexes such extents again.
 
@@ -21,7 +21,7 @@ use crate::store::StoreError;
 use crate::store::files::DerivedFiles;
 use crate::store::log::CommittedLog;
 
-/// Removes the files of all extents that overlap these stretches of the log. The files do not return after a loss of
+/// Removes the files of all extents that overlap these ranges of the log. The files do not return after a loss of
 /// power.
 ///
 /// # Errors
@@ -46,14 +46,14 @@ pub fn forget_files(
 /// The result of a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Recovered {
-    /// Files that were taken over.
+    /// Number of index files that were reused.
     pub files: usize,
     /// Closed extents that were indexed again.
     pub rebuilt: usize,
 }
 
 impl Extents {
-    /// Takes over the existing files, and indexes the rest of the log up to entry `applied`.
+    /// Reuses the existing index files, and indexes the rest of the log up to entry `applied`.
     ///
     /// # Errors
     /// When the directory or the log cannot be read.
@@ -65,10 +65,10 @@ impl Extents {
         Extents::recover_keeping(options, applied, first)
     }
 
-    /// As [`Extents::recover`], where the archive has the log from `kept_from` up to the local one.
+    /// Like [`Extents::recover`], where the archive has the log from `kept_from` up to the local one.
     ///
     /// # Errors
-    /// As [`Extents::recover`].
+    /// Same as [`Extents::recover`].
     pub fn recover_keeping(
         options: ExtentsOptions,
         applied: LogIndex,
@@ -105,14 +105,14 @@ impl Extents {
         self.index_stretch(number)
     }
 
-    /// The last byte of an entry; `None` when the log begins behind it.
+    /// Returns the last byte of an entry; `None` when the log begins after it.
     fn last_byte(&self, index: LogIndex) -> Result<Option<Position>, StoreError> {
         let Some(position) = self.log.position_of(index) else { return Ok(None) };
         let entries = self.log.entries_from(position, 1)?;
         Ok(entries.first().map(|entry| Position(entry.end().0 - 1)))
     }
 
-    /// The files that belong to this log, by number. Other files are removed.
+    /// Returns the files that belong to this log, by number. Other files are removed.
     fn usable_files(
         &self,
         kept_from: Position,
@@ -136,9 +136,9 @@ impl Extents {
                 None => self.files.remove(&name)?,
             }
         }
-        // A log that lost its unsynced end may have grown again, and then the files of that end do
-        // not belong to it. Entries are chained: if a file's last entry is in the log, so are the
-        // entries before. An extent that was archived was committed.
+        // A log that lost its unsynced tail may have grown again, leaving stale index files for that tail. By log
+        // matching, if a file's last entry is in the log, so are all earlier entries. Archived extents are always
+        // committed.
         while let Some(last) = files.last_entry() {
             if *last.key() < self.number_of(first) || is_of_log(last.get(), &*self.log) {
                 break;

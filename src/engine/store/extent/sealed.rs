@@ -1,8 +1,8 @@
-//! The file of a closed extent. Its main facts are always in memory, its content only while it is read.
+//! The index file of a closed extent. Its metadata is always in memory, its content only while in use.
 //!
 //! A log of a tebibyte has thousands of extents, and a process may have only a limited number of open files and maps.
 //!
-//! Invariant: a file that is opened again is verified again, because the disk may have damaged it meanwhile.
+//! Invariant: a reopened file is verified again, because it may have been corrupted on disk meanwhile.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub(super) struct SealedFile {
 }
 
 impl SealedFile {
-    /// The file with this content. The content is not kept open.
+    /// Creates a handle from the file's metadata. The content is not kept open.
     pub(super) fn of(content: &ExtentFile) -> SealedFile {
         SealedFile {
             last_entry: content.last_entry(),
@@ -28,25 +28,24 @@ impl SealedFile {
         }
     }
 
-    /// The last entry that begins in the extent.
+    /// Returns the last entry that begins in the extent.
     pub(super) fn last_entry(&self) -> EntryMark {
         self.last_entry
     }
 
-    /// Store timestamps of the first and last record; `None` when there is no record.
+    /// Returns the store timestamps of the first and last record; `None` when there is no record.
     pub(super) fn store_times_ms(&self) -> Option<(i64, i64)> {
         self.store_times_ms
     }
 
-    /// Has the checksums verified again, because a reader found something wrong or the last check
-    /// was long ago.
+    /// Forces the checksums to be verified again, after a reader found an inconsistency or a long time has passed.
     pub(super) fn doubt(&self) {
         if let Some(file) = &*self.content.lock() {
             file.doubt();
         }
     }
 
-    /// The content, and whether the file had to be opened.
+    /// Returns the content, and whether the file had to be opened.
     pub(super) fn content<E>(
         &self,
         open: impl FnOnce() -> Result<ExtentFile, E>,

@@ -18,7 +18,7 @@ use crate::store::StoreError;
 /// Maximal number of queues in the cache.
 const CACHED_QUEUES: usize = 1 << 14;
 
-/// A queue of a topic, in the topic's present life.
+/// A queue of a topic's current incarnation.
 #[derive(Debug, Clone, Copy)]
 pub struct QueueKey<'a> {
     /// The topic.
@@ -31,7 +31,7 @@ pub struct QueueKey<'a> {
 }
 
 impl QueueKey<'_> {
-    /// Whether it is a light queue.
+    /// Returns whether this is a light queue.
     pub fn is_light(&self) -> bool {
         self.queue_id == LIGHT_QUEUE_ID
     }
@@ -67,11 +67,11 @@ impl QueueKey<'_> {
 }
 
 impl Extents {
-    /// Calls `visit` with the units of a queue from offset `from` to below `until`, until it
-    /// returns `false`. Returns the offset behind the last visited unit.
+    /// Calls `visit` with the index entries of a queue from offset `from` to below `until`, until it returns `false`.
+    /// Returns the offset after the last visited index entry.
     ///
     /// # Errors
-    /// When an index is damaged, and the log cannot be read to rebuild it.
+    /// When an index is corrupt, and the log cannot be read to rebuild it.
     pub fn scan(
         &self,
         queue: QueueKey<'_>,
@@ -84,7 +84,7 @@ impl Extents {
             if next >= until {
                 return Ok(next);
             }
-            // The open extent comes first: see the invariant of `set`.
+            // Search the open extent first: see the invariant of `set`.
             let open = self.open.read();
             let run = open.runs(queue.topic, queue.queue_id).next_back();
             if let Some(run) = run.filter(|run| run.offsets_since(queue.created).contains(&next)) {
@@ -94,7 +94,7 @@ impl Extents {
             let closed = Arc::clone(&self.closed.read());
             let Some(extent) = self.find_closed(&closed, queue, next)? else { return Ok(next) };
             let (before, mut go_on) = (next, true);
-            // After damage in the file, the second call goes on behind the units that were visited.
+            // If the file is corrupt, the closure runs again and resumes after the index entries already visited.
             self.look_up(extent, |index| {
                 let run = index.run(queue.topic, queue.queue_id, queue.created);
                 if let Some(run) = run.filter(|_| go_on) {
@@ -107,10 +107,10 @@ impl Extents {
         }
     }
 
-    /// The position of one message of a queue.
+    /// Returns the position of one message of a queue.
     ///
     /// # Errors
-    /// As [`Extents::scan`].
+    /// Same as [`Extents::scan`].
     pub fn unit(&self, queue: QueueKey<'_>, offset: i64) -> Result<Option<Unit>, StoreError> {
         let mut found = None;
         self.scan(queue, offset, offset + 1, &mut |_, unit| {
@@ -120,11 +120,11 @@ impl Extents {
         Ok(found)
     }
 
-    /// Offset of the queue's first message at or above `bound`, which is not below the topic's
-    /// creation. `None` when there is no such message.
+    /// Returns the offset of the queue's first message at or above `bound`, which is not below the topic's creation.
+    /// `None` when there is no such message.
     ///
     /// # Errors
-    /// As [`Extents::scan`].
+    /// Same as [`Extents::scan`].
     pub fn first_offset(
         &self,
         queue: QueueKey<'_>,
@@ -176,7 +176,7 @@ impl Extents {
     /// have the same hash.
     ///
     /// # Errors
-    /// As [`Extents::scan`].
+    /// Same as [`Extents::scan`].
     pub fn find_key(
         &self,
         topic: &str,
@@ -204,7 +204,8 @@ impl Extents {
         Ok(())
     }
 
-    /// The closed extent that holds an offset of a queue. A missing index fails only the readers of its own messages.
+    /// Returns the closed extent that holds an offset of a queue. A missing index fails only the readers of its own
+    /// messages.
     fn find_closed<'a>(
         &self,
         closed: &'a [Arc<Extent>],
@@ -273,8 +274,8 @@ fn first_above(run: &Run<'_>, bound: Position) -> Option<i64> {
     (first < run.units.len()).then(|| run.first_offset + first as i64)
 }
 
-/// Calls `visit` with a run's units from offset `from` on. Returns the offset behind the last one,
-/// and whether to continue.
+/// Calls `visit` with a run's index entries from offset `from` on. Returns the offset after the last one, and whether
+/// to continue.
 fn visit_run(
     run: &Run<'_>,
     from: i64,

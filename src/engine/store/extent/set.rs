@@ -29,8 +29,7 @@ use crate::store::worker::Worker;
 /// Bytes of the log that are read at once to rebuild an index.
 const SCAN_BYTES: usize = 4 << 20;
 
-/// No record is shorter. So an entry's length bounds the number of its records, whatever the entry
-/// says.
+/// Minimum record size. It bounds the record count by the entry's length, whatever count the entry declares.
 const RECORD_BYTES_MIN: usize = 64;
 
 /// Number of extents whose files may be open at once.
@@ -58,7 +57,7 @@ pub struct Extents {
     pub(super) closed: RwLock<Arc<Vec<Arc<Extent>>>>,
     /// Index of the last indexed entry.
     pub(super) indexed: AtomicU64,
-    /// No extent from this number on lacks its index.
+    /// All extents from this number on have an index.
     pub(super) complete_from: AtomicU64,
     pub(super) caches: Mutex<Caches>,
     /// The extents whose files were opened, in that order.
@@ -76,7 +75,7 @@ pub(super) struct Extent {
 pub(super) enum Place {
     Memory(Arc<OpenExtent>),
     File(Arc<SealedFile>),
-    /// Nowhere, and only the archive has the extent's entries.
+    /// There is no index, and the extent's entries are only in the archive.
     Missing,
 }
 
@@ -98,7 +97,7 @@ pub trait RecordSink {
 }
 
 impl Extents {
-    /// The extents of a log that begins at `start`, without the files of an earlier process; see
+    /// Returns the extents of a log that begins at `start`, without the files of an earlier process; see
     /// [`Extents::recover`].
     pub fn new(options: ExtentsOptions, start: Position) -> Extents {
         let ExtentsOptions { extent_bytes, log, files, worker } = options;
@@ -156,7 +155,7 @@ impl Extents {
         self.keep_only(self.number_of(position)..u64::MAX);
     }
 
-    /// Removes the closed extents that have none of these numbers, and their files.
+    /// Removes the closed extents outside `numbers`, and their files.
     fn keep_only(&self, numbers: Range<u64>) {
         let dropped = {
             let mut closed = self.closed.write();
@@ -178,7 +177,8 @@ impl Extents {
         self.reset_keeping(start..start, indexed);
     }
 
-    /// The local log now begins at the end of `archived`. Of the indexes so far, those of that stretch stay.
+    /// Resets the extents to a local log that starts at the end of `archived`. Existing indexes within `archived` are
+    /// kept.
     pub fn reset_keeping(&self, archived: Range<Position>, indexed: LogIndex) {
         let numbers = self.number_of(archived.start)..self.number_of(archived.end);
         let mut open = self.open.write();
@@ -189,7 +189,7 @@ impl Extents {
         self.caches.lock().clear();
     }
 
-    /// Has every file checked again at its next use, because an answer was wrong or the last check was long ago.
+    /// Forces every file to be verified again on its next use, after a wrong result or a long time without a check.
     pub fn doubt(&self) {
         for extent in self.closed.read().iter() {
             if let Place::File(file) = &*extent.place.read() {
@@ -209,17 +209,17 @@ impl Extents {
         forget_files(&*self.files, self.extent_bytes, stretches)
     }
 
-    /// Number of the extent that gets new records.
+    /// Returns the number of the extent that gets new records.
     pub fn open_number(&self) -> u64 {
         self.open.read().number
     }
 
-    /// Number of the extent that contains a position.
+    /// Returns the number of the extent that contains a position.
     pub(super) fn number_of(&self, position: Position) -> u64 {
         position.0 / self.extent_bytes
     }
 
-    /// What `look` finds in an extent's index. If it meets damage in the file, it is called again with a new index.
+    /// Runs `look` on an extent's index. If the file turns out to be corrupt, runs it again on a rebuilt index.
     pub(super) fn look_up<R>(
         &self,
         extent: &Arc<Extent>,
@@ -234,7 +234,7 @@ impl Extents {
         }
     }
 
-    /// An extent's index. It is rebuilt when its file is known to be damaged.
+    /// Returns an extent's index. It is rebuilt when its file is known to be corrupt.
     fn index_of(&self, extent: &Arc<Extent>) -> Result<Kept, StoreError> {
         let position = self.start_of(extent.number);
         let file = match extent.place.read().clone() {
@@ -266,12 +266,12 @@ impl Extents {
         Ok(Kept::Memory(again))
     }
 
-    /// The content of an extent's file.
+    /// Returns the content of an extent's file.
     pub(super) fn open_file(&self, number: u64) -> Result<ExtentFile, StoreError> {
         open_file(&*self.files, number, self.extent_bytes)
     }
 
-    /// Closes the file that was opened longest ago if this extent's file makes them too many.
+    /// Tracks a newly opened file, and closes the oldest if too many are open.
     fn keep_open(&self, extent: &Arc<Extent>) {
         let oldest = {
             let mut opened = self.opened.lock();
@@ -283,7 +283,7 @@ impl Extents {
         }
     }
 
-    /// Rebuilds an extent's index from its stretch of the log.
+    /// Rebuilds an extent's index from its range of the log.
     pub(super) fn index_stretch(&self, number: u64) -> Result<OpenExtent, StoreError> {
         let last = LogIndex(self.indexed.load(Ordering::Acquire));
         let mut builder = self.builder(number);
@@ -305,8 +305,8 @@ impl Extents {
         }
     }
 
-    /// The closed extents whose index differs from what their stretch of the log gives. Extents
-    /// that the log no longer holds whole are left out.
+    /// Returns the closed extents whose index differs from one rebuilt from the log. Skips extents that are not fully
+    /// in the log.
     ///
     /// # Errors
     /// When the log cannot be read.
@@ -347,11 +347,10 @@ impl Extents {
         extent
     }
 
-    /// Has the worker write a closed extent's file. Until then, or if that fails, the index stays
-    /// in memory.
+    /// Schedules a closed extent's file to be written. Until then, or if the write fails, the index stays in memory.
     ///
-    /// An index without the messages of a void entry gets no file. If this member's state was wrong, the entry may
-    /// be valid on all other members. The next start, with a correct state, would then still use the file.
+    /// An index that omits a void entry's messages is not persisted. If this member's state has diverged, the entry may
+    /// be valid on all other members, and a restart with a correct state would still use the file.
     pub(super) fn seal(&self, extent: Arc<Extent>, index: Arc<OpenExtent>) {
         let start = Position(extent.number * self.extent_bytes);
         let end = Position(start.0 + self.extent_bytes);
@@ -383,8 +382,7 @@ impl Extents {
 }
 
 impl Kept {
-    /// The run of the queue in its topic's present life, if the extent has one. It is always the
-    /// last run.
+    /// Returns the queue's run for the topic's current incarnation, if the extent has one. That is always the last run.
     pub(super) fn run(&self, topic: &str, queue_id: i32, created: Position) -> Option<Run<'_>> {
         let run = match self {
             Kept::Memory(index) => index.runs(topic, queue_id).next_back(),
@@ -402,12 +400,12 @@ impl Kept {
 }
 
 impl Extent {
-    /// Store times of the extent's first and last record. Does not open the file.
+    /// Returns the store times of the extent's first and last record. Does not open the file.
     pub(super) fn store_times_ms(&self) -> Option<(i64, i64)> {
         match &*self.place.read() {
             Place::Memory(index) => index.store_times_ms,
             Place::File(file) => file.store_times_ms(),
-            // It may have messages of any time.
+            // An unindexed extent may hold messages with any timestamp.
             Place::Missing => Some((i64::MIN, i64::MAX)),
         }
     }
@@ -435,7 +433,7 @@ fn open_file(
         .map_err(|fault| StoreError::File { name, message: fault.to_string() })
 }
 
-/// The name of an extent's file.
+/// Returns the name of an extent's file.
 pub(super) fn file_name(number: u64) -> String {
     format!("{number:020}.index")
 }
@@ -444,8 +442,8 @@ pub(super) fn mark_of(entry: &LogEntry) -> EntryMark {
     EntryMark { index: entry.index, term: entry.term, position: entry.position }
 }
 
-/// Calls `take` with the entries of a stretch, until it returns `false` or the entry with index `last` is passed.
-/// Begins with the entry that covers the start of the stretch.
+/// Calls `take` with the entries of a range, until it returns `false` or the entry with index `last` is passed. Begins
+/// with the entry that covers the start of the range.
 pub(super) fn scan(
     log: &dyn CommittedLog,
     stretch: Range<Position>,
@@ -455,7 +453,7 @@ pub(super) fn scan(
     let first = log.first_position();
     let mut next = entry_at_or_below(log, stretch.start, last).unwrap_or(first).max(first);
     loop {
-        // Otherwise the same bytes would be read many times for small extents.
+        // Limit the read to the range, or small extents would read the same bytes many times.
         let left = stretch.end.0.saturating_sub(next.0).max(1);
         let bytes = usize::try_from(left).map_or(SCAN_BYTES, |left| left.min(SCAN_BYTES));
         let entries = log.entries_from(next, bytes)?;
@@ -479,7 +477,7 @@ pub(super) fn scan(
     }
 }
 
-/// The records of an entry, in order.
+/// Returns the records of an entry, in order.
 pub(crate) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, StoreError> {
     if entry.payload.is_empty() {
         return Ok(Vec::new());

@@ -1,8 +1,8 @@
-//! The units of a consume queue, and the runs that they form.
+//! The index entries ("units") of a consume queue, and their runs of consecutive offsets.
 //!
-//! Invariant: in a run, queue offsets are consecutive and positions rise. The index does not know of
-//! a topic's lives. If a topic is deleted and created again, its offsets mostly go on, and so does the run. Only the
-//! position of a unit tells to which life it belongs.
+//! Invariant: within a run, queue offsets are consecutive and positions increase. The index is unaware of topic
+//! incarnations. A recreated topic usually continues its offsets, and so continues the run. Only an index entry's
+//! position identifies its incarnation.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use raft_log::Position;
 use super::blocks::Blocks;
 use super::chain::{Chain, ChainedRun};
 
-/// Where one message of a queue is in the log.
+/// A consume queue index entry: the location of one message in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unit {
     /// Position of the record.
@@ -23,10 +23,10 @@ pub struct Unit {
     pub tag_hash: i32,
 }
 
-/// Bytes of a unit in an extent file: distance from the extent's start, size, tag hash.
+/// Bytes of an index entry in an extent file: distance from the extent's start, size, tag hash.
 pub(super) const FILE_UNIT_BYTES: usize = 12;
 
-/// The units of a run, in memory or in a file.
+/// The index entries of a run, in memory or in a file.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Units<'a> {
     Memory { chain: &'a Chain, run: &'a ChainedRun },
@@ -56,8 +56,8 @@ impl Units<'_> {
         }
     }
 
-    /// Calls `visit` with the units in `range` and their numbers, oldest first, until it returns
-    /// `false` or the file is found damaged.
+    /// Calls `visit` with the index entries in `range` and their numbers, oldest first, until it returns `false` or the
+    /// file is found corrupt.
     pub(super) fn visit(&self, range: Range<usize>, mut visit: impl FnMut(usize, Unit) -> bool) {
         match self {
             Units::Memory { chain, run } => chain.visit(run, range, visit),
@@ -72,7 +72,7 @@ impl Units<'_> {
         }
     }
 
-    /// Number of the first unit at or above `position`, or of all units if there is none.
+    /// Returns the number of the first index entry at or after `position`, or the length if there is none.
     pub(super) fn first_at_or_above(&self, position: Position) -> usize {
         // The usual case needs no page of the file.
         let is_all =
@@ -101,19 +101,19 @@ pub(super) struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// The offset behind the last one.
+    /// Returns the offset after the last one.
     pub(super) fn end_offset(&self) -> i64 {
         self.first_offset + self.units.len() as i64
     }
 
-    /// The offsets in the run that belong to the topic that was created at `created`.
+    /// Returns the offsets in the run that belong to the topic that was created at `created`.
     pub(super) fn offsets_since(&self, created: Position) -> Range<i64> {
         let former = self.units.first_at_or_above(created);
         mistake!(HidesNewLife => if former > 0 { return 0..0 });
         self.first_offset + former as i64..self.end_offset()
     }
 
-    /// Whether the run has units of the topic that was created at `created`.
+    /// Returns whether the run has index entries of the topic that was created at `created`.
     pub(super) fn visible_from(&self, created: Position) -> bool {
         !self.offsets_since(created).is_empty()
     }
