@@ -97,7 +97,7 @@ impl GroupView {
             true => Ok(stored),
             false => Err(StoreError::Record {
                 position,
-                message: "it is not the carried message".to_owned(),
+                message: "it is not the expected rewritten message".to_owned(),
             }),
         }
     }

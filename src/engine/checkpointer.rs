@@ -133,7 +133,7 @@ impl Checkpointer {
             if current.load(Ordering::Acquire) == generation {
                 let wiped = if everything { store.wipe() } else { Ok(()) };
                 if let Err(error) = wiped.and_then(|()| store.save(&changes, applied)) {
-                    tracing::warn!(%error, "checkpoint is not saved; a restart replays more");
+                    tracing::warn!(%error, "cannot save checkpoint; a restart will replay more log");
                     failed.store(true, Ordering::Release);
                 }
             }
@@ -146,7 +146,7 @@ impl Checkpointer {
         let mut store = self.store.lock();
         self.generation.fetch_add(1, Ordering::AcqRel);
         if let Err(error) = store.wipe() {
-            tracing::error!(%error, "a wrong checkpoint cannot be removed: delete it before the next start");
+            tracing::error!(%error, "cannot remove the diverged checkpoint: delete it before the next start");
         }
     }
 
@@ -160,7 +160,7 @@ impl Checkpointer {
         let saved = store.wipe().and_then(|()| store.save(&everything, applied));
         self.failed.store(saved.is_err(), Ordering::Release);
         if let Err(error) = saved {
-            tracing::warn!(%error, "checkpoint is not saved; a restart replays more");
+            tracing::warn!(%error, "cannot save checkpoint; a restart will replay more log");
         }
     }
 }

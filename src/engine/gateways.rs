@@ -109,7 +109,9 @@ impl GroupSequencer {
             match light_queue::wanted(&with_routes).map(drop) {
                 Ok(()) => return *message = with_routes,
                 // The message was deferred before any gateway was in use. Later messages are rejected at send time.
-                Err(error) => tracing::warn!(topic, %error, "a message reaches no MQTT client"),
+                Err(error) => {
+                    tracing::warn!(topic, %error, "cannot route a message to MQTT clients")
+                }
             }
         }
         *message = naming(message, &Vec::from_iter(own.map(str::to_owned)), &[]);

@@ -364,7 +364,7 @@ impl Drop for GroupMachine {
             // checkpoint, because only the state identifies those indexes.
             return match self.shared.extents.forget_files_of(&self.shared.log.void_stretches()) {
                 Ok(()) => self.checkpointer.forget(),
-                Err(error) => tracing::error!(%error, "indexes of a wrong state cannot be removed"),
+                Err(error) => tracing::error!(%error, "cannot remove the diverged state's indexes"),
             };
         }
         let (applied, applied_end) = (self.applied(), self.applied_end());

@@ -27,7 +27,7 @@ const STEP: usize = 4096;
 pub(crate) fn recall(view: &GroupView) -> Result<(), StoreError> {
     match read(view) {
         Err(StoreError::Record { position, message }) => {
-            tracing::warn!(%position, message, "an index leads to no record and is checked again");
+            tracing::warn!(%position, message, "an index points to no valid record; verifying indexes");
             view.doubt_indexes();
             read(view)
         }
@@ -55,7 +55,7 @@ fn read(view: &GroupView) -> Result<(), StoreError> {
         keys.hand_over(&view.shared);
     }
     let known = view.shared.dedup.figures();
-    tracing::info!(messages = units.len(), keys = known.keys, "keys of deduplication are read");
+    tracing::info!(messages = units.len(), keys = known.keys, "deduplication window loaded");
     Ok(())
 }
 

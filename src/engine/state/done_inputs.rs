@@ -191,7 +191,7 @@ impl DoneInputs {
             number => {
                 let chunk = Chunk::decode(value).map_err(decode_error)?;
                 if ![0, CHUNK_BYTES].contains(&chunk.bits.len()) {
-                    return Err(decode_error("a chunk of inputs has another length"));
+                    return Err(decode_error("an input bitmap has the wrong length"));
                 }
                 self.put_chunk(&pipeline, number.parse().map_err(decode_error)?, chunk);
             }

@@ -54,7 +54,7 @@ pub enum Misfit {
         next: i64,
     },
     /// The entry opens an already open transaction, or ends, checks or keeps one that is not open.
-    #[error("it takes transaction {transaction} for {expected}, which it is not")]
+    #[error("it expects transaction {transaction} to be {expected}, but it is not")]
     Transaction {
         /// The transaction.
         transaction: i64,
@@ -63,14 +63,14 @@ pub enum Misfit {
     },
     /// The entry resumes an abandoned transaction a second time.
     #[error(
-        "it opens transaction {transaction} for one that was given up and has been resumed before"
+        "it opens transaction {transaction} to resume an abandoned one that has been resumed before"
     )]
     Resumed {
         /// The transaction that the entry opens.
         transaction: i64,
     },
     /// The entry delivers or rewrites timers, but does not start at the current timer cursor.
-    #[error("it moves timers on from {from:?} to {until:?}, but they stand at {next:?}")]
+    #[error("it advances the timer cursor from {from:?} to {until:?}, but it is at {next:?}")]
     Timers {
         /// The cursor that the entry expects.
         from: TimerProgress,

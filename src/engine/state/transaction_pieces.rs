@@ -43,7 +43,7 @@ struct ResumedValue {
 pub(super) enum PieceError {
     #[error(transparent)]
     Decode(#[from] DecodeError),
-    #[error("it does not say all of transaction {0}")]
+    #[error("transaction {0} is incomplete")]
     Short(i64),
 }
 

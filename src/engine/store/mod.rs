@@ -36,7 +36,7 @@ pub enum StoreError {
         position: raft_log::Position,
     },
     /// A derived file cannot be read or written. Deleting it is safe.
-    #[error("derived file {name}: {message}; it can be deleted, the log holds what it says")]
+    #[error("derived file {name}: {message}; it can be deleted and is rebuilt from the log")]
     File {
         /// The file's name.
         name: String,

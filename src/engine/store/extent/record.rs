@@ -46,7 +46,7 @@ impl<'a> RecordFacts<'a> {
         let bad = |message: String| StoreError::Record { position, message };
         let record = RecordView::parse(records).map_err(|error| bad(error.to_string()))?;
         if record.physical_offset != position.0.cast_signed() {
-            return Err(bad(format!("it says it is at {}", record.physical_offset)));
+            return Err(bad(format!("its header has position {}", record.physical_offset)));
         }
         Ok(RecordFacts {
             position,

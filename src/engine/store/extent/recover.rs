@@ -144,7 +144,7 @@ impl Extents {
                 break;
             }
             let (number, _) = last.remove_entry();
-            tracing::warn!(number, "an extent's index is not of this log and is removed");
+            tracing::warn!(number, "removing an extent's index that does not match the log");
             self.remove_file(number);
         }
         Ok(files)

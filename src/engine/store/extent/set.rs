@@ -365,7 +365,9 @@ impl Extents {
                 .and_then(|()| open_file(&*files, extent.number, extent_bytes));
             match sealed {
                 Ok(file) => *extent.place.write() = Place::File(Arc::new(SealedFile::of(&file))),
-                Err(error) => tracing::warn!(%error, "an extent's index stays in memory"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot write an extent's index; keeping it in memory")
+                }
             }
         });
     }
@@ -375,7 +377,7 @@ impl Extents {
         self.worker.submit(move || {
             // A file that was never written counts as removed.
             if let Err(error) = files.remove(&file_name(number)) {
-                tracing::debug!(%error, "an extent's file is not removed");
+                tracing::debug!(%error, "cannot remove an extent's index file");
             }
         });
     }
@@ -495,7 +497,7 @@ pub(crate) fn records_of(entry: &LogEntry) -> Result<Vec<RecordFacts<'_>>, Store
         records.push(record);
     }
     if at != entry.payload.len() {
-        return Err(bad(entry.payload_position, "bytes behind its last record".to_owned()));
+        return Err(bad(entry.payload_position, "bytes after its last record".to_owned()));
     }
     let undecoded = |error: payload::PayloadError| bad(entry.payload_position, error.to_string());
     if let Some((at_ms, is_in_topic)) = payload::carried_at_ms(&entry.payload).map_err(undecoded)? {
