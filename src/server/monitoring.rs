@@ -21,9 +21,9 @@ const CONNECTIONS_MAX: usize = 32;
 const HEAD_BYTES_MAX: usize = 8 << 10;
 /// Time for the request to arrive.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Time for all of it: the request, collecting the answer, and the client's reading.
+/// Total time limit per connection: receiving the request, building the response, and sending it.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(30);
-/// After the answer, input is read for so long: closing with unread input could make the client lose the answer.
+/// How long input is drained after the response. Closing with unread input could make the client lose the response.
 const LINGER: Duration = Duration::from_millis(500);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -40,14 +40,14 @@ pub struct Answer {
 
 /// Provides the content of the paths.
 pub trait Site: Send + Sync + 'static {
-    /// The answer to a GET of a path; none if the path does not exist. The call may take a while.
+    /// The response to a GET of a path; none if the path does not exist. The call may take a while.
     fn get(&self, path: &str) -> Option<Answer>;
     /// All paths, as an error message lists them.
     fn paths(&self) -> &'static str;
 }
 
 impl Answer {
-    /// An answer with one line of plain text.
+    /// A response with one line of plain text.
     pub fn text(status: &'static str, line: impl Into<String>) -> Answer {
         let mut body = line.into();
         body.push('\n');
@@ -82,7 +82,7 @@ async fn converse(mut stream: TcpStream, site: Arc<dyn Site>) -> io::Result<()> 
     let service = service_fn(|request| respond(request, Arc::clone(&site)));
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_BYTES_MAX);
-    // Scripts close their side after the request, and search the answer for `Content-Length`.
+    // Scripts close their side after the request, and search the response for `Content-Length`.
     builder.keep_alive(false).half_close(true).title_case_headers(true);
     let connection = builder.serve_connection(TokioIo::new(&mut stream), service);
     let served = timeout(CONNECTION_AGE_MAX, connection).await?;

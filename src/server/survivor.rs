@@ -1,6 +1,6 @@
-//! What an operator does to the store of a stopped member: forced recovery, and declaring a group new.
+//! Offline operations on a stopped member's store: forced recovery, and declaring a group new.
 //!
-//! Invariant: the store is locked from the first look to the last write, so no broker runs on it meanwhile.
+//! Invariant: the store is locked from the first read to the last write, so no broker runs on it meanwhile.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ use raftmq_replication::{Listen, ReplicaOptions, StartError, forced};
 use crate::store::KeyFile;
 use crate::store::restore::mark_payload;
 
-/// So many entries at the log's end are searched for a store timestamp. Entries that open terms have none.
+/// Maximum number of entries at the log's tail that are searched for a store timestamp. A term's first entry has none.
 const TIMESTAMP_ENTRIES_MAX: usize = 1024;
 
 /// Why a store cannot be recovered, or declared new.
@@ -40,7 +40,7 @@ pub enum RecoverError {
          raftmq inspect reads the messages here"
     )]
     Fenced(PathBuf, History),
-    /// The entry that sends consumers back cannot be encrypted.
+    /// The restore marker entry, which rewinds consumers, cannot be encrypted.
     #[error("the recovery of a group with standbys needs its key file: {0}")]
     Key(#[from] KeyError),
     /// The log cannot be opened or written.
@@ -69,7 +69,7 @@ pub struct Survivor<D: Disk> {
 }
 
 impl<D: Disk> Survivor<D> {
-    /// Opens the member's log, as its start would.
+    /// Opens the member's log, as broker startup would.
     ///
     /// # Errors
     /// When the member runs, is fenced, or its log is empty or damaged.
@@ -104,8 +104,8 @@ impl<D: Disk> Survivor<D> {
         })
     }
 
-    /// The term and index of the last entry that the group wrote. Of two logs of one history, the greater pair is the
-    /// further.
+    /// Returns the term and index of the last entry that the group wrote. Of two logs of one history, the one with the
+    /// greater pair is more up to date.
     pub fn end(&self) -> (Term, LogIndex) {
         if !self.is_marked() {
             return (self.log.last_term(), self.log.last_index());
@@ -116,18 +116,19 @@ impl<D: Disk> Survivor<D> {
             .map_or((start.term, start.index), |entry| (entry.term, entry.index))
     }
 
-    /// Whether the group has standbys. They are always somewhat behind, so consumers go back as after a restore.
+    /// Returns whether the group has standbys. They always lag somewhat, so recovery rewinds consumers as a restore
+    /// does.
     pub fn has_standbys(&self) -> bool {
         self.has_standbys
     }
 
-    /// The log's committed history.
+    /// Returns the history (group identity) of this log, if it is committed.
     pub fn history(&self) -> Option<&History> {
         let record = self.record.as_ref().filter(|record| record.state == HistoryState::Committed);
         record.map(|record| &record.history)
     }
 
-    /// Whether the member held everything that it had acknowledged.
+    /// Returns whether the member held everything that it had acknowledged.
     pub fn is_whole(&self) -> bool {
         self.log.standing() == Standing::Voter
     }
@@ -149,7 +150,7 @@ impl<D: Disk> Survivor<D> {
             .filter_map(move |index| reader.entries_between(index, index, 0).ok()?.pop())
     }
 
-    /// The mark of a restore as the entry with this index. It has the time and the key of the last payload.
+    /// Builds the restore marker's payload for entry `index`, with the timestamp and key of the last payload.
     fn mark(&self, index: u64) -> Result<Bytes, KeyError> {
         let plain = mark_payload(self.last_stored_ms().unwrap_or_else(raftmq_base::clock::now_ms));
         let seal = match self
@@ -164,7 +165,7 @@ impl<D: Disk> Survivor<D> {
         })
     }
 
-    /// Whether an interrupted recovery has appended the mark already.
+    /// Returns whether an interrupted recovery has already appended the restore marker.
     fn is_marked(&self) -> bool {
         let is_mark =
             |last: StoredEntry| self.mark(last.index.0).is_ok_and(|mark| mark == last.payload);
@@ -176,10 +177,10 @@ impl<D: Disk> Survivor<D> {
         Ok(forced::running_peers(&self.log, &self.options).await?)
     }
 
-    /// Makes this log the group, with this member as its only voter. Returns the new history.
+    /// Forces a new group from this log, with this member as its only voter. Returns the new history.
     ///
     /// # Errors
-    /// Of the disk. The call can be repeated.
+    /// If a disk operation fails. The call can be retried.
     pub async fn recover(mut self) -> Result<History, RecoverError> {
         let needs_mark = self.has_standbys && !self.is_marked();
         mistake!(RecoversStandbyUnmarked => let needs_mark = false);
@@ -188,7 +189,8 @@ impl<D: Disk> Survivor<D> {
     }
 }
 
-/// Creates the store of a member that founds its group, whatever name servers and other processes say of that name.
+/// Creates the store of a member that bootstraps its group, even if name servers or other processes report a group of
+/// that name.
 pub fn declare_new<H: Host>(host: &H, config: &BrokerConfig) -> Result<(), RecoverError> {
     let dir = &config.store_path_dledger_commit_log;
     let mut log = Log::open(config.log_disk(host)?, dir, config.log_options(host))?;

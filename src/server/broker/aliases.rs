@@ -1,7 +1,7 @@
-//! A broker's part in [aliases](raftmq_protocol::alias): the leader names the followers that get one, and a follower
-//! keeps tools from counting twice.
+//! The broker side of [aliases](raftmq_protocol::alias): the leader picks the followers that get an alias, and
+//! followers return empty query results so that tools do not count messages twice.
 //!
-//! Invariant: a follower keeps quiet only if the route makes the asker ask the leader too.
+//! Invariant: a follower returns an empty result only if the route makes the caller query the leader too.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::answer::{Failure, Outcome, success_with};
 use super::consume::assignment::stock_route_of;
 use super::core::Core;
 
-/// The followers that get an alias. A follower that is cut off would only hold sends up.
+/// Returns the addresses of the followers that get an alias. A disconnected follower would only delay sends.
 pub fn addresses(core: &Core) -> Vec<String> {
     let (members, status) = (core.members(), core.status.borrow());
     let has_aliases =
@@ -26,7 +26,7 @@ pub fn addresses(core: &Core) -> Vec<String> {
     reached.filter_map(|peer| peer.client_addr.clone()).collect()
 }
 
-/// Has the name servers told whenever other followers get an alias.
+/// Re-registers with the name servers whenever the set of followers with an alias changes.
 pub async fn keep_registered(core: Arc<Core>) {
     let (mut status, mut told) = (core.status.clone(), Vec::new());
     while status.changed().await.is_ok() {
@@ -38,8 +38,8 @@ pub async fn keep_registered(core: Arc<Core>) {
     }
 }
 
-/// The empty answer to a lookup that has reached this member by its alias. RocketMQ's tools ask every name of a route,
-/// and join the answers.
+/// Returns an empty response if the query reached this member through its alias. RocketMQ's tools query every broker
+/// name in a route and merge the results.
 pub async fn answer_repetition(core: &Core, command: &RemotingCommand) -> Option<Outcome> {
     let nothing = match command.code {
         request::QUERY_MESSAGE => {

@@ -1,4 +1,4 @@
-//! Answers to requests: a success has fields or a body, a failure has a code and a remark that says what to do.
+//! Responses to requests: a success has fields or a body, a failure has a code and a remark that says what to do.
 
 use bytes::Bytes;
 use raftmq_engine::store::StoreError;
@@ -6,11 +6,10 @@ use raftmq_net::remoting::{FieldError, RemotingCommand, Responder};
 use raftmq_protocol::code::response;
 use raftmq_replication::machine::Refusal;
 
-/// A field in the answer to a forwarded request. It says that the request had no effect, because this member does
-/// not lead.
+/// Response field for a forwarded request: the request had no effect, because this member is not the leader.
 pub const NOT_LEADER: &str = "raftNotLeader";
 
-/// A request that was not carried out, as its client will see it.
+/// A failed request, as reported to the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// Response code.
@@ -25,7 +24,7 @@ pub struct Failure {
     pub awaits_repair: bool,
 }
 
-/// The result of an operation: the answer or a failure.
+/// The result of a request handler: a response or a failure.
 pub type Outcome = Result<RemotingCommand, Failure>;
 
 impl Failure {
@@ -102,7 +101,7 @@ impl From<StoreError> for Failure {
     }
 }
 
-/// Sends the answer to a request.
+/// Sends the response to a request.
 pub fn respond(responder: Responder, outcome: Outcome) {
     match outcome {
         Ok(answer) => responder.respond(answer),
@@ -110,8 +109,8 @@ pub fn respond(responder: Responder, outcome: Outcome) {
     }
 }
 
-/// Answers with a failure. If the request had no effect because this member does not lead, a field tells the
-/// forwarding member so. Clients ignore that field.
+/// Sends an error response. If the request had no effect because this member is not the leader, a field reports that to
+/// the forwarding member. Clients ignore the field.
 pub fn refuse(responder: Responder, failure: &Failure) {
     responder.respond_parts(failure.code, Some(&failure.remark), &[], |fields| {
         if failure.not_leader {

@@ -1,8 +1,8 @@
-//! Records what operators change, in the entry that changes it.
+//! The audit log: each operator change is recorded in the same log entry that makes the change.
 //!
-//! While an operator's request is carried out, its task knows who sent it. Each command that it proposes then gets a
-//! record with the state before and after. Changes that are not part of the replicated state, such as settings of one
-//! member, get a record of their own.
+//! The task that handles an operator's request carries the operator's identity. Each command it proposes gets an audit
+//! record with the state before and after. Changes outside the replicated state, such as one member's settings, get a
+//! standalone record.
 
 use std::net::SocketAddr;
 
@@ -20,7 +20,7 @@ use super::forward::{born_host, lead_or_forward};
 use super::requests::Purpose;
 
 impl Operator {
-    /// The sender of a request, if that is an operator's change.
+    /// Returns the request's sender if the request is an administrative change.
     pub fn of(command: &RemotingCommand, peer: SocketAddr) -> Option<Operator> {
         (Purpose::of(command.code) == Purpose::Change).then(|| Operator {
             user: auth::sender(command).user.unwrap_or_default().to_owned(),
@@ -30,7 +30,7 @@ impl Operator {
     }
 }
 
-/// Records a change that is not part of the replicated state. If it cannot be recorded, the log of this process has it.
+/// Audits a change outside the replicated state. If the record cannot be stored, it is logged as a warning.
 pub async fn note(core: &Core, resource: String, before: Option<String>, after: Option<String>) {
     let Some(operator) = Operator::of_this_task() else { return };
     if core.view.level() < level::AUDIT {
@@ -64,9 +64,9 @@ fn to_request(record: &AuditRecord) -> RemotingCommand {
         .fold(command, |command, (name, value)| command.with_ext(name, value.as_str()))
 }
 
-/// Stores the record of another member or of a name server (9007).
+/// Stores an audit record sent by another member or a name server (9007).
 pub async fn take(core: &Core, command: &RemotingCommand) -> Outcome {
-    // A name server does not know the group's level.
+    // A name server does not know the group's feature level.
     if core.view.level() < level::AUDIT {
         let remark = "members of an earlier version could not apply the record";
         return Err(Failure::unavailable(remark));

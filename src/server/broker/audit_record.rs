@@ -1,4 +1,4 @@
-//! Makes the record of a command that a task proposes for an operator, with the state before and after.
+//! Builds the audit record, with the state before and after, for a command proposed on behalf of an operator.
 //!
 //! Invariant: a record holds no secret, and has a limited size.
 
@@ -8,15 +8,15 @@ use raftmq_engine::state::audit::AuditRecord;
 use raftmq_engine::state::{Command, CommittedOffset, Kind, StoredSettings, level};
 use serde::Serialize;
 
-/// The most bytes of a description of the state before or after a change.
+/// Maximum size of an audit record's description of the state before or after a change.
 pub(super) const TEXT_BYTES_MAX: usize = 4_096;
 
 tokio::task_local! {
-    /// The operator for whom a task works, if it works for one.
+    /// The operator on whose behalf the task runs, if any.
     static OPERATOR: Option<Operator>;
 }
 
-/// Who asked for a change, and by which request.
+/// The user and address that requested a change, and the request's name.
 #[derive(Debug, Clone)]
 pub struct Operator {
     pub(super) user: String,
@@ -32,7 +32,7 @@ pub(super) struct Change {
 }
 
 impl Operator {
-    /// The operator for whom the present task works.
+    /// Returns the operator on whose behalf the current task runs.
     pub(super) fn of_this_task() -> Option<Operator> {
         OPERATOR.try_with(Clone::clone).ok().flatten()
     }
@@ -50,12 +50,12 @@ impl Operator {
     }
 }
 
-/// Does an operator's work. Its changes are recorded.
+/// Runs `work` on behalf of an operator, so that its changes are audited.
 pub async fn on_behalf<W: Future>(operator: Option<Operator>, work: W) -> W::Output {
     OPERATOR.scope(operator, work).await
 }
 
-/// The record for a command, if the present task proposes it for an operator.
+/// Returns the audit record for a command, if the current task runs on behalf of an operator.
 pub fn record(view: &GroupView, command: &Command) -> Option<AuditRecord> {
     let operator = Operator::of_this_task()?;
     if view.level() < level::AUDIT {
@@ -74,7 +74,7 @@ fn change(view: &GroupView, command: &Command) -> Option<Change> {
         },
         Kind::SetTopicRules(set) => {
             let upsert = change(view, &Kind::UpsertTopic(set.settings.clone()).into())?;
-            // Mappings are long, and their epochs tell them apart.
+            // Queue mappings are long, so only the epoch that identifies the mapping is recorded.
             let epoch = set.rules.mapping().map(|it| format!(", mapping of epoch {}", it.epoch));
             Change { after: upsert.after.map(|after| after + &epoch.unwrap_or_default()), ..upsert }
         }

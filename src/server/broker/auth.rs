@@ -1,10 +1,10 @@
-//! Lets requests in whose senders have a right to them.
+//! Authenticates and authorizes requests.
 //!
-//! A member that forwards a request to the leader signs it with the credentials of the cluster, and adds who sent it.
-//! So does a front end. The member that gets such a request judges that user by its own accounts.
+//! A member that forwards a request to the leader signs it with the cluster's credentials and adds the original user,
+//! as does a front end. The receiving member authorizes that user against its own accounts.
 //!
-//! Invariant: what a request says about its sender is believed only if a super user signed it, or if nobody has to
-//! sign. A request that is not let in costs no more than its signature, and leaves nothing behind.
+//! Invariant: a request's sender fields are trusted only if a super user signed it, or authentication is off. A
+//! rejected request costs no more than the signature check, and leaves no state behind.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -23,29 +23,29 @@ use super::core::Core;
 use super::forward;
 use super::requests::Purpose;
 
-/// The field that says whether the user who sent a forwarded request may do everything.
+/// Request field: whether the original sender of a forwarded request is a super user.
 const IS_SUPER: &str = "raftSuperUser";
 
-/// The user who sent a request, as its operation sees it.
+/// The user who sent a request, as seen by the request handler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sender<'a> {
-    /// The user; none where nobody has to sign.
+    /// The user name; `None` if authentication is not required.
     pub user: Option<&'a str>,
-    /// Whether it has signed and may do everything.
+    /// Whether the sender is an authenticated super user.
     pub is_super: bool,
 }
 
-/// For whom a request is carried out.
+/// The identity under which an admitted request runs.
 pub struct Admitted {
     /// The user, who may have sent the request to another member or to a front end.
     pub caller: Caller,
     /// The address of the user's client.
     pub from: IpAddr,
-    /// Whether another server has checked the user's signature, and sent the request in its name.
+    /// Whether another server verified the user's signature and sent the request on the user's behalf.
     pub is_vouched_for: bool,
 }
 
-/// Why a request is not let in.
+/// Why a request is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
     #[error(transparent)]
@@ -55,12 +55,12 @@ pub enum Refused {
 }
 
 impl Admitted {
-    /// A request that its user has signed and sent itself.
+    /// Returns the identity of a request that the user signed and sent directly.
     pub fn signed_by(caller: Caller, from: IpAddr) -> Admitted {
         Admitted { caller, from, is_vouched_for: false }
     }
 
-    /// What judges the messages to which the request leads.
+    /// Returns the principal used to authorize access to the messages that the request refers to.
     pub fn asker(&self, core: &Core, code: i32) -> Asker {
         core.guard.asker(&self.caller, code, self.from)
     }
@@ -81,7 +81,7 @@ impl From<Denied> for Failure {
     }
 }
 
-/// The guard that a configuration asks for.
+/// Builds the access guard from the configuration.
 pub fn guard(config: &BrokerConfig) -> Guard {
     Guard::new(GuardOptions {
         cluster: config.broker_cluster_name.clone(),
@@ -94,13 +94,13 @@ pub fn guard(config: &BrokerConfig) -> Guard {
     })
 }
 
-/// The limits that a configuration asks for.
+/// Builds the per-client quotas from the configuration.
 pub fn quotas(config: &BrokerConfig) -> Quotas {
     let (requests, bytes) = (config.client_requests_per_second, config.client_bytes_per_second);
     Quotas::new(Allowance { requests, bytes })
 }
 
-/// Says at the start that this broker is open to everybody who reaches it.
+/// Logs at startup if this broker accepts remote clients without authentication.
 pub fn tell_if_open(core: &Core) {
     if !core.guard.authenticates() && !core.config.bind_address.is_loopback() {
         tracing::info!(
@@ -111,7 +111,7 @@ pub fn tell_if_open(core: &Core) {
     }
 }
 
-/// Judges a request from `peer` by this member's accounts.
+/// Authenticates and authorizes a request from `peer` against this member's accounts.
 pub fn judge(core: &Core, command: &RemotingCommand, peer: IpAddr) -> Result<Admitted, Refused> {
     let (guard, mut admitted) = (&core.guard, Admitted::signed_by(Caller::anybody(), peer));
     if !guard.authenticates() {
@@ -136,7 +136,7 @@ pub fn judge(core: &Core, command: &RemotingCommand, peer: IpAddr) -> Result<Adm
     Ok(admitted)
 }
 
-/// Lets a request in that was judged, unless its client asks for too much.
+/// Admits an authorized request, unless its client is over quota.
 pub fn admit(
     core: &Core,
     command: &mut RemotingCommand,
@@ -160,13 +160,14 @@ pub fn admit(
     Ok(())
 }
 
-/// Whose request it is: the client that a front end names, the user who signed it, or an address.
+/// Returns the quota key: the client named by a front end, else the signing user, else the address.
 fn client(command: &RemotingCommand, caller: &Caller, from: IpAddr) -> String {
     let named = command.ext_fields.get(ASKED_BY).or(caller.name.as_deref());
     named.map_or_else(|| from.to_string(), str::to_owned)
 }
 
-/// Whether a request counts. What ends earlier work does not, nor what another member has counted.
+/// Returns whether a request counts against the quota. Requests that finish earlier work are exempt, as are forwarded
+/// ones, which another member has counted.
 fn is_limited(command: &RemotingCommand) -> bool {
     Purpose::of(command.code) == Purpose::Traffic && !forward::is_forwarded(command)
 }
@@ -175,13 +176,13 @@ fn is_limited(command: &RemotingCommand) -> bool {
 pub fn vouched_for(command: &RemotingCommand, peer: IpAddr) -> Option<(&str, IpAddr)> {
     let user = command.ext_fields.get(USER)?;
     let named = command.ext_fields.get(USER_ADDRESS).and_then(|text| text.parse().ok());
-    // Members of 53e8eb0 name the address only as that of the request's origin.
+    // Members built from commit 53e8eb0 send the address only as the request's born host.
     let origin = || forward::born_host(command, SocketAddr::new(peer, 0)).ip();
     let forwarded = || forward::is_forwarded(command).then(origin);
     Some((user, named.or_else(forwarded)?))
 }
 
-/// Writes into a request who sent it, for its operation and for the leader to which it may be forwarded.
+/// Stamps the sender's identity into a request, for its handler and for the leader if it is forwarded.
 pub fn sent_by(command: &mut RemotingCommand, Admitted { caller, from, .. }: &Admitted) {
     forget_sender(command);
     if let Some(name) = &caller.name {
@@ -191,21 +192,21 @@ pub fn sent_by(command: &mut RemotingCommand, Admitted { caller, from, .. }: &Ad
     }
 }
 
-/// Removes what a request says about its sender.
+/// Removes the sender fields from a request.
 pub fn forget_sender(command: &mut RemotingCommand) {
     for field in [USER, USER_ADDRESS, IS_SUPER] {
         command.ext_fields.remove(field);
     }
 }
 
-/// Who sent a request.
+/// Reads the sender fields of a request.
 pub fn sender(command: &RemotingCommand) -> Sender<'_> {
     let fields = &command.ext_fields;
     Sender { user: fields.get(USER), is_super: fields.get(IS_SUPER) == Some("true") }
 }
 
 impl Core {
-    /// The users of the group.
+    /// Returns the group's user accounts.
     pub fn accounts(&self) -> Arc<Accounts> {
         self.view.with_state(|state| Arc::clone(state.accounts()))
     }

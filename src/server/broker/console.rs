@@ -17,7 +17,7 @@ use crate::daemon::stop::OWNED_FLAG;
 
 const RESTART_PAUSE: Duration = Duration::from_secs(10);
 
-/// Starts the consoles that are asked for. They end when the result is dropped.
+/// Starts the configured consoles. They stop when the result is dropped.
 pub(super) fn start(configs: &[BrokerConfig]) -> JoinSet<()> {
     let wanted = configs.iter().filter(|config| config.console_port > 0);
     wanted.cloned().map(keep_running).collect()
@@ -26,7 +26,7 @@ pub(super) fn start(configs: &[BrokerConfig]) -> JoinSet<()> {
 async fn keep_running(config: BrokerConfig) {
     loop {
         match run(&config).await {
-            // A signal to all processes of a service reaches it too.
+            // A stop signal sent to all processes of the service also reaches the console.
             Ok(status) if status.success() => {}
             Ok(status) => tracing::warn!(%status, "the console ended; standard error says why"),
             Err(error) => tracing::warn!(%error, "the console could not be started"),
@@ -37,7 +37,7 @@ async fn keep_running(config: BrokerConfig) {
 
 async fn run(config: &BrokerConfig) -> io::Result<ExitStatus> {
     let mut command = Command::new(std::env::current_exe()?);
-    // Under the name mqbroker the program would be a broker.
+    // Override `argv[0]`: invoked as `mqbroker`, the binary would start a broker.
     command.arg0("raftmq").arg("console").arg(format!("--{OWNED_FLAG}"));
     command.args(["--namesrvAddr", &config.namesrv_addr.join(";")]);
     let address = SocketAddr::new(config.console_bind_address, config.console_port);
@@ -45,7 +45,7 @@ async fn run(config: &BrokerConfig) -> io::Result<ExitStatus> {
     command.args(["--hostName", &config.broker_ip1]);
     pass_tls(config, &mut command);
     let mut child = command.stdin(Stdio::piped()).kill_on_drop(true).spawn()?;
-    // Waiting would close it, which tells the child that its owner is gone.
+    // `wait` would close stdin, which the child takes to mean that its parent has exited.
     let _tie = child.stdin.take();
     child.wait().await
 }

@@ -43,9 +43,9 @@ use super::storage::Storage;
 
 /// The addresses and the start time of a broker.
 pub struct Identity {
-    /// This member's address, as it stands in messages and their ids.
+    /// This member's address, as recorded in messages and message ids.
     pub address: SocketAddr,
-    /// The address that clients are told: the same one, or one with a host name.
+    /// The address advertised to clients: `address`, or one with a host name.
     pub told_address: String,
     /// The address of the metrics, if they are exported.
     pub metrics_address: Option<SocketAddr>,
@@ -55,21 +55,21 @@ pub struct Identity {
     pub started_at: Instant,
 }
 
-/// The shared parts of one broker.
+/// The shared state of one broker.
 pub struct Core {
     /// The settings from the configuration file.
     pub config: BrokerConfig,
     /// See [`Core::settings`].
     pub live: LiveSettings,
-    /// Checks who sends requests.
+    /// Authenticates and authorizes requests.
     pub guard: Guard,
-    /// Whether the accounts of this member may be used for that.
+    /// Tracks whether this member's accounts are fresh enough for access checks.
     pub current_accounts: CurrentAccounts,
-    /// Limits how much one client may ask for.
+    /// Per-client rate limits.
     pub quotas: Quotas,
     /// The users who have signed a request.
     pub seen_users: SeenUsers,
-    /// Limits the lines in the log about refused requests.
+    /// Rate-limits log lines about denied requests.
     pub denied_log: DeniedLog,
     /// The addresses and the start time of this broker.
     pub identity: Identity,
@@ -87,23 +87,23 @@ pub struct Core {
     pub front_ends: FrontEnds,
     /// The gateways for MQTT and AMQP.
     pub gateways: Arc<Gateways>,
-    /// The client lists of large groups, while other members are asked for them too.
+    /// Cached client lists of large consumer groups, used while other members must be queried too.
     pub known_lists: KnownLists,
-    /// The consumers that may wait for pulls of a former connection.
+    /// Tracks consumers that may be waiting on pulls lost with a previous connection.
     pub lost_pulls: LostPulls,
     /// Counts the clients that were refused because of a limit on connections or open files.
     pub admission: Arc<Admission>,
-    /// The shared parts for storing messages.
+    /// Shared state for storing messages.
     pub producing: Producing,
-    /// The shared parts for serving consumers.
+    /// Shared state for serving consumers.
     pub consuming: Consuming,
-    /// What the leader knows of topics with a retention of their own.
+    /// The leader's bookkeeping for topics with per-topic retention.
     pub kept_topics: KeptTopics,
-    /// The other groups of static topics.
+    /// Addresses of the other broker groups that host static topics.
     pub static_topics: GroupAddresses,
     /// The disk that holds the log.
     pub disk: LogDisk,
-    /// How full the disks are that the group needs, while this member leads.
+    /// Disk usage of the members needed for a quorum, while this member is the leader.
     pub disks: watch::Receiver<GroupDisks>,
     /// Connections to other members and to the name servers.
     pub client: RemotingClient,
@@ -113,27 +113,27 @@ pub struct Core {
     pub storage: Storage,
     /// Counters.
     pub stats: BrokerStats,
-    /// The clients for which an orderly stop waits.
+    /// The clients that a graceful shutdown waits for.
     pub drain: Drain,
-    /// Whether this member is cut off.
+    /// Tracks whether this member is partitioned from its group.
     pub failover: Failover,
     /// True while the broker is stopping.
     pub stopping: watch::Sender<bool>,
 }
 
 impl Core {
-    /// Whether this member leads and may act for the group.
+    /// Returns whether this member leads and may act for the group.
     pub fn serving(&self) -> bool {
         self.status.borrow().serving
     }
 
-    /// Whether this member still serves as leader in a term, so that the duties of that term go on.
+    /// Returns whether this member is still the serving leader of `term`, so that term's background tasks may continue.
     pub fn leads_in(&self, term: Term) -> bool {
         let status = self.status.borrow();
         status.serving && status.term == term && !self.is_stopping()
     }
 
-    /// Whether the broker is stopping.
+    /// Returns whether the broker is stopping.
     pub fn is_stopping(&self) -> bool {
         *self.stopping.borrow()
     }
@@ -154,8 +154,8 @@ impl Core {
         self.config.group_address.0.as_deref()
     }
 
-    /// Whether a consumer may be connected to one member only. Otherwise it sends heartbeats to all. This does not go
-    /// by `groupAddressOnly`, of which the leader may have another value.
+    /// Returns whether a consumer may be connected to just one member, rather than sending heartbeats to all. Ignores
+    /// `groupAddressOnly`, which may be set differently on the leader.
     pub fn has_own_consumers(&self) -> bool {
         self.group_address().is_some()
     }
@@ -170,7 +170,8 @@ impl Core {
         self.members().is_member(self.config.raft_id()) && !self.replica.lineage().is_fenced()
     }
 
-    /// Whether routes should name this broker. One outside of its group gets no messages, and a standby is far away.
+    /// Returns whether routes should list this broker. A non-member receives no messages, and a standby is at a remote
+    /// site.
     pub fn is_routed(&self) -> bool {
         self.is_member() && !self.members().is_standby(self.config.raft_id())
     }
@@ -189,7 +190,7 @@ impl Core {
         self.replica.read_index().await.map(|_| ()).map_err(Failure::from)
     }
 
-    /// Refuses a message if the disks are full that the group needs to store it.
+    /// Rejects a send if the leader's disk, or the disks needed for a quorum, are full.
     pub fn check_disk_space(&self) -> Result<(), Failure> {
         let disks = *self.disks.borrow();
         if disks.lacks_own_room || self.disk.is_full() {
@@ -204,7 +205,7 @@ impl Core {
         Ok(())
     }
 
-    /// Whether a consumer group exists or may be created by its first use.
+    /// Returns whether a consumer group exists or may be created by its first use.
     pub fn accepts_group(&self, group: &str) -> bool {
         self.view.group(group).is_some()
             || (names::validate_group(group).is_ok()

@@ -1,11 +1,11 @@
-//! Keeps a member from judging requests by accounts that may be old.
+//! Prevents a member from authorizing requests against stale accounts.
 //!
-//! A member that is cut off, far behind, removed or not added yet does not learn that a user was deleted. So each
-//! member confirms again and again that it has applied all that its group has committed. Without a recent confirmation
-//! it has the leader judge each request.
+//! A member that is partitioned, lagging, removed or not yet added does not learn that a user was deleted. Each member
+//! therefore periodically confirms that it has applied everything its group has committed. Without a recent
+//! confirmation, it delegates each access check to the leader.
 //!
-//! Invariant: a change of accounts holds on every member after [`TRUSTED_FOR`] at the latest. The only exception are
-//! questions about the members and their condition while no leader can be asked, which operators need just then.
+//! Invariant: an account change takes effect on every member within [`TRUSTED_FOR`]. The only exception is for
+//! membership and status requests while no leader is reachable, which is when operators need them.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -28,13 +28,13 @@ use super::follower_read;
 use super::forward::lead_or_forward;
 use super::requests::Purpose;
 
-/// For how long a confirmation counts. It outlasts an election.
+/// How long a member trusts its accounts after confirming that they are current. Longer than an election.
 const TRUSTED_FOR: Duration = Duration::from_secs(15);
-/// The pause between confirmations, and the time limit for one.
+/// Interval between checks that the accounts are current, and the timeout for one.
 const CONFIRM_PERIOD: Duration = Duration::from_secs(2);
-/// The pause after a confirmation has failed.
+/// Backoff after a failed check that the accounts are current.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// In the answer to `CHECK_ACCESS`: the checked request was sent in the name of the user that the answer describes.
+/// `CHECK_ACCESS` response field: another server sent the checked request on behalf of the user in the response.
 const IS_VOUCHED_FOR: &str = "isVouchedFor";
 
 /// How current a member's accounts are.
@@ -46,7 +46,7 @@ pub struct CurrentAccounts {
 }
 
 impl Core {
-    /// Whether this member may judge requests by its own accounts.
+    /// Returns whether this member's accounts are fresh enough for access checks.
     pub fn has_current_accounts(&self) -> bool {
         let confirmed_at = *self.current_accounts.confirmed_at.lock();
         confirmed_at.is_some_and(|at| at.elapsed() < TRUSTED_FOR)
@@ -54,7 +54,7 @@ impl Core {
     }
 }
 
-/// Confirms this member's accounts for as long as it runs.
+/// Periodically confirms that this member's accounts are current.
 pub async fn confirm(core: Arc<Core>) {
     loop {
         let asked_at = Instant::now();
@@ -69,7 +69,7 @@ pub async fn confirm(core: Arc<Core>) {
     }
 }
 
-/// Whether this member can judge a request by itself.
+/// Returns whether this member can authorize a request without the leader.
 pub fn can_judge(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
     let is_of_cluster =
         || auth::vouched_for(command, peer).is_none() && core.guard.own_signer(command).is_some();
@@ -80,7 +80,7 @@ pub fn can_judge(core: &Core, command: &RemotingCommand, peer: IpAddr) -> bool {
         || (Purpose::of(command.code) == Purpose::Status && knows_no_leader(core))
 }
 
-/// Has the leader judge a request from `peer`.
+/// Asks the leader to authenticate and authorize a request from `peer`.
 pub async fn judge_at_leader(
     core: &Core,
     command: &RemotingCommand,
@@ -112,7 +112,7 @@ fn knows_no_leader(core: &Core) -> bool {
     core.is_member() && core.status.borrow().leader.is_none()
 }
 
-/// The user of a request to which the leader has consented.
+/// Returns the user of a request that the leader has authorized.
 fn admitted_by(
     core: &Core,
     answer: &RemotingCommand,
@@ -129,8 +129,8 @@ fn admitted_by(
         })
     };
     told().unwrap_or_else(|| {
-        // A leader of 53e8eb0 does not describe the user, and confirms no follower's accounts. A member's own accounts
-        // are then the best there is. Elsewhere the user has no rights besides those that the leader has checked.
+        // A leader built from commit 53e8eb0 neither returns the user nor confirms followers' accounts. A member then
+        // falls back on its own accounts. Otherwise the user gets no permissions beyond those the leader has checked.
         let own = auth::judge(core, command, peer).ok().filter(|_| core.is_member());
         own.unwrap_or_else(|| {
             let vouched = auth::vouched_for(command, peer)
@@ -143,7 +143,7 @@ fn admitted_by(
     })
 }
 
-/// Judges a request for another server, by current accounts (9005).
+/// Authorizes a request for another server, against up-to-date accounts (9005).
 pub async fn answer(core: &Core, question: &RemotingCommand) -> Outcome {
     if !core.guard.authenticates() {
         return Ok(check(core, question)?.with_ext(IS_OPEN, true));
@@ -160,8 +160,8 @@ pub async fn answer(core: &Core, question: &RemotingCommand) -> Outcome {
     lead_or_forward(core, question, core.identity.address, Instant::now(), after_barrier).await
 }
 
-/// The body is the request as the other server got it. A client that speaks gRPC signs a text instead: then the body is
-/// the remoting request that needs the same rights.
+/// Runs the access check. The body is the request as the other server received it. A gRPC client signs a text instead;
+/// the body is then the remoting request that needs the same permissions.
 fn check(core: &Core, question: &RemotingCommand) -> Outcome {
     let fields = &question.ext_fields;
     let from: IpAddr = fields.require("address")?.parse().map_err(|_| unreadable("address"))?;

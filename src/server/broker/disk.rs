@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 /// Returns the space of the file system that holds a directory.
 type SpaceGauge = Box<dyn Fn(&Path) -> Option<DiskSpace> + Send + Sync>;
 
-/// The state of the log's disk; see the module.
+/// Usage and retention status of the log's disk.
 pub struct LogDisk {
     is_full: AtomicBool,
     used_percent: AtomicU8,
@@ -24,7 +24,7 @@ pub struct LogDisk {
 }
 
 impl LogDisk {
-    /// Nothing but `space` is known at first.
+    /// Creates the state with no measurements yet. `space` measures the file system.
     pub fn new(space: impl Fn(&Path) -> Option<DiskSpace> + Send + Sync + 'static) -> LogDisk {
         LogDisk {
             is_full: AtomicBool::new(false),
@@ -38,12 +38,12 @@ impl LogDisk {
         }
     }
 
-    /// Whether sends are refused because the disk is full.
+    /// Returns whether sends are refused because the disk is full.
     pub fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Acquire)
     }
 
-    /// Whether messages pin the oldest segment.
+    /// Returns whether messages pin the oldest segment.
     pub fn retention_waits(&self) -> bool {
         self.retention_waits.load(Ordering::Acquire)
     }
@@ -74,7 +74,7 @@ impl LogDisk {
         self.used_percent.load(Ordering::Relaxed)
     }
 
-    /// Notes how full the disk is and whether sends are refused because of that. Logs a change.
+    /// Records how full the disk is and whether sends are refused because of that. Logs a change.
     pub fn note_use(&self, used_percent: u8, is_full: bool) {
         self.used_percent.store(used_percent, Ordering::Relaxed);
         if self.is_full.swap(is_full, Ordering::AcqRel) != is_full {
@@ -87,7 +87,7 @@ impl LogDisk {
         self.earliest_stored_ms.load(Ordering::Relaxed)
     }
 
-    /// Notes when the oldest message was stored.
+    /// Records when the oldest message was stored.
     pub fn note_earliest(&self, stored_ms: Option<i64>) {
         self.earliest_stored_ms.store(stored_ms.unwrap_or(-1), Ordering::Relaxed);
     }

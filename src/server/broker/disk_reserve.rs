@@ -1,4 +1,4 @@
-//! The reserve that a member keeps on its disk, and how a start makes room when the reserve is used up.
+//! A member's reserved disk space, and how startup frees space when the reserve is used up.
 //!
 //! Invariant: only files that are derived from the log are removed here.
 
@@ -9,11 +9,11 @@ use raft_log::Disk;
 use raftmq_config::BrokerConfig;
 use raftmq_engine::host::Host;
 
-/// The part of a disk that a member reserves for writes that must succeed on a full disk, with its bounds.
+/// Divisor of the disk size that gives the reserve for writes that must succeed on a full disk. Its bounds follow.
 const RESERVE_PER_DISK: u64 = 64;
 const RESERVE_BYTES_MIN: u64 = if cfg!(madsim) { 16 << 10 } else { 4 << 20 };
 const RESERVE_BYTES_MAX: u64 = 64 << 20;
-/// The reserve for entries in flight is at most this part of the disk.
+/// The reserve for in-flight entries is at most the disk size divided by this.
 const RESERVE_PER_DISK_MOST: u64 = 16;
 
 /// The size of the reserve for writes that must succeed on a full disk. It holds at least the entries that a leader
@@ -25,8 +25,8 @@ pub(super) fn reserve_bytes(disk_bytes: Option<u64>, uncommitted_bytes: usize) -
     share.max(on_its_way).clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX)
 }
 
-/// How many of a process' brokers store on the disk of one of them, itself included. Each of them reckons with its
-/// part of the disk alone: they keep their reserves beside each other, and give up messages together.
+/// Returns how many of this process's brokers share the disk of `one`, itself included. Each budgets with only its
+/// share of the disk, because their reserves add up and they all delete messages at the same time.
 pub(super) fn members_on_disk(host: &impl Host, all: &[BrokerConfig], one: &BrokerConfig) -> u64 {
     let disk_of = |config: &BrokerConfig| host.disk_of(&config.store_path_root_dir);
     let disk = disk_of(one);
@@ -34,7 +34,7 @@ pub(super) fn members_on_disk(host: &impl Host, all: &[BrokerConfig], one: &Brok
     beside.max(1) as u64
 }
 
-/// Removes the indexes of extents, which are rebuilt from the log. False if there are none.
+/// Removes the indexes of extents, which are rebuilt from the log. Returns false if there are none.
 pub(super) fn remove_indexes<D: Disk>(disk: &D, extents: &Path) -> std::io::Result<bool> {
     let names = match disk.list(extents) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),

@@ -1,10 +1,10 @@
-//! Finds the operation for a request's code.
+//! Dispatches requests to their handlers by request code.
 //!
 //! Sends, pulls, commits and heartbeats run on the task that reads the connection, because they only look something
 //! up and submit something. All other requests, and everything that has to wait, run on tasks of their own.
 //!
 //! Invariant: every request is answered exactly once, and one-way requests never. A request with an unknown code is
-//! refused with an answer.
+//! refused with a response.
 
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ impl RequestHandler for Dispatcher {
             let judged = current_accounts::judge_at_leader(&core, &request.command, peer).await;
             let connection = Arc::clone(&request.connection);
             dispatch(&core, request, judged);
-            // A heartbeat must not bring a client back that has left meanwhile.
+            // A delayed heartbeat must not re-register a client that has disconnected meanwhile.
             if connection.closing().now_or_never().is_some() {
                 forget(&core, &connection);
             }
@@ -87,7 +87,7 @@ fn dispatch(core: &Arc<Core>, mut request: Request, judged: Result<Admitted, Fai
         return static_topics::serve(core, request, logical);
     }
     let (code, duty) = (command.code, Duty::of(command.code));
-    // The leader stores a send without a look at its sender, and should not pay for one.
+    // A send on the leader never reads the sender fields, so skip the cost of adding them.
     if duty.is_some() || !core.serving() {
         auth::sent_by(command, &admitted);
     }
@@ -128,8 +128,8 @@ fn spawn(core: &Arc<Core>, request: Request, duty: Duty, asker: Asker) {
     let (core, began) = (core.clone(), Instant::now());
     let Request { mut command, connection, responder } = request;
     if command.code == request::END_TRANSACTION {
-        // Clients do not wait for an answer to this request. The broker needs one nevertheless, to repeat the
-        // request if the leader changes.
+        // Clients do not wait for a response to this request. The broker needs one nevertheless, to repeat the request
+        // if the leader changes.
         command = command.with_answer();
     }
     if consume::pop::waiting::may_wait(command.code) {

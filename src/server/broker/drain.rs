@@ -1,10 +1,10 @@
-//! Serves the clients of a stopping member until they have learned that it has left the routes.
+//! Connection draining: a stopping member keeps serving its clients until they have refreshed their routes.
 //!
-//! A stock client renews its routes every 30 s, and no answer makes it do so earlier. It keeps its connection
-//! afterwards too, so the member cannot tell when a client has learned, and waits the whole time.
+//! A stock client refreshes its routes every 30 s, and no response makes it do so earlier. It keeps its connection
+//! afterwards, so the member cannot detect the refresh and waits the full time.
 //!
-//! Invariant: a drain ends after `drainTimeoutMs` at the latest, and as soon as it is of no use: without such clients,
-//! or without another member that leads.
+//! Invariant: a drain lasts at most `drainTimeoutMs`. It ends early if no such clients remain, or no other member
+//! leads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,10 +20,10 @@ use super::forward;
 use super::requests::Purpose;
 
 const POLL_PERIOD: Duration = Duration::from_millis(50);
-/// It outlasts an election.
+/// How long a drain continues without a known leader. Longer than an election.
 const LEADER_PATIENCE: Duration = Duration::from_secs(3);
 
-/// The connections of clients that have found this member in a route, and whether it drains them.
+/// The connections of clients that found this member through a route, and whether draining has begun.
 #[derive(Default)]
 pub struct Drain {
     connections: Mutex<BTreeMap<u64, Arc<Connection>>>,
@@ -31,7 +31,7 @@ pub struct Drain {
 }
 
 impl Drain {
-    /// Notes a request that has arrived. With aliases, a producer that has only sent heartbeats may send here next.
+    /// Records a request that has arrived. With aliases, a producer that has only sent heartbeats may send here next.
     pub fn note(&self, command: &RemotingCommand, connection: &Arc<Connection>, has_aliases: bool) {
         let counts = Purpose::of(command.code) == Purpose::Traffic
             || has_aliases && command.code == request::HEART_BEAT;
@@ -45,7 +45,7 @@ impl Drain {
         self.connections.lock().remove(&id);
     }
 
-    /// Whether the member has left the routes, and stops soon.
+    /// Returns whether the member has left the routes, and stops soon.
     pub fn has_begun(&self) -> bool {
         self.has_begun.load(Ordering::Relaxed)
     }
@@ -57,7 +57,7 @@ pub(super) fn connections(core: &Core) -> Vec<Arc<Connection>> {
     all.into_values().filter(|connection| !core.front_ends.has(connection.id())).collect()
 }
 
-/// Returns when this member, which has left the routes, may stop.
+/// Waits until this member, already removed from the routes, has drained its clients and may stop.
 pub(super) async fn wait(core: &Core) {
     let timeout_ms = core.config.drain_timeout_ms;
     let (began, mut led_at) = (Instant::now(), Instant::now());

@@ -1,6 +1,6 @@
-//! Keeps clients from waiting where nothing will come: at a former leader, or at a member that is cut off.
+//! Keeps clients from hanging on a deposed leader or a partitioned member.
 //!
-//! Invariant: nothing here starts an election, and an ordinary election sends no client away.
+//! Invariant: nothing here starts an election, and an ordinary election sheds no clients.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,15 +15,16 @@ use super::drain;
 use super::lead::name_server_list;
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
-/// A former leader that lives answers its requests itself. After this much silence they fail, and go to its successor.
+/// How long a deposed leader may be unresponsive before its pending requests fail and go to its successor. A live one
+/// answers them itself.
 const FORMER_LEADER_SILENCE_MAX: Duration = Duration::from_millis(700);
-/// A member is cut off after so many election timeouts without a leader, and no sooner than `CUT_OFF_AFTER_MIN`.
+/// A member counts as partitioned after this many election timeouts without a leader, and at least `CUT_OFF_AFTER_MIN`.
 const CUT_OFF_AFTER_ELECTIONS: u32 = 3;
 const CUT_OFF_AFTER_MIN: Duration = Duration::from_secs(3);
-/// Some balancers leave the connections of a member that is not ready. After this time the member closes them itself.
+/// Delay before an unready member closes its client connections itself, because some load balancers leave them open.
 const BALANCER_NOTICES_WITHIN: Duration = Duration::from_secs(2);
 
-/// Whether this member is of use to clients.
+/// Tracks whether this member is in contact with a leader, and so can serve clients.
 #[derive(Default)]
 pub struct Failover {
     is_cut_off: AtomicBool,
@@ -32,14 +33,14 @@ pub struct Failover {
 }
 
 impl Core {
-    /// Whether clients should go to another member.
+    /// Returns whether clients should go to another member.
     pub fn sheds_clients(&self) -> bool {
         self.failover.is_cut_off.load(Ordering::Relaxed)
             || self.drain.has_begun() && self.group_address().is_some()
     }
 
-    /// Whether a balancer should keep its connections to this member although no leader serves. Requests wait here for
-    /// the end of an election.
+    /// Returns whether a balancer should keep its connections to this member although no leader serves. Requests wait
+    /// here for the end of an election.
     #[cfg(not(madsim))]
     pub fn sits_out_election(&self) -> bool {
         self.group_address().is_some() && self.failover.expects_leader.load(Ordering::Relaxed)
@@ -52,7 +53,7 @@ impl Core {
     }
 }
 
-/// Follows the group's leader and name servers for as long as the broker runs. `front` is its gRPC front end.
+/// Tracks changes of the group's leader and name servers while the broker runs. `front` is its gRPC front end.
 pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
     let election_timeout = Duration::from_millis(core.config.raft_election_timeout_ms);
     let cut_off_after = (election_timeout * CUT_OFF_AFTER_ELECTIONS).max(CUT_OFF_AFTER_MIN);
@@ -65,7 +66,7 @@ pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
             tracing::warn!(?name_servers, "the group's name servers have changed");
             gateway.inspect(|it| it.set_name_servers(&name_servers));
         }
-        // A broker outside of its group takes no part in Raft, and has only the name servers to go by.
+        // A broker that is not a group member takes no part in Raft, and must rely on the name servers.
         let is_member = core.is_member();
         let leader = core.leader().filter(|_| is_member);
         if leader != known {
@@ -93,7 +94,7 @@ pub async fn follow_leader(core: Arc<Core>, front: Option<Arc<Front>>) {
     }
 }
 
-/// Sends the clients of the remoting protocol away. Returns when that began.
+/// Sheds remoting clients, so that they move to other members. Returns the time at which shedding began.
 fn shed(core: &Core, since: Option<Instant>) -> Instant {
     let Some(since) = since else {
         tracing::warn!(
@@ -109,7 +110,7 @@ fn shed(core: &Core, since: Option<Instant>) -> Instant {
     since
 }
 
-/// Closes the gRPC port to clients while this member is cut off, unless the front end still serves another group. A
+/// Closes the gRPC port to clients while this member is partitioned, unless the front end still serves another group. A
 /// gRPC client moves to its next endpoint only when it gets no connection.
 pub async fn shed_grpc_clients(core: Arc<Core>, front: Arc<Front>) {
     let is_cut_off = || core.failover.is_cut_off.load(Ordering::Relaxed);

@@ -4,7 +4,7 @@
 //! So a follower that would refuse a request first asks the leader for a read index, waits until it has applied that
 //! index, and tries again. Requests that succeed cost the leader nothing.
 //!
-//! Invariant: a refusal is as current as the leader's would be, unless the follower cannot catch up in time.
+//! Invariant: a rejection is based on state as fresh as the leader's, unless the follower cannot catch up in time.
 
 use std::future::Future;
 
@@ -17,17 +17,17 @@ use super::answer::{Outcome, success};
 use super::core::Core;
 use super::forward::lead_or_forward;
 
-/// The field of the leader's answer.
+/// The response field that carries the read index.
 const INDEX: &str = "index";
-/// Clients give up after three seconds.
+/// How long a follower waits to catch up. Clients time out after 3 s.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 
-/// Carries out a request on this member. `run` must be safe to repeat after a failure.
+/// Executes a request on this member. `run` must be safe to repeat after a failure.
 pub async fn carry_out<R: Future<Output = Outcome>>(core: &Core, run: impl Fn() -> R) -> Outcome {
     let may_lag = !core.serving() && core.is_member();
     match run().await {
         Err(_) if may_lag => {
-            // Without a leader, or under one that does not know the request, this member's state is the best there is.
+            // If there is no leader, or it does not support read index requests, fall back on the local state.
             let _ = timeout(CATCH_UP_LIMIT, catch_up(core)).await;
             run().await
         }
@@ -35,12 +35,13 @@ pub async fn carry_out<R: Future<Output = Outcome>>(core: &Core, run: impl Fn() 
     }
 }
 
-/// The leader's answer to a follower: an index that covers everything acknowledged so far.
+/// Serves a follower's read index request: returns an index that covers everything acknowledged so far.
 pub async fn read_index(core: &Core) -> Outcome {
     Ok(success().with_ext(INDEX, core.replica.read_index().await?.0))
 }
 
-/// Waits until this member has applied everything that was acknowledged before the call. None if that is not sure.
+/// Waits until this member has applied everything acknowledged before the call. Returns `None` if it cannot confirm
+/// that.
 pub async fn catch_up(core: &Core) -> Option<()> {
     let question = RemotingCommand::request(request::GET_READ_INDEX);
     let (own, now) = (core.identity.address, Instant::now());

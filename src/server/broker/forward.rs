@@ -1,9 +1,8 @@
 //! Forwards requests that only the leader may carry out, over one hop.
 //!
-//! Clients learn of a new leader only every thirty seconds, so requests often reach a member that does not lead.
-//! That member forwards the request with a mark, and returns the leader's answer. A marked request is never
-//! forwarded again. While there is no leader, the request waits for an election, for much less time than the
-//! client's own limit.
+//! Clients learn of a new leader only every thirty seconds, so requests often reach a member that does not lead. That
+//! member forwards the request with a mark, and returns the leader's response. A marked request is never forwarded
+//! again. While there is no leader, the request waits for an election, for much less time than the client's own limit.
 //!
 //! Invariant: a request is tried again only if the first attempt certainly had no effect: there was no connection,
 //! or the other member answered that it does not lead. A request is not tried after its client has given it up.
@@ -32,19 +31,19 @@ const BORN_HOST: &str = "raftBornHost";
 
 /// How long a request waits for a leader.
 const ELECTION_WAIT: Duration = Duration::from_millis(1500);
-/// The same for a forwarded request. The member that forwarded it learns of the new leader soon, and tries again.
+/// How long a forwarded request waits for a leader. The forwarding member soon learns of the new leader and retries.
 const FORWARDED_WAIT: Duration = Duration::from_millis(200);
-/// The limit for all waiting and forwarding of one request. Clients give up after three seconds.
+/// The limit for all waiting and forwarding of one request. Clients time out after three seconds.
 pub const TOTAL: Duration = Duration::from_millis(2600);
-/// Longer than the longest long poll.
+/// Timeout for a forwarded pull. Exceeds the longest long poll.
 const FORWARD_PULL_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Whether a request came from another member.
+/// Returns whether a request came from another member.
 pub fn is_forwarded(command: &RemotingCommand) -> bool {
     command.ext_fields.get(HOP).is_some()
 }
 
-/// Removes what only another member or a front end may say about a request.
+/// Strips the request fields that only another member or a front end may set.
 pub fn unmark(command: &mut RemotingCommand) {
     command.ext_fields.remove(ASKED_BY);
     command.ext_fields.remove(HOP);
@@ -59,8 +58,8 @@ pub fn born_host(command: &RemotingCommand, peer: SocketAddr) -> SocketAddr {
     command.ext_fields.get(BORN_HOST).and_then(|text| text.parse().ok()).unwrap_or(peer)
 }
 
-/// Carries out a request if this member leads, and otherwise forwards it to the leader. `run` may be called again
-/// after it failed with [`Failure::not_leader`], which promises that it had no effect.
+/// Executes a request if this member leads, and otherwise forwards it to the leader. `run` may be called again after it
+/// failed with [`Failure::not_leader`], which promises that it had no effect.
 ///
 /// `began` is the time at which the request arrived. After the client has given the request up, it must not take
 /// effect any more: the client may have sent something newer to the next leader.
@@ -107,8 +106,8 @@ pub fn election_wait(command: &RemotingCommand) -> Duration {
     if is_forwarded(command) { FORWARDED_WAIT } else { ELECTION_WAIT }
 }
 
-/// Waits until another member leads. A producer has three attempts, and would use them up within a millisecond at
-/// aliases that have not noticed the leader's death yet.
+/// Waits until a member other than `leader` leads. Otherwise a producer would exhaust its three attempts within a
+/// millisecond on aliased followers that have not yet noticed the leader's failure.
 pub async fn await_successor(core: &Core, leader: &str, deadline: Instant) {
     let mut status = core.status.clone();
     while !core.serving()
@@ -117,7 +116,7 @@ pub async fn await_successor(core: &Core, leader: &str, deadline: Instant) {
     {}
 }
 
-/// How long the leader may hold a request before it answers: until there are messages, and until it may read them.
+/// Returns how long the leader may hold a request: its long-polling time plus the maximum read throttling.
 fn hold(command: &RemotingCommand) -> Duration {
     if !pop::waiting::may_wait(command.code) {
         return Duration::ZERO;
@@ -126,8 +125,8 @@ fn hold(command: &RemotingCommand) -> Duration {
     pop::waiting::hold(asked_ms.unwrap_or(0)) + catch_up::WAIT_MAX
 }
 
-/// Forwards a request that this member has found out it may not carry out. Runs on a task of its own. `began` is the
-/// time at which the request arrived.
+/// Spawns a task that routes a request to the leader, after this member found that it cannot handle it. `began` is the
+/// request's arrival time.
 pub fn hand_over<F, R>(core: &Arc<Core>, request: Request, began: Instant, run: F)
 where
     F: Fn(Arc<Core>, RemotingCommand, SocketAddr) -> R + Send + Sync + 'static,
@@ -169,7 +168,7 @@ pub async fn forward_pull(
     }
 }
 
-/// The failure of a request for which there was no leader in time.
+/// Returns the error for a request that timed out waiting for a leader.
 pub fn no_leader() -> Failure {
     Failure {
         not_leader: true,
@@ -201,7 +200,7 @@ async fn forward_once(
     leader: &str,
     timeout: Duration,
 ) -> Option<Outcome> {
-    // A member asks for the read index by itself, also while no client sends anything.
+    // Do not count read index requests: members send them even without client traffic.
     if command.code != request::GET_READ_INDEX {
         core.stats.forwarded.count(1, 0);
     }
@@ -213,7 +212,7 @@ async fn forward_once(
     outcome_of(leader, core.client.invoke(leader, forwarded, timeout).await)
 }
 
-/// What the client of a forwarded request gets. `None` if the attempt certainly had no effect.
+/// Converts the leader's response into the client's outcome. Returns `None` if the attempt certainly had no effect.
 pub fn outcome_of(leader: &str, answer: Result<RemotingCommand, InvokeError>) -> Option<Outcome> {
     match answer {
         Ok(answer)

@@ -1,9 +1,9 @@
-//! The [`GroupSettings`] in effect, and how the members' files get into the log.
+//! The effective [`GroupSettings`], and how values from the members' config files are adopted into the log.
 //!
-//! A value is adopted when the files of all voters newly agree on it. So editing the files and restarting one member
-//! after the other changes it, and one wrong file does not. Until the log has a value, the member's own counts.
+//! A value is adopted when all voters' config files newly agree on it. Editing the files and doing a rolling restart
+//! thus changes it, but one wrong file does not. Until the log has a value, the member's own applies.
 //!
-//! Invariant: while files differ, no leader keeps fewer messages than the log's values say.
+//! Invariant: while config files differ, no leader retains fewer messages than the replicated settings require.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,15 +22,15 @@ use super::core::Core;
 use super::lead::duties::bootstrap;
 use super::lead::name_server_list;
 
-/// In the answer to `RAFT_STATUS`: the values in the member's file, as a JSON object.
+/// `RAFT_STATUS` response field: the values in the member's config file, as a JSON object.
 pub const FILE_SETTINGS: &str = "fileSettings";
-/// In the same answer: the group has an archive, and the member's file names none.
+/// `RAFT_STATUS` response field: the group has an archive, but the member's config file has none.
 pub const LACKS_ARCHIVE: &str = "lacksArchive";
 
 const POLL_PERIOD: Duration = Duration::from_millis(250);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// This member's own values, and a cache of those in effect.
+/// This member's locally configured settings, and a cache of the effective ones.
 pub struct LiveSettings {
     cache: RwLock<Cache>,
     /// Held from reading the stored settings until their change is applied.
@@ -51,17 +51,17 @@ impl Cache {
 }
 
 impl LiveSettings {
-    /// Begins with the values of this member's file.
+    /// Creates the settings from this member's config file.
     pub fn new(own: GroupSettings) -> LiveSettings {
         LiveSettings { cache: RwLock::new(Cache::new(own)), turn: tokio::sync::Mutex::default() }
     }
 
-    /// This member's own values.
+    /// Returns this member's locally configured settings.
     pub fn own(&self) -> GroupSettings {
         self.cache.read().own
     }
 
-    /// Replaces them until the process ends.
+    /// Overrides this member's local settings until the process exits.
     pub fn set_own(&self, own: GroupSettings) {
         *self.cache.write() = Cache::new(own);
     }
@@ -82,7 +82,7 @@ impl Core {
         })
     }
 
-    /// The settings that the log has.
+    /// Returns the replicated settings.
     pub fn stored_settings(&self) -> Arc<StoredSettings> {
         self.view.with_state(|state| Arc::clone(state.settings()))
     }
@@ -98,7 +98,7 @@ impl Core {
         Ok(())
     }
 
-    /// Whether the backup stops while this member leads.
+    /// Returns whether the group has an archive that this member is not configured for, so backups stop while it leads.
     pub fn lacks_archive(&self) -> bool {
         self.settings().has_archive && !self.storage.has_archive()
     }
@@ -108,7 +108,8 @@ impl Core {
     }
 }
 
-/// A value of the own file that is not adopted yet counts already if it keeps more, or if no other file has to agree.
+/// Computes the effective settings. A local value that is not adopted yet already applies if it retains more messages,
+/// or if this member is the only voter.
 pub fn effective(
     own: GroupSettings,
     stored: &StoredSettings,
@@ -120,14 +121,14 @@ pub fn effective(
     if is_only_voter { wanted } else { of_group.keeping_more(wanted) }
 }
 
-/// The values of a file that are not adopted.
+/// Returns the config file values that the group has not adopted.
 fn pending(file: GroupSettings, stored: &StoredSettings) -> BTreeMap<&'static str, String> {
     let mut texts = file.texts();
     texts.retain(|key, text| stored.get(*key).is_none_or(|known| known.file_value != *text));
     texts
 }
 
-/// What the files of all voters change. A key's first value needs no agreement.
+/// Returns the setting changes on which all voters' config files agree. A key's first value needs no agreement.
 fn adopted(
     own: GroupSettings,
     others: &[GroupSettings],
@@ -145,7 +146,7 @@ fn adopted(
     changes.into_iter().map(setting).collect()
 }
 
-/// Runs while this member leads in that term, and its file has a value that is not adopted.
+/// Adopts config file values into the log. Runs while this member leads in `term` and its file has an unadopted value.
 pub async fn adopt_files(core: Arc<Core>, term: Term) {
     let own_list = name_server_list::of_file(&core);
     let is_new = || {
@@ -175,7 +176,7 @@ pub async fn adopt_files(core: Arc<Core>, term: Term) {
     }
 }
 
-/// The [`FILE_SETTINGS`] of each; none for one that does not answer.
+/// Fetches the [`FILE_SETTINGS`] of each other voter; `None` for one that does not respond.
 pub async fn files_of_other_voters(core: &Core) -> Vec<Option<BTreeMap<String, String>>> {
     let (status, members) = (&core.status.borrow().clone(), core.members());
     let ask = |id: u64| async move {

@@ -1,7 +1,7 @@
 //! Opens the port for clients that speak gRPC.
 //!
-//! Invariant: a port that is open only by default never keeps a broker from starting, and goes to a broker that is
-//! configured for it.
+//! Invariant: the default port never prevents a broker from starting, and is released to a broker that configures it
+//! explicitly.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 
 use super::error::BrokerError;
 
-/// RocketMQ's port for these clients.
+/// RocketMQ's default gRPC port.
 const PORT_DEFAULT: u16 = 8081;
 
 /// Opens the port, if there should be one.

@@ -1,4 +1,4 @@
-//! Runs the brokers of one process, and restarts a broker whose state was found to be wrong.
+//! Supervises the brokers of one process, and restarts a broker whose state has diverged.
 //!
 //! Invariant: the other brokers run on meanwhile. The restarted member keeps only that part of its state that a
 //! majority has confirmed.
@@ -11,7 +11,7 @@ use tokio::time::{Duration, sleep};
 use super::lead::agreement::Distrust;
 use super::lifecycle::{Broker, StartOptions, start};
 
-/// The pause before a failed restart is repeated.
+/// Backoff before a failed restart is repeated.
 const STARTED_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
 /// Runs the brokers until a stop is requested. Each was started with the configuration at the same index. `started`

@@ -1,6 +1,6 @@
-//! Tells the name servers why a broker's process ends, so that `doctor` can name the cause from another machine.
+//! Reports the cause of a broker's exit to the name servers, so that `doctor` can show it from another machine.
 //!
-//! Invariant: nothing is written to a disk, and the end is put off for [`LIMIT`] at most.
+//! Invariant: nothing is written to disk, and the exit is delayed by at most [`LIMIT`].
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -14,9 +14,9 @@ use raftmq_replication::FatalHandler;
 
 use super::own_member::{address, client};
 
-/// The other members elect a leader only after the end, so it must not be late.
+/// Maximum delay of the exit. Short, because the other members elect a leader only afterwards.
 const LIMIT: Duration = Duration::from_millis(300);
-/// Name servers keep less.
+/// Maximum length of the reported reason. Name servers truncate it further.
 const REASON_BYTES_MAX: usize = 1_000;
 
 /// Sends the cause to every name server. `servers` secures the connections.
@@ -37,7 +37,7 @@ pub(super) async fn tell(
     join_all(config.namesrv_addr.iter().map(|at| client.invoke(at, command.clone(), LIMIT))).await;
 }
 
-/// A handler that tells the name servers, and then calls `end`.
+/// Returns a fatal-error handler that notifies the name servers and then calls `end`.
 pub(super) fn before(
     config: &BrokerConfig,
     servers: Option<Dialer>,
@@ -46,7 +46,7 @@ pub(super) fn before(
     let config = Arc::new(config.clone());
     Arc::new(move |fatal| {
         let (config, servers, (done, is_done)) = (config.clone(), servers.clone(), mpsc::channel());
-        // The caller may be a task, and may have the only thread of its runtime.
+        // Use a separate thread: the caller may be an async task on its runtime's only thread.
         let _ = std::thread::Builder::new().name("last-words".to_owned()).spawn(move || {
             if let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build()
             {

@@ -73,7 +73,7 @@ use raftmq_front::grpc;
 pub struct Broker {
     core: Arc<Core>,
     server: RemotingServer,
-    /// None after the broker has left the routes.
+    /// The name server registration task; `None` once the broker has unregistered.
     registering: Option<JoinHandle<()>>,
     tasks: Vec<JoinHandle<()>>,
     /// Serves metrics until the broker has stopped.
@@ -108,14 +108,14 @@ impl RequestHandler for LateHandler {
     }
 }
 
-/// How a broker starts, beside what its file says.
+/// Startup options that do not come from the config file.
 #[derive(Default)]
 pub struct StartOptions<'a> {
-    /// Where its peers reach it; by default its address in `dLegerPeers`.
+    /// The listener for Raft peers; by default the broker's address in `dLegerPeers`.
     pub listen: Option<Listen>,
-    /// Its state was distrusted, and is rebuilt from the log.
+    /// Set if the broker's state has diverged, and must be rebuilt from the log.
     pub distrust: Option<Distrust>,
-    /// All brokers of the process. Those on one disk share its reserve.
+    /// All brokers of the process. Those on one disk share its reserved space.
     pub in_process: &'a [BrokerConfig],
 }
 
@@ -134,7 +134,7 @@ pub async fn start<H: Host>(
     // Started first, so that monitoring gets answers while the log is being read.
     #[cfg(not(madsim))]
     let exporter = Exporter::start(&config).await?;
-    // It needs only the other brokers, so its clients need not wait for this one.
+    // The gRPC front end can work with the other brokers alone, so its clients need not wait for this one to start.
     #[cfg(not(madsim))]
     let grpc = grpc_port::open(&config).await?;
     open::check_root(host, &config)?;
@@ -163,7 +163,7 @@ pub async fn start<H: Host>(
     let gateway_ports = gateways::listen(&config, secured.clients.clone()).await?;
     let live = LiveSettings::new(GroupSettings::of(&config));
     let root = &config.store_path_root_dir;
-    // Removed entries are deleted before anything else is written, because the disk may be full.
+    // Delete logically removed segments before writing anything, because the disk may be full.
     log.compact_to(group.view.local_position()).map_err(StartError::from)?;
     let disk_bytes = host.disk_space()(root).map(|space| space.total_bytes / members_on_disk);
     log.set_reserve_bytes(disk_reserve::reserve_bytes(
@@ -325,12 +325,12 @@ impl Broker {
         self.core.replica.group_members()
     }
 
-    /// The released shape of [`Broker::group_members`].
+    /// [`Broker::group_members`] with the type that the released public API uses.
     pub fn members(&self) -> watch::Receiver<Arc<Membership>> {
         self.core.replica.members()
     }
 
-    /// Whether another history has taken this member's place.
+    /// Returns whether this member is fenced, because another history of the group has superseded its own.
     pub fn is_fenced(&self) -> bool {
         self.core.replica.lineage().is_fenced()
     }
@@ -346,7 +346,7 @@ impl Broker {
         &self.core.view
     }
 
-    /// The line that scripts wait for.
+    /// Returns the "boot success" line that startup scripts wait for.
     pub fn boot_line(&self) -> String {
         let config = &self.core.config;
         let mut line = format!(
@@ -392,8 +392,7 @@ fn server_options(config: &BrokerConfig) -> ServerOptions {
     }
 }
 
-/// The address that clients are told. A host name is not resolved, because it may have another address where clients
-/// are.
+/// Returns the address advertised to clients. A host name stays unresolved, because clients may resolve it differently.
 fn told_address(config: &BrokerConfig, address: SocketAddr) -> String {
     match config.broker_ip1.parse::<IpAddr>() {
         Ok(_) => address.to_string(),

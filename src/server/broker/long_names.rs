@@ -39,7 +39,7 @@ pub fn shorten_subscriptions(data: &mut HeartbeatData) {
     }
 }
 
-/// The records of a retry topic in the form for its consumers.
+/// Restores the original topic name in the records of a retry topic with a shortened name.
 pub fn retried(topic: &str, stored: &Bytes) -> Bytes {
     if !names::is_shortened(topic) || !names::is_retry_topic(topic) {
         return stored.clone();
@@ -58,7 +58,7 @@ pub fn retried(topic: &str, stored: &Bytes) -> Bytes {
 }
 
 impl Core {
-    /// The whole name of a topic.
+    /// Returns the full name of a topic that may be stored under a shortened one.
     pub fn whole_topic<'a>(&self, kept: &'a str) -> Cow<'a, str> {
         if !names::is_shortened(kept) {
             return kept.into();
@@ -79,7 +79,7 @@ impl Core {
     }
 }
 
-/// The function that makes the whole name of a group's topic of the same kind.
+/// Returns the function that builds a group's full retry or dead-letter topic name, matching the kind of `kept`.
 fn of_group(kept: &str) -> fn(&str) -> String {
     match names::is_retry_topic(kept) {
         true => names::retry_topic,

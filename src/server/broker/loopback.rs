@@ -1,4 +1,4 @@
-//! Names the addresses that were left at loopback in a group of several machines.
+//! Warns about loopback addresses in the configuration of a group that spans several machines.
 //!
 //! Invariant: these are warnings. A tunnel or a sidecar can make such an address right.
 
@@ -9,14 +9,14 @@ use raftmq_config::BrokerConfig;
 
 use super::core::Core;
 
-/// Logs each slip once. It runs beside the start, because a resolver may take long.
+/// Logs each misconfiguration once. Runs concurrently with startup, because name resolution may be slow.
 pub async fn warn(core: Arc<Core>) {
     for slip in slips(&core.config).await {
         tracing::warn!(broker = core.config.broker_name, "{slip}");
     }
 }
 
-/// None if the name does not resolve.
+/// Returns whether an address resolves to loopback, or `None` if it does not resolve.
 async fn is_loopback(address: String) -> Option<bool> {
     Some(tokio::net::lookup_host(address).await.ok()?.next()?.ip().is_loopback())
 }
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
     use raftmq_config::Configuration as _;
 
-    /// The keys that are named for a member at `own` whose peers are at `other`.
+    /// Returns the config keys warned about for a member at `own` whose peers are at `other`.
     async fn named(own: &str, other: &str) -> Vec<String> {
         let text = format!(
             "brokerName=a\ndLegerGroup=a\ndLegerSelfId=n0\ndLegerPeers=n0-{own}:1;n1-{other}:2;n2-{other}:3\n\

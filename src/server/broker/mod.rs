@@ -1,8 +1,8 @@
 //! The broker: carries out the requests of clients, tools and other members of its group.
 //!
-//! [`auth`] checks who sent a request. [`dispatch`] calls its operation. [`forward`] lets the leader carry out what
-//! only the leader may do. [`lifecycle`] starts and stops a broker, and [`keep`](keep()) starts it again when its state
-//! is wrong. The group's replicated state is in [`raftmq_engine`].
+//! [`auth`] authenticates and authorizes a request. [`dispatch`] calls its handler. [`forward`] sends leader-only
+//! requests to the leader. [`lifecycle`] starts and stops a broker, and [`keep`](keep()) restarts it if its state
+//! diverges. The group's replicated state is in [`raftmq_engine`].
 //!
 //! | folder | what is in it |
 //! |---|---|
@@ -58,7 +58,7 @@ mod loopback;
 #[cfg(madsim)]
 pub mod observe;
 mod operate;
-// A simulation runs no commands beside a member.
+// A simulation runs no CLI commands on a member's machine.
 #[cfg(not(madsim))]
 mod own_member;
 mod produce;

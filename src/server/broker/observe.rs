@@ -1,4 +1,4 @@
-//! What a simulation sees of the write path.
+//! Hooks through which the simulation observes the write path.
 //!
 //! Invariant: observing changes nothing.
 
@@ -15,7 +15,7 @@ pub(super) fn admitted(origin: Origin) {
     ADMITTED.with_borrow_mut(|origins| origins.push(origin));
 }
 
-/// The origins of the writes that were admitted since this was last asked.
+/// Returns the origins of the writes admitted since the last call.
 pub fn take_admitted() -> Vec<Origin> {
     ADMITTED.take()
 }

@@ -1,4 +1,5 @@
-//! Requests that are made in a member's name without its broker: before the process ends, or by a command beside it.
+//! Requests sent with a member's identity from outside its broker: just before the process exits, or by a local CLI
+//! command.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use raftmq_protocol::fastjson::JsonBody as _;
 
 const STATUS_LIMIT: Duration = Duration::from_secs(10);
 
-/// A client with the servers' account. `servers` secures its connections.
+/// Returns a client with the cluster's internal credentials. `servers` provides TLS for its connections.
 pub(super) fn client(config: &BrokerConfig, servers: Option<Dialer>) -> RemotingClient {
     let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
     RemotingClient::secured(ClientOptions::default(), Security { credentials, tls: servers }, None)
@@ -26,7 +27,7 @@ pub(super) fn address(config: &BrokerConfig) -> String {
     }
 }
 
-/// Asks the running member of a configuration for its status.
+/// Queries the status of the running member that `config` describes.
 ///
 /// # Errors
 /// A text for the operator when the member does not answer, or another one does.

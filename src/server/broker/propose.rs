@@ -11,7 +11,7 @@ use super::core::Core;
 use super::produce::admission::WritePermit;
 
 impl Core {
-    /// Proposes records. The write's own reply gets the outcome.
+    /// Proposes records. The outcome goes to the write's reply callback.
     pub fn submit(&self, _: WritePermit, write: Write) {
         self.enqueue(write);
     }
@@ -45,7 +45,8 @@ impl Core {
         }
     }
 
-    /// What a client is told of a failed write. When disks are full, a leader refuses as if it were overloaded.
+    /// Maps a failed write to the client's error. The replica reports full disks as overload, so that case is
+    /// translated.
     pub fn why_failed(&self, error: WriteError) -> Failure {
         match (error, self.check_disk_space()) {
             (WriteError::Refused(Refusal::Overloaded), Err(full)) => full,
@@ -56,7 +57,7 @@ impl Core {
 
     fn outcome_of(&self, write: Write) -> impl Future<Output = WriteOutcome> + use<> {
         let (sender, outcome) = oneshot::channel();
-        // The caller may no longer wait.
+        // The caller may have stopped waiting.
         self.enqueue(Write { reply: Box::new(move |it| _ = sender.send(it)), ..write });
         // The sender is dropped without an outcome only when the replica ends.
         async move { outcome.await.unwrap_or(Err(Refusal::Unknown.into())) }

@@ -1,4 +1,4 @@
-//! The released ways to start and run brokers. The program itself uses none of them.
+//! The public API for starting and running brokers, as released. The binary itself does not use it.
 
 use raftmq_config::released::BrokerConfig;
 use raftmq_replication::Listen;
@@ -19,7 +19,7 @@ impl Broker {
     /// port first.
     ///
     /// # Errors
-    /// As [`Broker::start`].
+    /// Same as [`Broker::start`].
     pub async fn start_with(config: BrokerConfig, listen: Listen) -> Result<Broker, BrokerError> {
         Self::start_on(&ThisMachine, config, listen).await
     }
@@ -27,7 +27,7 @@ impl Broker {
     /// Starts a broker on `host`.
     ///
     /// # Errors
-    /// As [`Broker::start`].
+    /// Same as [`Broker::start`].
     pub async fn start_on<H: Host>(
         host: &H,
         config: BrokerConfig,
@@ -36,7 +36,7 @@ impl Broker {
         Self::start_as_set(host, config.into(), listen).await
     }
 
-    /// As [`Broker::start_on`], with all keys that a file may have.
+    /// Like [`Broker::start_on`], but accepts every config file key.
     #[doc(hidden)]
     pub async fn start_as_set<H: Host>(
         host: &H,
@@ -46,10 +46,10 @@ impl Broker {
         start(host, config, StartOptions { listen: Some(listen), ..StartOptions::default() }).await
     }
 
-    /// Starts a broker again after its state was distrusted and it was shut down. Rebuilds its state from the log.
+    /// Restarts a broker that was shut down because its state diverged, and rebuilds the state from the log.
     ///
     /// # Errors
-    /// As [`Broker::start`].
+    /// Same as [`Broker::start`].
     pub async fn start_again<H: Host>(
         host: &H,
         config: BrokerConfig,

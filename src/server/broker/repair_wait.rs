@@ -1,4 +1,4 @@
-//! Lets requests and duties wait for the repair of a damaged entry of the log.
+//! Lets requests and background tasks wait for the repair of a corrupt log entry.
 //!
 //! The read that finds the damage starts the repair, which takes one request to a peer and one sync. A client that is
 //! refused pauses for seconds, and nobody repeats a one-way request. So the broker tries again itself.
@@ -13,13 +13,13 @@ use tokio::time::{Duration, Instant, sleep};
 use super::answer::Failure;
 use super::lead::due::PAUSE_STUCK;
 
-/// How long a request waits for a repair. Clients give up after three seconds.
+/// How long a request waits for a repair. Clients time out after three seconds.
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// The first pause before a request is tried again. It doubles up to the longest.
+/// Initial retry backoff. It doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// Carries out a request, and again while it needs an entry that is being repaired.
+/// Runs a request, retrying while it needs an entry that is being repaired.
 pub async fn carry_out<T, R: Future<Output = Result<T, Failure>>>(
     mut run: impl FnMut() -> R,
 ) -> Result<T, Failure> {
@@ -39,9 +39,10 @@ pub async fn carry_out<T, R: Future<Output = Result<T, Failure>>>(
     }
 }
 
-/// The pause before a duty reads again what it could not read. `waiting` names the messages.
+/// Returns the backoff before a background task retries a failed read. `waiting` describes the messages for the
+/// warning.
 pub fn pause_after(error: &StoreError, waiting: &str) -> Duration {
-    // The log reports its damage itself, and what keeps it from being repaired.
+    // No warning needed: the log itself reports corruption and any obstacle to its repair.
     if matches!(error, StoreError::Damaged { .. }) {
         return PAUSE_MAX;
     }

@@ -5,9 +5,9 @@ use raftmq_protocol::code::request;
 /// Which member carries out a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
-    /// The member that received it.
+    /// The member that received the request.
     Anyone,
-    /// The member that received it. A follower catches up before it refuses.
+    /// The member that received the request. A follower catches up before it returns an error.
     AnyoneCurrent,
     /// The leader. Other members forward the request.
     Leader,
@@ -16,17 +16,18 @@ pub enum Duty {
 /// What a request is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// It moves messages. Quotas count it. Clients send it to one address of their route, so a drain waits for them.
+    /// Message traffic, which counts against quotas. Clients send it to one address of their route, so a drain waits
+    /// for them.
     Traffic,
     /// An operator's change, for the audit log. Clients commit offsets and create topics too, which is not recorded.
     Change,
-    /// It asks how the members are, which operators need most while there is no leader.
+    /// A member status query, which operators need most while there is no leader.
     Status,
     Other,
 }
 
 impl Duty {
-    /// None for a request that runs on the task that reads the connection, or is unknown.
+    /// Returns which member handles a request code; `None` if it is unknown or runs on the connection's reader task.
     pub fn of(code: i32) -> Option<Duty> {
         row(code).0
     }

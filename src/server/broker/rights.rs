@@ -1,4 +1,4 @@
-//! Checks the rights to messages after a request has found them; see [`raftmq_engine::access::asker`].
+//! Authorizes access to individual messages after a request has found them; see [`raftmq_engine::access::asker`].
 
 use raftmq_engine::access::{Asker, Reading};
 use raftmq_net::remoting::Connection;
@@ -8,7 +8,7 @@ use super::answer::Failure;
 use super::core::Core;
 
 impl Core {
-    /// Checks that an asker may have all of these stored messages.
+    /// Checks that a principal may read all of these stored messages.
     pub fn check_reads(
         &self,
         asker: &Asker,
@@ -25,7 +25,7 @@ impl Core {
         })
     }
 
-    /// The same for messages that a consumer has found in a topic to which it has the right.
+    /// Checks per-message read permission, where needed, for messages from a topic that the consumer may read.
     pub fn check_copies(&self, asker: &Asker, topic: &str, stored: &[u8]) -> Result<(), Failure> {
         match asker.checks_each_message_of(topic) {
             true => self.check_reads(asker, stored, Reading::Consumes),
@@ -33,8 +33,9 @@ impl Core {
         }
     }
 
-    /// The present rights of the client on a connection, for what the broker is about to send it unasked. `code` is the
-    /// request that needs the same rights. None if its user is gone, or this member cannot tell.
+    /// Returns the current principal of a connection's client, to authorize a broker-initiated push. `code` is the
+    /// request that needs the same permissions. Returns `None` if the user is gone, or this member's accounts are
+    /// stale.
     pub fn asker_on(&self, connection: &Connection, code: i32) -> Option<Asker> {
         let known = self.clients.user_of(connection.id());
         let Some((name, was_super)) = known else { return Some(Asker::UNRESTRICTED) };

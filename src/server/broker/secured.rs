@@ -1,4 +1,4 @@
-//! TLS as a broker's file says.
+//! Sets up TLS from a broker's configuration.
 
 use std::io;
 
@@ -7,11 +7,11 @@ use raftmq_net::tls::{Dialer, Members, Port, TlsError};
 
 use super::error::BrokerError;
 
-/// How a broker's connections are secured, by who is at the other end. What is missing is in plain text.
+/// A broker's TLS setup for each kind of peer. `None` means plaintext.
 pub(super) struct Secured {
     /// Remoting clients.
     pub clients: Option<Port>,
-    /// Name servers, and other brokers as far as this one is their client.
+    /// Outgoing client connections to name servers and other brokers.
     pub servers: Option<Dialer>,
     /// The other members of the group.
     pub members: Option<Members>,
@@ -21,7 +21,7 @@ impl Secured {
     /// Reads the configured certificates.
     ///
     /// # Errors
-    /// When one cannot be used.
+    /// If a certificate cannot be used.
     pub fn as_configured(config: &BrokerConfig) -> Result<Secured, BrokerError> {
         let rules = config.tls_rules();
         let read = || {

@@ -30,7 +30,7 @@ impl SeenUsers {
         }
     }
 
-    /// Those of the accounts whose user has not signed a request.
+    /// Returns the users that have an account but have not signed any request.
     pub fn missing<'a>(&self, accounts: &'a Accounts) -> Vec<&'a str> {
         let seen = self.0.read();
         let names = accounts.iter().map(|(name, _)| name);

@@ -1,8 +1,8 @@
 //! The second port for clients. Clients whose VIP channel is on send to `listenPort - 2`. That is the default of
 //! Java clients up to version 4.4 and of RocketMQ's dashboard.
 //!
-//! Invariant: this broker never answers on a port that is meant for another program. A program that is configured
-//! for the port gets it. A note beside the store then prevents this broker from taking the port again.
+//! Invariant: this broker never serves a port meant for another program, and releases it to a program configured for
+//! it. A marker file in the store's root then keeps this broker from taking the port again.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,10 +13,10 @@ use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::{RemotingServer, listen_if_free};
 use raftmq_net::spare_port::Calls;
 
-/// The distance from the second port up to `listenPort`, as clients compute it.
+/// How far the VIP port is below `listenPort`, as clients compute it.
 const PORTS_BELOW: u16 = 2;
 
-/// Why there is no second port.
+/// Why the VIP port cannot be opened.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error("listenPort is too low for a port {PORTS_BELOW} below it")]
@@ -30,7 +30,7 @@ enum Refusal {
     System { port: u16, source: io::Error },
 }
 
-/// Serves clients on the second port too. If that is not possible, it logs one line.
+/// Also serves clients on the VIP port. Logs a warning if that is not possible.
 pub(super) async fn open<D: Disk>(config: &BrokerConfig, disk: &D, server: &RemotingServer) {
     // If the system chose the port, clients know it only from the name server and do not compute a second one.
     if !config.vip_channel_enable || config.listen_port == 0 {
@@ -83,7 +83,7 @@ fn note_path(config: &BrokerConfig, port: u16) -> PathBuf {
     config.store_path_root_dir.join(format!("port-{port}-is-anothers"))
 }
 
-/// An empty file that remains after the process has ended.
+/// An empty marker file that persists across restarts.
 struct Note<D> {
     disk: D,
     path: PathBuf,

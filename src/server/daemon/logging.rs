@@ -19,8 +19,8 @@ use tracing_subscriber::{Registry, reload};
 /// this program.
 const FILTER: &str = "info,raft=warn,raftmq=info,raft_log=info,sled=warn";
 
-/// The modules that 53e8eb0 had below `raftmq::`, by the place where they are now. A module with a crate of its own
-/// needs no entry.
+/// The modules that were under `raftmq::` in commit 53e8eb0, by their current path. A module with its own crate needs
+/// no entry.
 const MOVED_MODULES: &[(&str, &[&str])] = &[
     ("raftmq_base", &["contained", "open_files"]),
     ("raftmq_net", &["remoting", "spare_port", "tls"]),
@@ -30,7 +30,7 @@ const MOVED_MODULES: &[(&str, &[&str])] = &[
     ("raftmq_tools", &["admin", "bench", "console", "import", "mirror", "quickstart"]),
 ];
 
-/// The modules of `raftmq_server` in 0b3e144 that are crates now.
+/// The modules of `raftmq_server` in commit 0b3e144 that are now separate crates.
 const FORMER_SERVER_MODULES: [&str; 3] = ["config", "front", "namesrv"];
 
 type Filtered = Layered<EnvFilter, Registry>;
@@ -47,7 +47,7 @@ pub enum LogError {
     File(#[from] InitError),
 }
 
-/// The log of this process.
+/// A handle to this process's diagnostic logging.
 pub struct Logging {
     lines: reload::Handle<Lines, Filtered>,
 }
@@ -60,7 +60,7 @@ impl Logging {
         Logging::with_filter(FILTER)
     }
 
-    /// As [`Logging::start`], for a command that provokes warnings: by default it logs only errors.
+    /// Same as [`Logging::start`], for a command that provokes warnings: by default it logs only errors.
     #[doc(hidden)]
     pub fn start_quiet() -> Logging {
         Logging::with_filter("error")

@@ -1,4 +1,4 @@
-//! What a server needs as a process: its log, its reasons to stop, a watchdog and a spare thread.
+//! Process-level support for servers: logging, stop signals, a watchdog and a spare thread.
 
 pub mod logging;
 pub mod spare_thread;

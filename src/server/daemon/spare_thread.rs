@@ -6,10 +6,10 @@
 
 use tokio::time::{Duration, sleep};
 
-/// Shorter than ten seconds, after which the runtime ends an idle thread.
+/// Keep-alive interval for the spare thread. Below the 10 s after which the runtime stops an idle thread.
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// Runs until the runtime ends.
+/// Keeps a blocking thread alive until the runtime shuts down.
 pub async fn keep() {
     loop {
         // The result is not awaited, because this work may have to wait for a thread too.

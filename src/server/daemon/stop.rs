@@ -13,7 +13,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// The flag that makes a server stop when its standard input ends.
 pub const OWNED_FLAG: &str = "owned";
 
-/// Watches for reasons to stop, from its creation on.
+/// Listens for stop signals and the parent process's exit, from its creation on.
 pub struct StopRequest {
     signals: Option<(Signal, Signal)>,
     owner: Option<Receiver>,

@@ -1,13 +1,12 @@
 //! Kills this process when it hangs.
 //!
-//! A process that is stopped, or gets no processor time, keeps its connections. The system still accepts what
-//! clients send, so the clients wait until their time limits have passed, and have no time left for another broker.
-//! But they notice at once when a process has ended. So a second, small process receives regular beats from this one
-//! and kills it when they stop for too long. The operator's service manager starts it again. No leader is better
-//! than a leader that hangs.
+//! A process that is stopped or starved of CPU keeps its connections, and the kernel still accepts data. Clients then
+//! wait out their timeouts and have no time left for another broker, whereas they notice an exit immediately. So a
+//! small watchdog process receives heartbeats from this one, and kills it if they stop for too long. The service
+//! manager restarts it. Having no leader is better than having a hung one.
 //!
-//! Invariant: the second process does not outlive the first. Time in which the second process did not run itself,
-//! for example because the whole machine was suspended, does not count.
+//! Invariant: the watchdog does not outlive the watched process. Time in which the watchdog itself did not run, for
+//! example while the machine was suspended, does not count.
 
 use std::io::{self, Write as _};
 use std::process::{Child, ChildStdin, Command, ExitCode, Stdio};
@@ -20,10 +19,10 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, timeout};
 
-/// The subcommand that runs the second process.
+/// The subcommand that runs the watchdog process.
 pub const SUBCOMMAND: &str = "watchdog";
 
-/// The number of beats within the longest silence that is allowed.
+/// Number of heartbeats per watchdog timeout.
 const BEATS: u32 = 10;
 /// The process id of the first process of a container. The kernel does not let other processes of the container kill
 /// it.
@@ -34,7 +33,7 @@ const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// Starts a watchdog that kills this process when it hangs for `limit`.
 ///
 /// # Errors
-/// When the second process, or the thread that sends beats, cannot be started.
+/// If the watchdog process or the heartbeat thread cannot be started.
 pub fn start(limit: Duration) -> io::Result<()> {
     if std::process::id() == FIRST_PROCESS {
         let why = "the first process of a container cannot be killed from within; give it an init";
@@ -55,7 +54,7 @@ pub fn start(limit: Duration) -> io::Result<()> {
     Ok(())
 }
 
-/// The first process's handle on the second.
+/// The server's handle to its watchdog process.
 struct Watcher {
     process: Child,
     beats: Option<ChildStdin>,
@@ -92,8 +91,7 @@ impl Watcher {
     }
 }
 
-/// Runs the second process. It reads beats from standard input until that ends, and kills the first process when no
-/// beats arrive.
+/// Runs the watchdog process: reads heartbeats from standard input until EOF, and kills the parent if they stop.
 pub fn run(limit: Duration) -> ExitCode {
     let Some(watched) = getppid() else { return ExitCode::FAILURE };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -111,11 +109,11 @@ pub fn run(limit: Duration) -> ExitCode {
     }
 }
 
-/// Why the wait for beats ended.
+/// Why the wait for heartbeats ended.
 enum Heard {
-    /// The first process has ended.
+    /// The watched process has exited.
     End,
-    /// No beat arrived within the limit.
+    /// No heartbeat arrived within the timeout.
     Silence,
 }
 
@@ -138,7 +136,7 @@ async fn hear(limit: Duration) -> io::Result<Heard> {
     Ok(Heard::Silence)
 }
 
-/// The length of a silence, counting only time in which this process ran.
+/// Time since the last heartbeat, counting only time in which the watchdog ran.
 struct Silence {
     slice: Duration,
     lasted: Duration,

@@ -14,7 +14,7 @@ use raftmq_encryption::{Cipher, KeyError, Keys, Seal};
 use raftmq_replication::machine::FormerKeys;
 use zeroize::Zeroizing;
 
-/// A file with a thousand keys is shorter.
+/// Maximum number of bytes read from a key file. Enough for more than a thousand keys.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Why the keys cannot be loaded or stored.
@@ -23,10 +23,10 @@ pub enum KeyFileError {
     /// The key file cannot be read.
     #[error("encryptionKeyFile {0}: {1}; name a file that this user may read")]
     Unread(PathBuf, io::Error),
-    /// The key file holds something else.
+    /// The key file's content is invalid.
     #[error("encryptionKeyFile {0}: {1}")]
     Content(PathBuf, KeyError),
-    /// The file with the former keys fails.
+    /// The file of former keys cannot be read or written.
     #[error(transparent)]
     Former(#[from] LogError),
 }
@@ -49,12 +49,12 @@ pub struct KeyFile<D: Disk> {
     cipher: Cipher,
     keys: Arc<Keys>,
     former: FormerKeysFile<D>,
-    /// What `former` holds.
+    /// The current content of the `former` file.
     stored: Mutex<Vec<u8>>,
 }
 
 impl<D: Disk> KeyFile<D> {
-    /// Reads both files, and writes nothing.
+    /// Reads the key file and the stored former keys. Writes nothing.
     ///
     /// # Errors
     /// When a key file is configured and cannot be used.
@@ -65,7 +65,7 @@ impl<D: Disk> KeyFile<D> {
     /// Reads only the key file, as on a machine whose store is lost.
     ///
     /// # Errors
-    /// As [`KeyFile::open`].
+    /// Same as [`KeyFile::open`].
     pub fn open_without_store(disk: D, config: &BrokerConfig) -> Result<KeyFile<D>, KeyFileError> {
         Self::open_with(disk, config, |_| Ok(Vec::new()))
     }
@@ -97,7 +97,7 @@ impl<D: Disk> KeyFile<D> {
     /// Reads the key file again.
     ///
     /// # Errors
-    /// When it cannot be used. The keys are then as before.
+    /// If the key file cannot be used. The loaded keys are then unchanged.
     pub fn read(&self) -> Result<(), KeyFileError> {
         let Some(path) = &self.path else { return Ok(()) };
         let text = read_key_file(&self.disk, path)
@@ -116,7 +116,7 @@ impl<D: Disk> KeyFile<D> {
     /// Stores the former keys if they have changed. The caller has the log open.
     ///
     /// # Errors
-    /// Of the disk.
+    /// If writing to disk fails.
     pub fn store(&self) -> Result<(), KeyFileError> {
         let mut stored = self.stored.lock();
         let content = self.keys.to_store(&stored);

@@ -1,4 +1,4 @@
-//! Reads the segments around flawed blocks of the archive, to learn which messages those held.
+//! Determines which messages were in missing or corrupt archive blocks, by reading the surrounding segments.
 
 use std::ops::Range;
 
@@ -10,21 +10,21 @@ use raftmq_engine::{Losses, Lost};
 use super::restore::RestoreError;
 use super::state_in;
 
-/// What is lost between two snapshots.
+/// The archived data lost between two snapshots.
 pub struct Loss {
-    /// The position of the second.
+    /// The position of the later snapshot.
     pub end: u64,
     /// The positions of the missing and damaged blocks.
     pub blocks: Vec<u64>,
-    /// Their messages.
+    /// The messages that were in the lost blocks.
     pub messages: Vec<Lost>,
 }
 
 impl Loss {
-    /// The loss between the nearest intact snapshots around some positions.
+    /// Computes the data lost between the nearest intact snapshots around `positions`.
     ///
     /// # Errors
-    /// When there are no such snapshots, a key is missing, or the store fails.
+    /// If no intact snapshots surround the range, a key is missing, or the object store fails.
     pub async fn around(
         run: &Run,
         segment_bytes: u64,

@@ -1,4 +1,4 @@
-//! A member's store as a whole, for its broker and for the commands that work on a stopped one.
+//! Operations on a member's whole store, for its broker and for offline commands.
 
 mod keys;
 mod loss;
@@ -16,14 +16,14 @@ pub use self::keys::{KeyFile, KeyFileError, read_key_file};
 pub use self::loss::Loss;
 use self::restore::RestoreError;
 
-/// The state in a snapshot, or that at the log's first position.
+/// Decodes a snapshot's state, or returns the initial state if there is no snapshot.
 fn state_in(keys: &Keys, snapshot: Option<&BoundarySnapshot>) -> Result<State, RestoreError> {
     let Some(snapshot) = snapshot else { return Ok(State::default()) };
     let plain = decrypt_snapshot(keys, snapshot.boundary.index, snapshot.state.clone())?;
     State::restore(&plain).map_err(|error| RestoreError::Refused(error.to_string()))
 }
 
-/// What the archive notes of the state in a snapshot.
+/// Extracts the summary of a snapshot's state that the archive records.
 ///
 /// # Errors
 /// A text for the operator when the snapshot cannot be read.
@@ -35,7 +35,7 @@ pub fn state_facts(keys: &Keys, snapshot: &BoundarySnapshot) -> Result<StateFact
     Ok(StateFacts { stored_ms: state.last_store_timestamp_ms(), kept_from, local_from, tiers })
 }
 
-/// The run and the positions of each tier.
+/// Returns the archive run and position range of each offloaded part of the log.
 pub fn tier_ranges(kept_from: u64, tiers: &[Tier]) -> Vec<(String, Range<u64>)> {
     let starts = std::iter::once(kept_from).chain(tiers.iter().map(|tier| tier.until));
     starts.zip(tiers).map(|(start, tier)| (tier.run.clone(), start..tier.until)).collect()

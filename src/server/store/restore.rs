@@ -1,7 +1,8 @@
-//! Makes a member's store from an archive, as of one moment. The member then founds a successor history alone.
+//! Point-in-time restore of a member's store from an archive. The member then bootstraps a successor history as its
+//! only voter.
 //!
-//! Invariant: a marker keeps brokers from the store until it is complete. A restore that is refused removes what it
-//! wrote. One that is interrupted, or whose object store fails, is resumed by the next.
+//! Invariant: a marker file keeps brokers from opening the store until it is complete. A rejected restore deletes what
+//! it wrote. After an interruption or an object store failure, the next restore resumes.
 
 mod cut;
 mod plan;
@@ -30,14 +31,14 @@ pub use self::plan::{Plan, Planner, runs_of, time_text};
 pub use self::verify::Verified;
 use super::{KeyFile, KeyFileError};
 
-/// In the store's root, while a restore writes.
+/// Name of the marker file that exists in the store's root during a restore.
 const MARKER: &str = "unfinished-restore";
 const DERIVED: [&str; 2] = ["checkpoint", "extents"];
 
 /// Why a store is not restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The request does not fit the archive or the store.
+    /// The restore request is inconsistent with the archive or the local store.
     #[error("{0}")]
     Refused(String),
     /// The archive cannot be read.
@@ -52,16 +53,16 @@ pub enum RestoreError {
     /// The log cannot be written.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The new history cannot be begun.
+    /// The group's new history cannot be started.
     #[error(transparent)]
     History(#[from] StartError),
-    /// A directory fails.
+    /// An I/O error in a store directory.
     #[error("{0}: {1}")]
     Directory(PathBuf, io::Error),
 }
 
 impl RestoreError {
-    /// Whether the restore has kept what it had copied.
+    /// Returns whether the failed restore kept its progress, and can be resumed.
     pub fn is_resumable(&self) -> bool {
         matches!(self, RestoreError::Archive(ArchiveError::Store(_)))
     }
@@ -70,16 +71,16 @@ impl RestoreError {
 /// What a restored member is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// It becomes the group, and fences the former members.
+    /// The restored member replaces the group, and fences the former members.
     Replace,
-    /// It only reads the archive, and fences nobody.
+    /// A restore drill: the member only reads the archive, and fences nobody.
     Rehearse,
 }
 
-/// Keeps a broker from serving a part of a log.
+/// Prevents a broker from starting on a partially restored log.
 ///
 /// # Errors
-/// When the store has the marker.
+/// If the store contains the marker of an unfinished restore.
 pub fn refuse_unfinished(disk: &impl Disk, root: &Path) -> io::Result<()> {
     match disk.exists(&root.join(MARKER))? {
         true => Err(io::Error::other("it holds an unfinished restore; run `raftmq restore` again")),
@@ -87,7 +88,7 @@ pub fn refuse_unfinished(disk: &impl Disk, root: &Path) -> io::Result<()> {
     }
 }
 
-/// Writes the store, and returns its history. `position` shows how far the log reaches meanwhile.
+/// Restores the store, and returns its new history. `position` reports progress.
 ///
 /// # Errors
 /// See [`RestoreError`].
@@ -131,7 +132,7 @@ fn log_directories(config: &BrokerConfig) -> Vec<PathBuf> {
     [directories.further(), vec![directories.first]].concat()
 }
 
-/// The files in one of the log's directories, but for those that are not the log's.
+/// Lists a log directory's files, excluding the restore marker and the lock file.
 fn files_in(disk: &impl Disk, dir: &Path) -> Result<Vec<String>, RestoreError> {
     match disk.list(dir) {
         Ok(names) => {
@@ -154,7 +155,7 @@ fn refuse_used(disk: &impl Disk, config: &BrokerConfig) -> Result<(), RestoreErr
             return Err(refused(&dir));
         }
     }
-    // The state of another log might seem to fit the restored one.
+    // Derived state left over from another log might appear to match the restored log.
     for dir in DERIVED.map(|name| config.store_path_root_dir.join(name)) {
         if !files_in(disk, &dir)?.is_empty() {
             return Err(refused(&dir));
@@ -193,7 +194,8 @@ fn open<H: Host>(host: &H, config: &BrokerConfig) -> Result<StoreLog<H>, Restore
     )?)
 }
 
-/// The log of an earlier attempt, if it is a beginning of the planned one, and the block with its last entry.
+/// Returns an earlier attempt's log if it is a prefix of the planned one, and the position of the block with its last
+/// entry.
 async fn resumable<H: Host>(
     host: &H,
     plan: &Plan<'_>,
@@ -249,7 +251,7 @@ async fn write<H: Host>(
         [config.raft_id()].into(),
         [(config.raft_id(), address.clone())].into(),
     );
-    // The log's own changes of members are replayed, and must count as older.
+    // Use the highest version, so that membership changes replayed from the log count as older.
     alone.version = manifests.map(|it| it.members_version).fold(1, u64::max);
     log.members_file().write(&alone)?;
     let (options, now_ms) =
@@ -275,7 +277,7 @@ async fn copy<D: Disk>(
     {
         let mut block = block.map_err(|flaw| ends_at(head, log.last_index().0, flaw))?;
         check_chain(log, block.before)?;
-        // A segment can do without its snapshot, as after a full disk.
+        // A missing boundary snapshot is tolerated, as it is after a full disk.
         if start > plan.start()
             && start.is_multiple_of(head.manifest.segment_bytes)
             && let Ok(snapshot) = checked(head.run.snapshot(start, Some(block.before)).await)?
@@ -286,7 +288,7 @@ async fn copy<D: Disk>(
         if block.entries.is_empty() {
             continue;
         }
-        // A store is of no use without its keys, so a missing one is named now.
+        // A store is useless without its keys, so report a missing key now.
         block.entries.iter().try_for_each(|entry| plan.planner.keys.check_known(&entry.payload))?;
         log.append(&Vec::from_iter(block.entries.into_iter().map(Entry::from)))?;
         // One block is synced while the next one is appended.
@@ -307,12 +309,12 @@ fn check_chain<D: Disk>(log: &Log<D>, Mark { index, crc, .. }: Mark) -> Result<(
     }
 }
 
-/// Where the log behind a snapshot begins, and the log before that.
+/// Returns the log position just after a snapshot, and the index, term and checksum of the last entry it covers.
 fn start_of(snapshot: Option<&BoundarySnapshot>) -> (u64, Mark) {
     snapshot.map(|it| (it.boundary.position.0, it.boundary.into())).unwrap_or_default()
 }
 
-/// The state cannot be replayed past a block that is lost.
+/// Builds the error for a lost block, past which the state cannot be replayed.
 fn ends_at(head: &Head, index: u64, flaw: ArchiveError) -> RestoreError {
     match index >= head.whole_from.index {
         true => RestoreError::Refused(format!(
@@ -323,7 +325,8 @@ fn ends_at(head: &Head, index: u64, flaw: ArchiveError) -> RestoreError {
     }
 }
 
-/// The plain payload of the entry that marks a restore. The only member runs this program, so the level may rise.
+/// Returns the plaintext payload of the entry that marks a restore. It may raise the feature level, because the only
+/// member runs this version.
 pub(crate) fn mark_payload(store_timestamp_ms: i64) -> Bytes {
     let commands = vec![Command::raise_level(LEVEL), Kind::MarkRestored(MarkRestored {}).into()];
     let mut bytes = BytesMut::new();
@@ -331,7 +334,7 @@ pub(crate) fn mark_payload(store_timestamp_ms: i64) -> Bytes {
     bytes.freeze()
 }
 
-/// The mark under the newest key, so that a key that was retired after the restored moment encrypts nothing new.
+/// Encrypts the restore marker with the newest key, so that a key retired after the restore point encrypts nothing new.
 fn last_payload(plan: &Plan<'_>, keys: &Keys, index: u64) -> Result<Bytes, KeyError> {
     let bytes = mark_payload(plan.cut.moment().stored_ms.max(plan.head.whole_from.stored_ms));
     let Some(seal) = plan.cut.seal else { return Ok(bytes) };

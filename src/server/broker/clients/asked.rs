@@ -1,8 +1,7 @@
-//! Operators' requests to a client. The broker sends them over the client's own connection and returns the client's
-//! answer unchanged.
+//! Relays operators' requests to a client over the client's own connection, and returns the response unchanged.
 //!
-//! Invariant: the answer of a single client is not parsed, because parts of it are in a format of RocketMQ's Java JSON
-//! library.
+//! Invariant: the response of a single client is not parsed, because parts of it are in a format of RocketMQ's Java
+//! JSON library.
 
 use std::sync::Arc;
 
@@ -21,9 +20,9 @@ use crate::broker::core::Core;
 use crate::broker::fields::header;
 use crate::broker::operate::message;
 
-/// Less than the fifteen seconds that tools wait.
+/// Timeout for a request to one client. Below the tools' own 15 s timeout.
 const CLIENT_LIMIT: Duration = Duration::from_secs(10);
-/// Less than the five seconds that tools wait when all consumers of a group are asked.
+/// Per-client timeout when all consumers of a group are queried. Below the tools' own 5 s timeout.
 const EACH_LIMIT: Duration = Duration::from_secs(3);
 
 /// Returns the state that a consumer reports (307).
@@ -54,8 +53,8 @@ pub async fn consume_directly(core: &Core, command: &RemotingCommand, asker: &As
     pass_on(&channel, ask, group).await
 }
 
-/// An operator's request as the client gets it. A signature covers neither the code nor the names of the fields, so a
-/// client could send other requests with it.
+/// Copies an operator's request for a client, without credentials. A signature covers neither the request code nor the
+/// field names, so the client could reuse it for other requests.
 fn for_client(command: &RemotingCommand) -> RemotingCommand {
     let mut ask = RemotingCommand::request(command.code);
     ask.ext_fields = command.ext_fields.clone();

@@ -1,10 +1,9 @@
-//! The clients of front ends for other protocols. Each front end tells the leaders which clients use it.
+//! The clients of front ends for other protocols. Each front end reports its clients to the leaders.
 //!
-//! These clients pop, so no queues are distributed to them. They are listed for operators, beside the clients that
-//! connect to the broker itself.
+//! These clients consume by POP, so no queues are assigned to them. They are listed for operators alongside the clients
+//! that connect directly to the broker.
 //!
-//! Invariant: what a front end told last holds until its connection closes, or until it was silent for as long as a
-//! client may be.
+//! Invariant: a front end's latest report is valid until its connection closes or the client heartbeat timeout passes.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -24,7 +23,7 @@ struct FrontEnd {
 }
 
 impl FrontEnds {
-    /// Notes what a front end tells. It replaces what the same front end told before.
+    /// Stores a front end's client list, replacing its previous report.
     pub fn told(&self, connection_id: u64, clients: FrontEndClients) {
         let front_end = FrontEnd { told_at: Instant::now(), clients };
         self.0.lock().insert(connection_id, front_end);
@@ -35,12 +34,12 @@ impl FrontEnds {
         self.0.lock().remove(&connection_id);
     }
 
-    /// Forgets front ends that were silent for long.
+    /// Removes front ends whose last report has expired.
     pub fn expire(&self, now: Instant) {
         self.0.lock().retain(|_, known| now.duration_since(known.told_at) <= CLIENT_EXPIRY);
     }
 
-    /// Whether a connection is that of a front end.
+    /// Returns whether a connection is that of a front end.
     pub fn has(&self, connection_id: u64) -> bool {
         self.0.lock().contains_key(&connection_id)
     }
@@ -91,7 +90,7 @@ impl FrontEnds {
     }
 }
 
-/// Sorts clients. One that two front ends know, because it has just changed between them, stays once.
+/// Sorts and deduplicates clients. A client that has just switched front ends is reported by both.
 fn sort(clients: &mut Vec<ClientConnection>) {
     clients.sort_by(|a, b| a.client_id.cmp(&b.client_id).then_with(|| a.cmp(b)));
     clients.dedup_by(|a, b| a.client_id == b.client_id);

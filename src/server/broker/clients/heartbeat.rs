@@ -1,7 +1,8 @@
 //! Handles heartbeats and unregistrations, and lists the connected clients.
 //!
-//! Each member keeps its own table of clients. Consumers send heartbeats to every member, so a new leader knows them
-//! already. Behind a balancer a consumer may reach only a follower, which then has the leader store what is new.
+//! Each member keeps its own client table. Consumers send heartbeats to every member, so a new leader already knows
+//! them. Behind a load balancer a consumer may reach only a follower, which then sends new groups and subscriptions to
+//! the leader for storing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,10 +32,10 @@ use crate::broker::fields::{body, named};
 use crate::broker::forward::TOTAL;
 use crate::broker::long_names;
 
-/// The commands of a heartbeat that are proposed together, and so share an entry.
+/// Maximum number of a heartbeat's commands that are proposed together, and so share a log entry.
 const COMMANDS_AT_ONCE: usize = 64;
 
-/// Notes a client and its subscriptions.
+/// Registers a client and its subscriptions.
 pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
     let command = &request.command;
     let data = match HeartbeatData::decode(&command.body) {
@@ -77,7 +78,7 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
         let mut store =
             RemotingCommand::request(request::STORE_SUBSCRIPTIONS).with_body(command.body.clone());
         store.language = command.language;
-        // What is not stored now is still missing at the next heartbeat.
+        // Errors are ignored: the next heartbeat retries whatever was not stored.
         return core
             .client
             .invoke_with(&leader, store, TOTAL, |_| request.responder.respond(answer));
@@ -85,7 +86,7 @@ pub fn heartbeat(core: &Arc<Core>, request: Request, caller: &Caller) {
     answer_after(core, commands, request.responder, answer);
 }
 
-/// Stores the groups and subscriptions of a heartbeat that a follower has got.
+/// Stores the groups and subscriptions of a heartbeat relayed by a follower.
 pub fn of_follower(core: &Arc<Core>, Request { command, responder, .. }: Request) {
     let mut data: HeartbeatData = match body(&command) {
         Ok(data) => data,
@@ -103,7 +104,7 @@ pub fn of_follower(core: &Arc<Core>, Request { command, responder, .. }: Request
     answer_after(core, commands, responder, success());
 }
 
-/// Notes the clients of a front end for another protocol.
+/// Records the clients of a front end for another protocol.
 pub fn front_end(core: &Arc<Core>, request: Request) {
     let clients = match FrontEndClients::decode(&request.command.body) {
         Ok(clients) => clients,
@@ -115,7 +116,7 @@ pub fn front_end(core: &Arc<Core>, request: Request) {
     answer_after(core, missing, request.responder, success());
 }
 
-/// Stores what a heartbeat has brought, and answers then.
+/// Proposes the commands that result from a heartbeat, then responds.
 fn answer_after(
     core: &Arc<Core>,
     commands: Vec<Command>,
@@ -214,8 +215,8 @@ fn connection_of(core: &Core, description: &GroupDescription<Connection>) -> Con
     }
 }
 
-/// The connections of a producer group. A front end belongs to the groups of its clients, so that brokers can ask it
-/// about their transactions. The clients are listed in its place.
+/// Lists a producer group's connections. A front end joins its clients' groups to receive their transaction checks, but
+/// the list shows its clients instead.
 pub fn producers(core: &Core, group: &str) -> Outcome {
     let members = core.clients.producers(group);
     let own = members.iter().filter(|member| !core.front_ends.has(member.channel.id()));
@@ -258,7 +259,7 @@ pub fn all_producers(core: &Core) -> Outcome {
     success_json(&ProducerTable { data })
 }
 
-/// A member as tools see it.
+/// Describes a connected client for admin tools.
 pub fn client_connection(member: &Member<Connection>) -> ClientConnection {
     ClientConnection {
         client_addr: member.channel.peer_addr().to_string(),

@@ -1,10 +1,10 @@
 //! The client ids of a consumer group. Clients need them to distribute the group's queues.
 //!
-//! Clients send heartbeats to each member every half minute. So a member that has just started knows only a few of
-//! them. A client that relied on its list would take queues that others still consume. So such a member asks the
-//! other members too. So does a member behind a balancer, where each client may reach only one member.
+//! Clients send a heartbeat to each member every 30 s, so a member that has just started knows only some of them. A
+//! client relying on that partial list would take queues that others still consume. Such a member therefore also
+//! queries the other members, as does a member behind a load balancer, where each client may reach only one member.
 //!
-//! Invariant: while the other members can be reached, a restart hides no client that they know.
+//! Invariant: while the other members are reachable, a restarted member lists every client that they know.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ use crate::broker::forward::{HOP, TOTAL, is_forwarded};
 
 /// Within this time every running client sends a heartbeat. By default clients send one every thirty seconds.
 const ALL_HEARD_AFTER: Duration = Duration::from_secs(45);
-/// Much less than the three seconds that a client waits for the answer.
+/// Timeout for querying another member. Well below the client's own 3 s timeout.
 const PEER_LIMIT: Duration = Duration::from_millis(500);
 
 /// The client ids of a consumer group.
@@ -45,7 +45,7 @@ pub async fn list(core: &Core, command: &RemotingCommand) -> Outcome {
     list.map(success_with).ok_or_else(none)
 }
 
-/// Has the other members tell their clients of a group to rebalance, because its clients here have changed.
+/// Reports a local change in a consumer group to the other members, so that they notify their clients to rebalance.
 pub fn tell_members(core: &Core, group: &str) {
     if core.has_own_consumers() {
         let notice = RemotingCommand::request(request::NOTE_CONSUMERS_CHANGED)
@@ -56,7 +56,7 @@ pub fn tell_members(core: &Core, group: &str) {
     }
 }
 
-/// The client ids that any member knows.
+/// Returns the union of a consumer group's client ids across all members.
 pub async fn of_all_members(core: &Core, group: &str) -> BTreeSet<String> {
     let elsewhere = known_to_others(core, group).await;
     let mut ids = core.clients.consumer_ids(group);
@@ -76,8 +76,8 @@ async fn known_to_others(core: &Core, group: &str) -> Vec<String> {
     let asked = core.members_elsewhere().into_iter().map(|address| {
         let command = command.clone();
         async move {
-            // A member that knows no client, or does not answer, adds nothing. The request itself has longer,
-            // because its timeout resets the connection on which sends are forwarded.
+            // A member that knows no client, or does not respond, adds nothing. The RPC's own timeout is longer,
+            // because its expiry resets the connection on which sends are forwarded.
             let asked = core.client.invoke(&address, command, TOTAL);
             let answer = timeout(PEER_LIMIT, asked).await.ok()?.ok()?;
             ConsumerIdList::decode(&answer.body).ok().map(|list| list.consumer_id_list)

@@ -1,8 +1,8 @@
 //! Keeps subscriptions in the replicated state, for members that have had no heartbeat of the group yet.
 //!
-//! Consumers compare tags themselves, so such a member may hand them all messages. They do not check an SQL92
-//! expression again. So SQL92 subscriptions are kept. Go's push consumer calls every pull `TAG`, so of its groups it
-//! is also kept that they subscribe by tags.
+//! Consumers re-check tags, so such a member may return all messages unfiltered. They do not re-check SQL92
+//! expressions, so SQL92 subscriptions are persisted. Go's push consumer labels every pull `TAG`, so for its groups the
+//! state also records that they really subscribe by tags.
 //!
 //! Invariant: the leader answers a heartbeat after it has tried to store the subscriptions in it.
 
@@ -16,17 +16,17 @@ use raftmq_protocol::names;
 use super::manager::Subscription;
 use crate::broker::core::Core;
 
-/// Whether a client's pulls say `TAG` only if it subscribes by tags.
+/// Returns whether this client labels its pulls `TAG` only when it really subscribes by tags.
 pub fn names_its_filter(language: Language) -> bool {
     language != Language::GO
 }
 
-/// The kept subscription of a group to a topic.
+/// Returns a group's persisted subscription to a topic.
 pub fn kept(core: &Core, group: &str, topic: &str) -> Option<KeptSubscription> {
     core.view.with_state(|state| state.subscriptions().get(group, topic).cloned())
 }
 
-/// The commands that bring the state up to the subscriptions of these groups, after a heartbeat.
+/// Returns the commands that update these groups' persisted subscriptions after a heartbeat.
 pub(super) fn changes<'a>(
     core: &Core,
     groups: impl Iterator<Item = (&'a str, Vec<Arc<Subscription>>)>,
@@ -51,7 +51,7 @@ pub(super) fn changes<'a>(
     commands
 }
 
-/// What has to replace the kept subscription.
+/// Returns the new value of a persisted subscription, if it needs an update.
 fn change(
     Subscription { data, filter }: &Subscription,
     kept: Option<KeptSubscription>,
@@ -63,7 +63,7 @@ fn change(
         true if filter.is_err() => return None,
         true => KeptSubscription { expression: Some(sub_string.clone()), version: *sub_version },
         false if kept.is_none() && names_its_filter(language) => return None,
-        // Other clients raise the version at each rebalance, and their pulls are believed anyway.
+        // Non-Go clients bump the version at each rebalance, and the filter type in their pulls is trusted anyway.
         false if names_its_filter(language) => KeptSubscription::default(),
         false => KeptSubscription { expression: None, version: *sub_version },
     };

@@ -1,7 +1,7 @@
-//! The client lists of large groups, collected from this member and the others.
+//! Caches the client id lists of large consumer groups, merged from all members.
 //!
-//! Invariant: a client gets a list that was made after its request, or a recent one that includes every change of
-//! which this member has told any client.
+//! Invariant: a client gets a list built after its request, or a recent one that includes every change of which this
+//! member has notified any client.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use tokio::time::{Duration, Instant};
 
 use super::manager::ClientManager;
 
-/// After this time the other members are asked again, even if the group has not changed here.
+/// Lifetime of a cached list. The other members are then queried again, even if nothing changed locally.
 const ASKED_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// The last list of each large group. It is shared by the many clients that ask at the same time.
+/// The cached client list of each large consumer group, shared by concurrent requests.
 #[derive(Default)]
 pub struct KnownLists(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Option<KnownList>>>>>);
 

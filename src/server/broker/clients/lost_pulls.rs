@@ -1,9 +1,9 @@
-//! Frees consumers that wait for pulls which were lost with their former connection.
+//! Unblocks consumers that are waiting on pulls lost with their previous connection.
 //!
-//! Go's client always waits half a minute for such a pull. Java's does when a write, and not a read, met the reset.
-//! Both commit their offsets every five seconds, so the sign is a commit for a queue that was never pulled on its
-//! connection. The consumer is then told to rebalance, gets a list of its group without itself, and drops its queues.
-//! At a second notice it takes them again, with new pulls.
+//! The Go client always waits 30 s for such a pull; the Java client does if a write, not a read, hit the connection
+//! reset. Both commit offsets every 5 s, so the symptom is a commit for a queue never pulled on that connection. The
+//! broker then triggers a rebalance and returns a client list that omits the consumer, which drops its queues. A second
+//! rebalance makes it take them again, with new pulls.
 //!
 //! Invariant: this happens at most once for each group of a connection, and no other client gets that list.
 
@@ -22,17 +22,17 @@ use crate::broker::answer::success_with;
 use crate::broker::core::Core;
 use crate::broker::forward::{POLL_PERIOD, is_forwarded};
 
-/// On an older connection the client has given up its lost pulls by itself.
+/// How long a new connection is watched. After that, the client's lost pulls have timed out anyway.
 const WATCHED_FOR: Duration = Duration::from_secs(30);
-/// How long after a commit the queue's pull may still come.
+/// How long to wait for a Go client's pull after its offset commit for the queue.
 const GO_PULL_WAIT: Duration = Duration::from_millis(500);
-/// Java's client repeats a failed pull after a second.
+/// How long to wait for a Java client's pull. It retries a failed pull after one second.
 const JAVA_PULL_WAIT: Duration = Duration::from_millis(1_500);
-/// For how long the lists lack the consumer. It asks once for each of its topics.
+/// How long the consumer is omitted from the client list. It requests the list once per topic.
 const UNLISTED_FOR: Duration = Duration::from_secs(1);
-/// The most queues that are watched on one connection.
+/// Maximum number of queues that are watched on one connection.
 const QUEUES_MAX: usize = 4_096;
-/// Clients ignore an empty list.
+/// Placeholder client id, because clients ignore an empty list.
 const NOBODY: &str = "raftmq@rebalance";
 
 /// The connections of consumers, by id.
@@ -41,7 +41,7 @@ pub struct LostPulls(Mutex<BTreeMap<u64, Watched>>);
 
 struct Watched {
     since: Instant,
-    /// Whether a queue was pulled, by a hash of its group and name. The others only had a commit.
+    /// Whether each queue was pulled, keyed by a hash of group and queue. False means only a commit was seen.
     queues: BTreeMap<u64, bool>,
     rebalanced: BTreeSet<String>,
     unlisted: BTreeSet<String>,
@@ -53,7 +53,7 @@ impl LostPulls {
         self.0.lock().remove(&id);
     }
 
-    /// The answer to a request for the list of a group, if its sender is to drop its queues.
+    /// Returns a client list that omits the caller, if the caller must drop its queues.
     pub fn list_without(
         &self,
         connection: &Connection,
@@ -71,7 +71,7 @@ impl LostPulls {
     }
 }
 
-/// Notes a pull or a commit. Only behind a balancer does a consumer come back before its pulls time out.
+/// Records a pull or an offset commit. Only behind a load balancer does a consumer reconnect before its pulls time out.
 pub fn note(core: &Arc<Core>, command: &RemotingCommand, connection: &Arc<Connection>) {
     let pull_wait = match command.language {
         Language::GO => GO_PULL_WAIT,

@@ -1,9 +1,8 @@
 //! The connected clients, with their groups and subscriptions.
 //!
-//! A connection makes a client a member of a group. Heartbeats renew the membership. It ends when the client
-//! unregisters, when the connection closes, or after two minutes without a heartbeat. When the members or topics of
-//! a consumer group change, all its members are told (see `notify`), so that they rebalance now and not at their next
-//! timer.
+//! Group membership is per connection, and heartbeats renew it. It ends when the client unregisters, the connection
+//! closes, or two minutes pass without a heartbeat. When a consumer group's members or topics change, all its members
+//! are notified (see `notify`), so that they do not wait for their periodic rebalance.
 //!
 //! Invariant: a connection is in a group's table exactly if the connection index lists that group for it. The client
 //! ids of a consumer group are those of its members.
@@ -31,14 +30,14 @@ pub const CLIENT_EXPIRY: Duration = Duration::from_secs(120);
 /// The subscriptions of a group without members are remembered for this long.
 pub(super) const SUBSCRIPTION_EXPIRY: Duration = Duration::from_secs(600);
 
-/// The most disagreeing groups that are named.
+/// Maximum number of groups reported as having inconsistent subscriptions.
 const DISAGREEING_MAX: usize = 10;
 
 /// The operations of a connection that the manager needs.
 pub trait ClientChannel: Send + Sync + 'static {
     /// Unique among the connections of this process.
     fn id(&self) -> u64;
-    /// Sends a request that is not answered.
+    /// Sends a one-way request.
     fn notify(&self, command: RemotingCommand);
     /// Closes the connection.
     fn close(&self);
@@ -67,7 +66,7 @@ pub struct Member<C> {
     /// The client's version, as RocketMQ's ordinal.
     pub version: i32,
     last_heartbeat: Instant,
-    /// The last change of the group of which the client was told.
+    /// Sequence number of the last group change of which the client was notified.
     pub(super) told: u64,
     /// A digest of the client's subscriptions; none until a heartbeat contained them.
     subscribed: Option<u64>,
@@ -100,13 +99,13 @@ pub(super) struct ConsumerGroup<C> {
     pub(super) client_ids: BTreeMap<String, usize>,
     /// The number of changes of members or topics.
     pub(super) changes: u64,
-    /// The last change of which any client was told.
+    /// Sequence number of the last group change of which any client was notified.
     pub(super) newest_told: u64,
     pub(super) turn: Turn,
-    /// The encoded answer with all client ids, and the number of the change that it includes.
+    /// Cached response with all client ids, and the sequence number of the last change it includes.
     pub(super) id_list: Option<(u64, Bytes)>,
-    /// None until a heartbeat contained subscriptions. A heartbeat without them may be the first one after a restart
-    /// of this member.
+    /// The subscriptions by topic; `None` until a heartbeat carries them. The first heartbeat after this member
+    /// restarts may omit them.
     subscriptions: Option<BTreeMap<String, Arc<Subscription>>>,
     consume_type: ConsumeType,
     message_model: MessageModel,
@@ -183,19 +182,19 @@ pub struct Departure {
 
 pub(super) struct Tables<C> {
     pub(super) consumers: BTreeMap<String, ConsumerGroup<C>>,
-    /// Consumer groups whose members have to be told of a change.
+    /// Consumer groups with pending rebalance notifications.
     pub(super) untold: BTreeSet<String>,
     producers: BTreeMap<String, HashMap<u64, Member<C>>>,
     connections: HashMap<u64, Groups>,
-    /// The connection over which each client that sends messages was last heard.
+    /// The most recent connection of each producer, by client id.
     channels: HashMap<String, Arc<C>>,
-    /// The user of each connection on which a client has signed, and whether it was a super user then.
+    /// The authenticated user of each connection, and whether it was a super user at the time.
     users: HashMap<u64, (Arc<str>, bool)>,
 }
 
 #[derive(Default)]
 struct Groups {
-    /// The client of the connection, if it sends messages.
+    /// The connection's client id, if the client is a producer.
     client_id: Option<String>,
     consumers: BTreeSet<String>,
     producers: BTreeSet<String>,
@@ -210,7 +209,7 @@ pub struct ClientManager<C = Connection> {
 }
 
 impl<C: ClientChannel> ClientManager<C> {
-    /// A manager without clients. If `notify_ids_changed` is false, members are not told of changes.
+    /// Creates an empty manager. If `notify_ids_changed` is false, it sends no rebalance notifications.
     pub fn new(notify_ids_changed: bool) -> Self {
         let tables = Tables {
             consumers: BTreeMap::new(),
@@ -223,7 +222,7 @@ impl<C: ClientChannel> ClientManager<C> {
         ClientManager { tables: Mutex::new(tables), notify_ids_changed, changed: Notify::new() }
     }
 
-    /// Notes a heartbeat. `accepts` decides whether a consumer group may exist here. Returns whether the client
+    /// Records a heartbeat. `accepts` decides whether a consumer group may exist here. Returns whether the client
     /// should send its subscriptions in full next time.
     pub fn heartbeat(
         &self,
@@ -313,7 +312,7 @@ impl<C: ClientChannel> ClientManager<C> {
         departed.then(|| Departure { group: group.to_owned(), client_id: member.client_id })
     }
 
-    /// Notes who signs on a connection. Its rights decide what the broker sends there unasked.
+    /// Records a connection's authenticated user, whose permissions decide what the broker may push to it.
     pub fn signed_by(&self, channel_id: u64, caller: &Caller) {
         if let Some(name) = &caller.name {
             self.tables.lock().users.insert(channel_id, (Arc::clone(name), caller.is_super));
@@ -325,8 +324,8 @@ impl<C: ClientChannel> ClientManager<C> {
         self.tables.lock().users.get(&channel_id).cloned()
     }
 
-    /// Notes that a client that sends messages can be reached over a connection. False if a connected client of another
-    /// user has this id.
+    /// Records the connection on which a producer can be reached. Returns false if another user's connected client has
+    /// this id.
     pub fn answers_to(&self, client_id: &str, channel: &Arc<C>) -> bool {
         self.tables.lock().answers_to(client_id, channel)
     }
@@ -336,14 +335,14 @@ impl<C: ClientChannel> ClientManager<C> {
         self.tables.lock().channels.get(client_id).cloned()
     }
 
-    /// Whether a client is connected as a member of a group.
+    /// Returns whether a client is connected as a member of a group.
     pub fn is_member(&self, group: &str, client_id: &str) -> bool {
         let tables = self.tables.lock();
         let group = tables.consumers.get(group);
         group.is_some_and(|group| group.has(client_id))
     }
 
-    /// The number of connections over which clients have sent heartbeats, as far as they count.
+    /// Returns the number of connections that have sent heartbeats and satisfy `counts`.
     pub fn connected(&self, counts: impl Fn(u64) -> bool) -> usize {
         self.tables.lock().connections.keys().filter(|id| counts(**id)).count()
     }
@@ -482,7 +481,7 @@ impl<C: ClientChannel> Tables<C> {
                 consumers.forget_id(&known.client_id);
             }
         }
-        // A new member asks for the list by itself, and is told in the next turn.
+        // A new member requests the client list on its own, and is notified in the next notification pass.
         let subscribed = known.as_ref().and_then(|known| known.subscribed);
         let told = known.map_or(consumers.turn.through, |known| known.told);
         if let Some(member) = consumers.members.get_mut(&id) {
@@ -506,7 +505,7 @@ impl<C: ClientChannel> Tables<C> {
         let user = |id| self.users.get(&id).map(|(name, _)| name);
         match self.channels.get(client_id) {
             Some(known) if known.id() == id => return true,
-            // It would get the replies to that client's requests.
+            // Otherwise another user could intercept the replies to that client's requests.
             Some(known) if user(known.id()) != user(id) => return false,
             _ => {}
         }
@@ -557,7 +556,7 @@ impl<C: ClientChannel> ConsumerGroup<C> {
         self.client_ids.contains_key(client_id)
     }
 
-    /// Notes that a client is a member on one connection less.
+    /// Decrements a client id's connection count, and removes the id at zero.
     fn forget_id(&mut self, client_id: &str) {
         if let Some(connections) = self.client_ids.get_mut(client_id) {
             *connections -= 1;
@@ -567,14 +566,14 @@ impl<C: ClientChannel> ConsumerGroup<C> {
         }
     }
 
-    /// Takes over the consume type, message model and start offset, which every heartbeat contains.
+    /// Adopts the consume type, message model and start offset, which every heartbeat contains.
     fn consume_as(&mut self, consumer: &ConsumerData) {
         self.consume_type = consumer.consume_type;
         self.message_model = consumer.message_model;
         self.consume_from_where = consumer.consume_from_where;
     }
 
-    /// Takes over a member's subscriptions. Returns whether the set of topics changed.
+    /// Adopts a member's subscriptions for the group. Returns whether the set of topics changed.
     fn subscribe(&mut self, consumer: &ConsumerData) -> bool {
         let subscriptions = self.subscriptions.get_or_insert_default();
         let mut changed = false;
@@ -593,7 +592,7 @@ impl<C: ClientChannel> ConsumerGroup<C> {
     }
 }
 
-/// The same for members that subscribe to the same messages, in whatever order they say so.
+/// Returns an order-independent hash of a consumer's subscriptions.
 fn digest(consumer: &ConsumerData) -> u64 {
     let one = |data: &SubscriptionData| {
         let mut hasher = DefaultHasher::new();

@@ -1,4 +1,4 @@
-//! Tests of the connected clients and of the notices to them.
+//! Tests of client tracking and rebalance notifications.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
@@ -60,7 +60,7 @@ fn beat(manager: &ClientManager<Channel>, channel: &Arc<Channel>, data: &Heartbe
     manager.heartbeat(channel, Language::JAVA, 400, data, |_| true)
 }
 
-/// A time at which every group has rested.
+/// Returns a time at which every group's debounce period has passed.
 fn after_rest() -> Instant {
     Instant::now() + Duration::from_secs(3_600)
 }
@@ -179,7 +179,7 @@ async fn a_crowd_is_told_in_turns_and_each_client_once() {
     assert!((1..crowd.len() / 4).contains(&first), "{first} at a time");
     while manager.tell_some(after_rest()) {}
     assert_eq!(each(), [1; 2_000]);
-    // A waiting client is told even if the group changes continuously.
+    // A waiting client is notified even if the group changes continuously.
     for round in 0..crowd.len() / first {
         manager.tell_group("g");
         assert!(manager.tell_some(after_rest()), "round {round}");

@@ -1,4 +1,4 @@
-//! The clients that are connected to this member, and the notices to them about their groups.
+//! Tracks the clients connected to this member, and sends them rebalance notifications.
 
 pub mod asked;
 pub mod front_ends;

@@ -1,17 +1,15 @@
-//! Tells consumers that their group has changed.
+//! Notifies consumers that their group has changed.
 //!
-//! A consumer that is told requests the ids of all clients of the group and distributes the queues again. If
-//! thousands of clients come or go at a time, telling each of them of every change would take all of the broker's
-//! time, and sends would wait. So:
+//! A notified consumer requests all client ids of the group and rebalances. If thousands of clients join or leave at
+//! once, notifying each of every change would saturate the broker and delay sends. Therefore:
 //!
-//! - One notice covers all changes since the client's last notice.
-//! - A large group is told in turns. A turn begins when the group has rested for a moment, and tells each client once.
-//! - Only some clients are told at a time, and fewer while the broker's threads are busy.
-//! - The list of ids of a large group takes long to make, so it is made once for all clients that are told together.
+//! - One notification covers all changes since the client's previous one.
+//! - A large group is notified in passes. A pass starts after a short quiet period, and notifies each client once.
+//! - Only some clients are notified at a time, and fewer while the broker's threads are busy.
+//! - A large group's id list is expensive to build, so clients that are notified together share one.
 //!
-//! Invariants: every client is told after the last change of its group. The list that it then gets contains all
-//! changes of which any client was told. The client that has waited longest is told first. Notices are sent outside
-//! the lock.
+//! Invariants: every client is notified after the last change of its group. The list it then gets contains all changes
+//! of which any client was notified. The longest-waiting client goes first. Notifications are sent outside the lock.
 
 use std::sync::Arc;
 
@@ -26,23 +24,22 @@ use super::manager::{ClientChannel, ClientManager, ConsumerGroup, Tables};
 use super::turn::Turn;
 use crate::broker::core::Core;
 
-/// The interval between rounds of notices. Rounds are short, so that sends get in between.
+/// Interval between notification rounds. Rounds are short, so that sends can interleave.
 const ROUND: Duration = Duration::from_millis(10);
-/// The total number of ids that the clients told in one round may request. All members of a group of 200 are told at
-/// once.
+/// Budget per round: clients notified times the ids that each will request. A group of 200 fits in one round.
 const IDS_PER_ROUND: usize = 50_000;
-/// Changes within this time share one notice.
+/// Changes within this window are coalesced into one notification.
 const GATHERING: Duration = Duration::from_millis(50);
-/// The list of a larger group is not made again for each change, and the group is told when it has rested.
+/// Above this group size, the id list is not rebuilt for each change, and notifications are debounced.
 const LISTED_ANEW_MAX: usize = 64;
 
 /// A timer that is later than this shows that the broker's threads are busy.
 const LATENESS_USUAL: Duration = Duration::from_millis(2);
-/// While they are busy, the next round waits this many times longer than the timer was late.
+/// While the threads are busy, the next round is delayed by this multiple of the timer's lateness.
 const YIELD_PER_LATENESS: u32 = 4;
 const YIELD_MAX: Duration = Duration::from_millis(100);
 
-/// Sends the notices of changes while the broker runs.
+/// Sends rebalance notifications for as long as the broker runs.
 pub async fn tell_consumers(core: Arc<Core>) {
     let wants_notices = |group: &str| {
         core.view.group(group).is_none_or(|config| config.notify_consumer_ids_changed_enable)
@@ -58,7 +55,7 @@ pub async fn tell_consumers(core: Arc<Core>) {
     }
 }
 
-/// How long to leave the threads to others when a timer was this late.
+/// Returns how long to back off, given how late a timer fired.
 fn yield_after(lateness: Duration) -> Duration {
     match lateness > LATENESS_USUAL {
         true => (lateness * YIELD_PER_LATENESS).min(YIELD_MAX),
@@ -72,7 +69,7 @@ impl<C: ClientChannel> ClientManager<C> {
         self.note_change(&mut self.tables.lock(), group);
     }
 
-    /// Notes that a group has changed and that its members have to be told.
+    /// Records a group change and schedules notifications to its members.
     pub(super) fn note_change(&self, tables: &mut Tables<C>, group: &str) {
         let Some(changed) = tables.consumers.get_mut(group) else { return };
         changed.changes += 1;
@@ -90,8 +87,8 @@ impl<C: ClientChannel> ClientManager<C> {
         self.tell_some_of(now, |_| true)
     }
 
-    /// Tells the next clients of each changed group that wants notices, up to the limit of a round. False if no client
-    /// is left to be told.
+    /// Notifies one round of clients in each changed group that has notifications enabled. Returns false if none
+    /// remain.
     fn tell_some_of(&self, now: Instant, wants_notices: impl Fn(&str) -> bool) -> bool {
         let mut told = Vec::new();
         let more = {
@@ -142,14 +139,13 @@ impl<C: ClientChannel> ClientManager<C> {
 }
 
 impl<C: ClientChannel> ConsumerGroup<C> {
-    /// As [`ClientManager::listed_at_least`]. A client whose list lacks the latest changes will be told of them
-    /// later.
+    /// See [`ClientManager::listed_at_least`]. A client whose list lacks the latest changes is notified again later.
     fn listed_at_least(&self) -> Option<u64> {
         (self.members.len() > threshold!(ListedClients, LISTED_ANEW_MAX))
             .then_some(self.newest_told)
     }
 
-    /// The clients to tell next, and whether others remain.
+    /// Returns the clients to notify next, and whether others remain.
     fn next_told(&mut self, now: Instant) -> (Vec<Arc<C>>, bool) {
         let through = self.turn.through;
         if self.members.values().all(|member| member.told >= through) {

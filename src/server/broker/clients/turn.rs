@@ -1,18 +1,18 @@
-//! One round of notifying a consumer group's members, and when the next may begin.
+//! One notification pass over a consumer group's members, and when the next may begin.
 
 use tokio::time::{Duration, Instant};
 
-/// A large group has rested when it has not changed for this long.
+/// Debounce period: a large group is notified once it has been unchanged for this long.
 const REST: Duration = Duration::from_millis(100);
-/// A large group that does not rest is told after this time.
+/// Maximum notification delay for a large group that keeps changing.
 const REST_AWAITED_MAX: Duration = Duration::from_secs(1);
 
-/// The present turn of telling a group's members, and what happened since it began.
+/// The current notification pass over a group's members, and the changes since it began.
 #[derive(Default)]
 pub(super) struct Turn {
-    /// The turn ends when all members know of this change.
+    /// The pass ends when all members have been notified of the change with this sequence number.
     pub(super) through: u64,
-    /// The times of the first and of the last change after that one.
+    /// Times of the first and last change since the pass began.
     pub(super) changed: Option<(Instant, Instant)>,
 }
 
@@ -22,7 +22,7 @@ impl Turn {
         self.changed = Some((first, now));
     }
 
-    /// Whether the changes since the turn began are still likely to be followed by others.
+    /// Returns whether the next pass should still wait, because more changes are likely.
     pub(super) fn awaits_rest(&self, now: Instant) -> bool {
         self.changed.is_some_and(|(first, last)| {
             now.duration_since(last) < REST && now.duration_since(first) < REST_AWAITED_MAX

@@ -1,8 +1,8 @@
-//! Assigns the queues of a topic to the consumers of a group that let the broker do that, and says whether they pull or
-//! pop. Java's push consumers ask for this after `setClientRebalance(false)`.
+//! Broker-side rebalancing: assigns a topic's queues to a group's consumers, each with its mode (pull or POP). Java
+//! push consumers request this after `setClientRebalance(false)`.
 //!
-//! Invariant: if the queues or the consumers are not known at the moment, the answer has no list, and consumers keep
-//! what they have. After a refusal, a Java consumer would never ask again.
+//! Invariant: while the queues or consumers are unknown, the response has no list and consumers keep their assignment.
+//! After an error response, a Java consumer would never ask again.
 
 use std::collections::BTreeSet;
 
@@ -23,9 +23,9 @@ use crate::broker::lead::feature_level;
 
 const PULL: &str = "PULL";
 const POP: &str = "POP";
-/// The number that stands for all queues of a broker.
+/// The queue id that stands for all queues of a broker.
 const ALL_QUEUES: i32 = -1;
-/// Consumers wait a second or more for the answer.
+/// Timeout for a route lookup. The consumer's own timeout is at least one second.
 const ROUTE_LIMIT: Duration = Duration::from_millis(800);
 
 /// Sets whether a group pulls or pops the messages of a topic.
@@ -55,7 +55,7 @@ pub async fn set_mode(core: &Core, wanted: &RequestModeBody) -> Outcome {
     Ok(success())
 }
 
-/// The queues of one consumer.
+/// Returns the queues assigned to one consumer.
 pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
     let QueryAssignmentBody { consumer_group: group, topic, client_id, .. } = asked;
     let sharing = core.view.with_state(|state| state.request_modes().popped(group, topic));
@@ -75,7 +75,7 @@ pub async fn query(core: &Core, asked: &QueryAssignmentBody) -> AssignmentBody {
     AssignmentBody { message_queue_assignments: assignments }
 }
 
-/// A topic's route with the members' own addresses.
+/// Fetches a topic's route with the members' real addresses, without aliases.
 pub async fn route_of(core: &Core, topic: &str) -> Option<TopicRouteData> {
     ask_route(core, route_request(topic).with_ext(raftmq_protocol::alias::WITHOUT, true)).await
 }
@@ -102,7 +102,7 @@ async fn ask_route(core: &Core, ask: RemotingCommand) -> Option<TopicRouteData> 
     None
 }
 
-/// The consumer's part of the sorted queues. None if the consumer is not known, or its strategy.
+/// Returns the consumer's share of the sorted queues, or `None` if the consumer or its strategy is unknown.
 fn assigned(
     queues: Vec<MessageQueue>,
     consumers: &[String],

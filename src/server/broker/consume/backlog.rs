@@ -1,6 +1,6 @@
-//! What a consumer group has not consumed. `consumerProgress`, the metrics and the console all count it here.
+//! Computes consumer lag for `consumerProgress`, the metrics and the console.
 //!
-//! Invariant: a message counts until it is acknowledged or committed, also in flight and in a retry topic.
+//! Invariant: a message counts as lag until it is acked or committed, even while in flight or in a retry topic.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use raftmq_engine::state::{State, Topic};
 use raftmq_engine::traffic::GroupTraffic;
 use raftmq_protocol::{light_queue, names};
 
-/// The most pairs of group and topic whose pulls are remembered.
+/// Maximum number of (group, topic) pairs whose pull offsets are tracked.
 const PULLED_MAX: usize = 100_000;
 
 /// A group's progress in a queue.
@@ -26,7 +26,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// The progress of a group in a queue that has these offsets.
+    /// Returns a group's progress in a queue whose offsets span `first..end`.
     pub fn in_queue(
         state: &State,
         group: &str,
@@ -36,7 +36,7 @@ impl Progress {
         // Offsets below the first one belong to a deleted topic of this name, and are no lag.
         let offset = state.offsets().get(group, topic, queue_id).unwrap_or(first).max(0);
         let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        // A pop moves the offset on, unless it is in order.
+        // A POP advances the consumer offset before the ack, unless it is an ordered POP.
         let passed = count(state.popped().passed_count(group, topic, queue_id));
         let in_flight = count(state.popped().message_count(group, topic, queue_id));
         Progress { consumed: offset.saturating_sub(passed).max(0), in_flight, end }
@@ -57,7 +57,7 @@ impl Progress {
         state.topics().get(topic).into_iter().flat_map(each)
     }
 
-    /// The messages that the group has not finished.
+    /// Returns the number of messages that the group has not finished consuming.
     pub fn lag(self) -> i64 {
         self.end.saturating_sub(self.consumed).max(0)
     }
@@ -86,12 +86,13 @@ fn existing(state: &State, topic: String) -> Option<Arc<str>> {
 /// A group and a topic.
 type Pulling = (Arc<str>, Arc<str>);
 
-/// How far groups have pulled from this leader. Between that and the committed offset, messages are in flight.
+/// The offsets up to which groups have pulled from this leader. Messages between the committed offset and the pull
+/// offset are in flight.
 #[derive(Default)]
 pub struct Pulled(Mutex<FastMap<Pulling, FastMap<i32, i64>>>);
 
 impl Pulled {
-    /// Notes that a group has got the messages of a queue below an offset.
+    /// Records that a group has pulled a queue up to `offset` (exclusive).
     pub fn note(&self, of: &GroupTraffic, queue_id: i32, offset: i64) {
         let mut pulled = self.0.lock();
         if pulled.len() >= PULLED_MAX {

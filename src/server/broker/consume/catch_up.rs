@@ -1,4 +1,4 @@
-//! Limits how fast consumers that are far behind are served while messages are sent.
+//! Rate-limits the catch-up reads of lagging consumers while producers are sending.
 //!
 //! The messages for such a consumer are no longer in memory. Without a limit, reading them takes so much of the disk
 //! and the processor that sends take several times as long. So while messages are sent, all these consumers together
@@ -12,23 +12,23 @@ use tokio::time::{Duration, Instant};
 
 /// The interval at which the rate of sends is measured.
 const WINDOW: Duration = Duration::from_millis(100);
-/// The longest wait. It is shorter than any client's time limit.
+/// Maximum throttling delay. Shorter than any client's timeout.
 pub const WAIT_MAX: Duration = Duration::from_secs(5);
 /// Reads may always have this many times the rate of sends, even if the configured limit is lower.
 const TIMES_SENT: u64 = 4;
 
-/// What a pull or pop does if its messages are in files.
+/// How a pull or POP handles throttling when its messages must be read from disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reader {
-    /// It waits for its turn.
+    /// The request waits for its time slot.
     Waits,
-    /// It has waited, so this is its turn.
+    /// The request has already waited, and reads now.
     HasWaited,
-    /// It has other messages for its client. So it reads only if it need not wait.
+    /// The request already has messages to return, so it reads only if it need not wait.
     CannotWait,
 }
 
-/// Gives readers their turns to read from files; see the module.
+/// Rate limiter that gives out time slots for catch-up reads from disk.
 pub struct CatchUp {
     bytes_per_second: u64,
     turns: Mutex<Turns>,
@@ -37,7 +37,7 @@ pub struct CatchUp {
 struct Turns {
     window_began: Instant,
     sent_before: Totals,
-    /// The present limit; none while no messages are sent.
+    /// The current read rate limit; `None` while producers are idle.
     bytes_per_second: Option<u64>,
     /// The time from which the next reader may read.
     next: Instant,
@@ -55,8 +55,8 @@ impl CatchUp {
         CatchUp { bytes_per_second, turns: Mutex::new(turns) }
     }
 
-    /// The time at which a reader may read that many bytes; none if it may read at once. A reader that does not wait
-    /// until then has no turn, and others go on without it.
+    /// Returns when a reader may read `bytes`, or `None` for immediately. If the reader will not wait until then, no
+    /// slot is reserved and others are not delayed.
     pub fn turn(&self, now: Instant, sent: Totals, bytes: usize, waits: bool) -> Option<Instant> {
         let mut turns = self.turns.lock();
         let passed = now.saturating_duration_since(turns.window_began);
@@ -72,7 +72,7 @@ impl CatchUp {
         if turn > now && !waits {
             return Some(turn);
         }
-        #[allow(clippy::cast_precision_loss)] // of far more bytes than one answer has
+        #[allow(clippy::cast_precision_loss)] // only at sizes far above one response
         let takes = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
         turns.next = turn + takes;
         (turn > now).then_some(turn)
@@ -96,7 +96,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
     const ANSWER_BYTES: usize = 256 << 10;
 
-    /// Measures how many bytes readers without pauses get in the second second, while sends have a constant rate.
+    /// Measures the bytes that greedy readers get between 1 s and 2 s, at a constant send rate.
     fn read_beside(catch_up: &CatchUp, began: Instant, sent_per_second: Totals) -> u64 {
         let (mut passed, mut bytes) = (Duration::ZERO, 0);
         while passed < Duration::from_secs(2) {

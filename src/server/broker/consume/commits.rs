@@ -1,15 +1,14 @@
 //! Collects offset commits and writes them to the log in batches.
 //!
-//! Consumers commit every queue every few seconds, and usually do not wait for an answer. Of the commits for a group
-//! and queue, only the last one is kept. A flush proposes all collected commits together. It happens after the flush
-//! period, or at once if a client waits for the answer, reads the offset, or the broker hands over leadership. The
-//! log also has to contain that a group has taken up a reset, that is, pulled from the new offset. The leader counts
-//! the reset as taken up from that pull on, and writes later commits behind it.
+//! Consumers commit every queue every few seconds, usually one-way. Only the last commit per group and queue is kept. A
+//! flush proposes all buffered commits together: after the flush period, or immediately if a client awaits a response
+//! or reads the offset, or on leadership transfer. The log must also record that a group has adopted an offset reset,
+//! that is, pulled from the new offset. The leader treats the reset as adopted from that pull on, and writes later
+//! commits after that record.
 //!
-//! Invariant: a commit is answered only after it is applied. A reader that first waits for
-//! [`OffsetCommits::settled`] sees every commit that this broker accepted before. A commit that was forwarded, or
-//! came with a pull, never replaces a newer one. A commit from before a reset is never written behind the entry that
-//! the reset was taken up.
+//! Invariant: a commit is acknowledged only after it is applied. A reader that first awaits [`OffsetCommits::settled`]
+//! sees every commit that this broker accepted earlier. A commit that was forwarded, or piggybacked on a pull, never
+//! replaces a newer one. A commit from before a reset is never written after the entry that marks the reset as adopted.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -20,7 +19,7 @@ use raftmq_replication::machine::Refusal;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant, timeout};
 
-/// The offset that a commit sets.
+/// Identifies a consumer offset.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OffsetKey {
     /// Consumer group.
@@ -44,22 +43,22 @@ pub type CommitReply = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 #[derive(Default)]
 struct Gathering {
     commits: BTreeMap<OffsetKey, i64>,
-    /// The resets that groups have taken up, with their offsets.
+    /// The offset resets that consumers have adopted, with their target offsets.
     taken: BTreeMap<OffsetKey, i64>,
     replies: Vec<CommitReply>,
     first_at: Option<Instant>,
     urgent: bool,
     /// The commits of the flush that is under way, by key.
     flushing: Vec<(OffsetKey, i64)>,
-    /// The resets of the flush that is under way.
+    /// The adopted offset resets in the flush in progress.
     flushing_taken: BTreeMap<OffsetKey, i64>,
     /// The number of the flush that will write what is collected now.
     next_flush: u64,
 }
 
-/// A batch for the log.
+/// A batch of offset commits to write to the log.
 pub struct Flush {
-    /// Resets that groups have taken up. They are written to the log before the commits.
+    /// Offset resets that consumers have adopted. They are written to the log before the commits.
     pub taken: BTreeMap<OffsetKey, i64>,
     /// The commits.
     pub commits: Vec<(OffsetKey, i64)>,
@@ -99,8 +98,8 @@ impl OffsetCommits {
         }
     }
 
-    /// Adds a commit that may be older than the present offset. If it is older, it is answered and has no effect.
-    /// `known` returns the applied offset. While another commit for the key is under way, `reply` is returned.
+    /// Adds a possibly stale commit. If it is below the current offset, it is acknowledged but has no effect. `known`
+    /// returns the applied offset. Hands `reply` back while another commit for the key is pending.
     pub fn commit_late(
         &self,
         key: OffsetKey,
@@ -141,7 +140,7 @@ impl OffsetCommits {
         }
     }
 
-    /// Adds a commit. Returns `reply` if there is no room.
+    /// Buffers a commit. Hands `reply` back if the buffer is full.
     fn gather(
         &self,
         gathering: &mut Gathering,
@@ -165,8 +164,8 @@ impl OffsetCommits {
         None
     }
 
-    /// Notes that a group pulls from the offset to which it was reset. Commits that still wait are older than the
-    /// reset and are dropped, as they are while a reset stands.
+    /// Records that a group has adopted an offset reset by pulling from the new offset. Buffered commits predate the
+    /// reset and are dropped, like commits that arrive while a reset is pending.
     pub fn take_reset(&self, key: OffsetKey, offset: i64) {
         let mut gathering = self.gathering.lock();
         if gathering.taken(&key) == Some(offset) {
@@ -179,12 +178,12 @@ impl OffsetCommits {
         self.wake.notify_one();
     }
 
-    /// The offset of a reset that the group has taken up, until that is known to be applied.
+    /// Returns the offset of an adopted reset, until the adoption is known to be applied.
     pub fn taken_reset(&self, key: &OffsetKey) -> Option<i64> {
         self.gathering.lock().taken(key)
     }
 
-    /// Whether a commit for `key`, or the fact that its group has taken up a reset, is not applied yet.
+    /// Returns whether `key` has a commit or a reset adoption that is not applied yet.
     pub fn unsettled(&self, key: &OffsetKey) -> bool {
         let gathering = self.gathering.lock();
         gathering.has(key) || gathering.taken(key).is_some()
@@ -259,8 +258,8 @@ impl OffsetCommits {
         }
     }
 
-    /// Ends a flush with its outcome. After a failure, a reset still counts as taken up as long as this member may
-    /// lead. The next flush repeats it, which has no effect if it was written the first time.
+    /// Completes a flush. After a failure, a reset still counts as adopted as long as this member may be the leader.
+    /// The next flush retries the adoption, which is idempotent.
     pub fn done(&self, flush: Flush, outcome: &Result<(), Refusal>) {
         {
             let mut gathering = self.gathering.lock();
@@ -283,7 +282,7 @@ impl OffsetCommits {
         }
     }
 
-    /// Drops the collected commits and refuses those with a reply. A flush that is under way keeps its own outcome.
+    /// Drops the buffered commits and fails those awaiting a reply. A flush in progress keeps its own outcome.
     pub fn abandon(&self, refusal: &Refusal) {
         let given_up = self.gathering.lock().take();
         self.flushed.send_modify(|flushed| *flushed = given_up.number.max(*flushed));
@@ -294,7 +293,7 @@ impl OffsetCommits {
 }
 
 impl Gathering {
-    /// Whether a commit for `key` waits or is being flushed.
+    /// Returns whether a commit for `key` waits or is being flushed.
     fn has(&self, key: &OffsetKey) -> bool {
         self.newest(key).is_some()
     }
@@ -310,7 +309,7 @@ impl Gathering {
         found.ok().map(|at| self.flushing[at].1)
     }
 
-    /// The offset of a reset that the group has taken up.
+    /// Returns the offset of a reset that the group has adopted.
     fn taken(&self, key: &OffsetKey) -> Option<i64> {
         self.taken.get(key).or_else(|| self.flushing_taken.get(key)).copied()
     }

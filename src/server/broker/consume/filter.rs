@@ -17,7 +17,7 @@ use raftmq_protocol::tags;
 
 use crate::broker::answer::{Failure, Outcome, success};
 
-/// The most tags in a subscription. A pull may bring its own, which are then read each time.
+/// Maximum number of tags in a subscription. A pull may carry its own tags, which are then parsed each time.
 const TAGS_MAX: usize = 4_096;
 
 /// Selects the messages that a consumer wants. Cheap to clone.
@@ -25,8 +25,8 @@ const TAGS_MAX: usize = 4_096;
 pub enum Filter {
     /// All messages.
     All,
-    /// Messages whose tag has one of these hashes. A pulling consumer compares the tags themselves, and for a pop
-    /// the broker does.
+    /// Messages whose tag has one of these hashes. The tag strings are then compared by the consumer for a pull, and by
+    /// the broker for a POP.
     Tags(Arc<BTreeSet<i32>>),
     /// Messages whose properties match an SQL92 expression. The consumer does not check them again.
     Properties(Arc<PropertyFilter>),
@@ -35,7 +35,7 @@ pub enum Filter {
 /// Why a subscription has no valid filter.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoFilter {
-    /// The text is RocketMQ's.
+    /// Unsupported expression type. The message text is RocketMQ's.
     #[error("The broker does not support consumer to filter message by {0}")]
     Type(String),
     #[error("it has more than {TAGS_MAX} tags: subscribe to all, or use more topics")]
@@ -74,7 +74,7 @@ impl Filter {
         })
     }
 
-    /// Calls `fetch` with the messages that are wanted.
+    /// Calls `fetch` with this filter as a message selector.
     pub fn select<T>(&self, fetch: impl FnOnce(Wanted<'_>) -> T) -> T {
         match self {
             Filter::All => fetch(Wanted::All),
@@ -85,7 +85,7 @@ impl Filter {
         }
     }
 
-    /// Whether a message is wanted. `record` is called only if the tag's hash cannot decide that.
+    /// Returns whether a message is wanted. `record` is called only if the tag's hash cannot decide that.
     pub fn selects(&self, tag_hash: i32, record: impl FnOnce() -> Option<Bytes>) -> bool {
         match self {
             Filter::All => true,
@@ -109,7 +109,7 @@ impl From<NoFilter> for Failure {
     }
 }
 
-/// Refuses an SQL92 expression if the settings do not allow it.
+/// Rejects an SQL92 expression if the settings do not allow it.
 pub fn check_allowed(config: &BrokerConfig, expression_type: &str) -> Result<(), NoFilter> {
     match expression_type == EXPRESSION_TAG || config.enable_property_filter {
         true => Ok(()),

@@ -7,7 +7,7 @@ use raftmq_engine::state::{Command, CommittedOffset};
 use super::commits::OffsetKey;
 use crate::broker::core::Core;
 
-/// Proposes the collected offset commits. Resets that groups have taken up are proposed before them.
+/// Proposes the buffered offset commits, preceded by the offset resets that consumers have adopted.
 pub async fn flush_commits(core: Arc<Core>) {
     loop {
         let flush = core.consuming.commits.next_flush().await;

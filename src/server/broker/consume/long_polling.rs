@@ -1,4 +1,4 @@
-//! Pulls that found no message and wait for their queue.
+//! Long polling: parks pulls that found no message until their queue has one.
 //!
 //! A waiting ("parked") pull is stored by topic and queue, with the offset that the queue's end has to pass. It
 //! leaves the table exactly once, with a reason: its queue grew, its deadline passed, or the broker released all
@@ -24,7 +24,7 @@ pub struct Parked<P> {
     pub queue_id: i32,
     /// The pull wakes as soon as the queue's next offset is greater than this.
     pub offset: i64,
-    /// The latest time at which the pull leaves.
+    /// The time at which the parked pull times out.
     pub deadline: Instant,
     /// The connection of the pull. When it closes, the pull is discarded.
     pub connection_id: u64,
@@ -35,9 +35,9 @@ pub struct Parked<P> {
 /// Why a parked pull has left the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// Its queue has a message at its offset or beyond.
+    /// The pull's queue now has a message at or after the requested offset.
     Arrived,
-    /// Its deadline has passed.
+    /// The pull timed out.
     Deadline,
     /// All pulls were released.
     Released,
@@ -48,7 +48,7 @@ pub enum Reason {
 pub struct Woken<P> {
     /// The pull.
     pub parked: Parked<P>,
-    /// Why it left the table.
+    /// Why the pull was woken.
     pub reason: Reason,
 }
 
@@ -106,7 +106,7 @@ impl<P> LongPolling<P> {
         Ok(())
     }
 
-    /// Notes that the queue's next offset is now `max_offset`, and wakes the pulls that wait for an earlier one.
+    /// Records that the queue's next offset is now `max_offset`, and wakes the pulls that wait for an earlier one.
     pub fn arrived(&self, topic: &str, queue_id: i32, max_offset: i64) {
         if self.parked() == 0 {
             return;
@@ -128,7 +128,7 @@ impl<P> LongPolling<P> {
         self.release_if(Reason::Deadline, |parked| parked.deadline <= now);
     }
 
-    /// Removes all pulls from the table, so that they are answered with what is there.
+    /// Releases all parked pulls, so that they are answered with whatever is available.
     pub fn release_all(&self) {
         self.release_if(Reason::Released, |_| true);
     }
@@ -161,7 +161,7 @@ impl<P> LongPolling<P> {
         drop(discarded);
     }
 
-    /// Waits until pulls have left the table, and returns them.
+    /// Waits until parked pulls are woken, and returns them.
     pub async fn woken(&self) -> Vec<Woken<P>> {
         loop {
             let ready = std::mem::take(&mut self.table.lock().ready);
@@ -211,7 +211,7 @@ impl<P> Table<P> {
     }
 }
 
-/// Removes a pull from the queues of its connection.
+/// Removes a pull from the per-connection index.
 fn forget<P>(places: &mut HashMap<u64, Vec<(String, i32)>>, parked: &Parked<P>) {
     let Some(of_connection) = places.get_mut(&parked.connection_id) else { return };
     let is_its = |place: &(String, i32)| place.1 == parked.queue_id && place.0 == parked.topic;

@@ -36,39 +36,39 @@ pub mod reset_notices;
 pub mod retry_owner;
 pub mod stuck;
 
-/// The most offset commits that wait to be written to the log.
+/// Maximum number of offset commits that wait to be written to the log.
 const COMMITS_MAX: usize = 100_000;
-/// The most backward commits that wait at a time for news of their connection.
+/// Maximum number of backward offset commits that are held to see whether their connection closes.
 const COMMITS_BACK_MAX: usize = 10_000;
-/// The default limit for reads of consumers that are far behind, per second and core.
+/// Default catch-up read rate for lagging consumers, per second and core.
 const CATCH_UP_BYTES_PER_CORE: u64 = 40 << 20;
 /// The percentage of physical memory that is assumed to hold the newest part of the log, as in RocketMQ.
 const MEMORY_REACH_PERCENT: u64 = 40;
 
-/// The shared parts for serving consumers only.
+/// Shared state used only for serving consumers.
 pub struct Consuming {
     /// Pulls that wait for messages.
     pub long_polling: Arc<LongPolling<Pull>>,
     /// Offset commits that wait to be written to the log.
     pub commits: OffsetCommits,
-    /// The parts for POP.
+    /// Shared state for POP.
     pub popping: Popping,
-    /// Which consumers know of an operator's resets.
+    /// Tracks which consumers have seen an operator's offset resets.
     pub reset_notices: ResetNotices,
     /// How far groups have pulled.
     pub pulled: Pulled,
-    /// Where the queues stand that are consumed in order.
+    /// Tracks ordered-consumption queues whose offset is not advancing.
     pub standstills: stuck::Standstills,
     /// Limits the reads of consumers that are far behind.
     pub catch_up: CatchUp,
-    /// Permits for backward commits, which wait for a moment.
+    /// Permits for commits that move an offset backwards, which are held briefly.
     commits_back: Arc<Semaphore>,
     /// A message within this distance of the log's end counts as recent, because memory is assumed to hold it.
     memory_reach_bytes: u64,
 }
 
 impl Consuming {
-    /// The parts of a broker with these settings on this machine.
+    /// Creates the consumer-side state, sized for this configuration and host.
     pub fn new<H: Host>(
         config: &BrokerConfig,
         host: &H,
@@ -94,8 +94,7 @@ impl Consuming {
         }
     }
 
-    /// Ends the service as leader. Waiting commits are refused, because the next leader has to take them, and
-    /// waiting pulls are answered.
+    /// Handles a step-down: rejects buffered commits, which must go to the next leader, and releases parked pulls.
     pub fn leads_no_more(&self, refusal: &Refusal) {
         self.commits.abandon(refusal);
         self.reset_notices.clear();
@@ -103,7 +102,7 @@ impl Consuming {
         self.release_waiting();
     }
 
-    /// Has all waiting pulls and pops answered with what is there.
+    /// Releases all long-polling pulls and POPs, so that they return whatever is available.
     pub fn release_waiting(&self) {
         self.long_polling.release_all();
         self.popping.waiting.release_all();

@@ -1,9 +1,9 @@
 //! Offsets: the progress of groups, and the first and last offset of queues.
 //!
-//! Only the leader answers these requests, after it has made sure that it still leads. So an answer never comes from
-//! a member that is behind, and no client steps back because of one.
+//! Only the leader serves these requests, after confirming its leadership. A response thus never comes from a lagging
+//! member, and never makes a client rewind.
 //!
-//! Invariant: an answer includes every commit that was accepted before the request. "No offset" is answered only if
+//! Invariant: a response includes every commit that was accepted before the request. "No offset" is answered only if
 //! the group certainly has none.
 
 use std::sync::Arc;
@@ -32,7 +32,7 @@ use crate::broker::forward::{hand_over, is_forwarded, no_leader};
 /// How many times a late commit waits for other commits of its queue before it is refused.
 const LATE_TRIES: usize = 3;
 
-/// How long a backward commit waits for the end of its connection.
+/// How long a backward offset commit is held to see whether its connection closes.
 const ABANDONED_WITHIN: Duration = Duration::from_millis(500);
 
 /// Handles an offset commit.
@@ -59,9 +59,9 @@ fn newest(core: &Core, key: &OffsetKey) -> Option<i64> {
         .or_else(|| core.view.offset(&key.group, &key.topic, key.queue_id))
 }
 
-/// Handles a commit that moves the group backwards. The consumer may intend this. But the commit may also have been
-/// delayed on a connection that its client has given up, and the client may have committed a higher offset through
-/// another member since. In that case the connection ends right behind the commit, so the commit waits for that.
+/// Handles a commit that moves the offset backwards. The consumer may intend this, but the commit may also have been
+/// delayed on an abandoned connection while the client committed a higher offset through another member. In that case
+/// the connection closes right after the commit, so the commit is held briefly to see whether it does.
 fn commit_back(
     core: &Arc<Core>,
     request: Request,
@@ -80,13 +80,13 @@ fn commit_back(
     let request = Request { command: request.command.detached(), ..request };
     tokio::spawn(async move {
         let _room = room;
-        // The conditions below hold for both outcomes.
+        // The checks below apply whether or not the wait timed out.
         drop(timeout(ABANDONED_WITHIN, request.connection.closing()).await);
         let is_abandoned = request.connection.is_abandoned() && !core.is_stopping();
         let has_advanced = newest(&core, &key).is_some_and(|newest| from < newest);
         match (is_abandoned, has_advanced) {
             (true, _) => request.responder.respond(success()),
-            // The higher offset may never be committed, if this member is cut off.
+            // The higher offset may never be committed, if this member is partitioned.
             (false, true) => take_late(&core, request, began),
             (false, false) => take(&core, request, key, offset, began),
         }
@@ -96,7 +96,7 @@ fn commit_back(
 /// Commits an offset, unless an operator's reset prevents it.
 fn take(core: &Arc<Core>, request: Request, key: OffsetKey, offset: i64, began: Instant) {
     if reset_stands(core, &key) {
-        // This member may no longer lead, so the present leader has to decide.
+        // This member may no longer lead, so the current leader has to decide.
         return take_late(core, request, began);
     }
     if missed_reset(core, &key, request.connection.id(), offset).is_some() {
@@ -118,20 +118,20 @@ fn take(core: &Arc<Core>, request: Request, key: OffsetKey, offset: i64, began: 
     core.consuming.commits.commit(key, offset, Some(reply));
 }
 
-/// Passes a commit to the present leader. It counts as late, because it may have waited for long.
+/// Hands an offset commit to the current leader. It is treated as possibly stale, because it may have been delayed.
 fn take_late(core: &Arc<Core>, request: Request, began: Instant) {
     hand_over(core, request, began, |core, command, _| async move {
         commit_and_wait(&core, &command).await
     });
 }
 
-/// Handles a commit that did not arrive directly from its client. It may have waited at a member that was paused or
-/// cut off, while its client gave it up and committed a higher offset elsewhere. So it never moves an offset back.
+/// Handles a commit that did not come directly from its client, and never moves the offset back. It may have been stuck
+/// at a paused or partitioned member while the client timed out and committed a higher offset elsewhere.
 async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
     let (key, offset) = parse_commit(core, command)?;
     let (tell, told) = oneshot::channel();
     let mut reply: CommitReply = Box::new(move |outcome| {
-        // The send fails if the request was given up and its task no longer waits.
+        // Sending on the channel fails if the request was cancelled.
         let _ = tell.send(outcome);
     });
     for _ in 0..LATE_TRIES {
@@ -154,15 +154,15 @@ async fn commit_and_wait(core: &Core, command: &RemotingCommand) -> Outcome {
     Err(no_leader())
 }
 
-/// Whether an operator has reset the group and the group has not pulled from the new offset yet. Until then no
-/// commit counts, and none may be collected that would reach the log after the group has taken the reset up.
+/// Returns whether an offset reset is pending: the group has not pulled from the new offset yet. Until it does, commits
+/// are ignored, and none may be buffered that would reach the log after the reset is adopted.
 fn reset_stands(core: &Core, key: &OffsetKey) -> bool {
     mistake!(CommitsUndoResets => return false);
     standing_reset(core, key).is_some()
 }
 
-/// The offset of a reset that the group has not taken up yet. The leader counts a reset as taken up as soon as the
-/// group pulls from the new offset, before the log contains that.
+/// Returns the target offset of a pending reset. The leader treats a reset as adopted as soon as the group pulls from
+/// the new offset, before the log records that.
 pub fn standing_reset(core: &Core, key: &OffsetKey) -> Option<i64> {
     // Read before the state: a reset that is no longer listed here is already applied.
     let taken = core.consuming.commits.taken_reset(key);
@@ -170,7 +170,7 @@ pub fn standing_reset(core: &Core, key: &OffsetKey) -> Option<i64> {
     reset.filter(|offset| taken != Some(*offset))
 }
 
-/// The present offset of a group that was reset, if a consumer at `offset` may not know of the reset.
+/// Returns a group's current offset, if a consumer at `offset` may have missed an offset reset.
 pub fn missed_reset(core: &Core, key: &OffsetKey, connection_id: u64, offset: i64) -> Option<i64> {
     if core.consuming.reset_notices.is_empty() {
         return None;
@@ -244,7 +244,7 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
     let rows = core.view.offsets().0.into_iter();
     let rows = rows.map(|(group, topic, queues)| (key(&topic, &group), queues));
     let mut all = AllOffsets { offset_table: rows.collect(), ..AllOffsets::default() };
-    // They are read after the offsets, so every pop that has moved one of those is seen.
+    // In-flight messages are read after the offsets, so every POP that has advanced one of the offsets is seen.
     let in_flight = core.view.with_state(|state| {
         Vec::from_iter(
             state.popped().queues().filter_map(|(queue, _)| state.popped().first_in(&queue)),
@@ -263,8 +263,8 @@ pub(crate) async fn all(core: &Core) -> Result<AllOffsets, Failure> {
     Ok(all)
 }
 
-/// The first offset of a young queue. A group without an offset in the queue begins there, whatever its clients'
-/// policy is.
+/// Returns the first offset of a recently created queue. A group with no offset in it starts there, regardless of its
+/// clients' start policy.
 ///
 /// Clients notice a new queue only after a while. Those that begin at the end would skip all messages that were sent
 /// until then.
@@ -281,10 +281,10 @@ pub(super) fn young_queue(core: &Core, key: &OffsetKey) -> Result<Option<i64>, F
     Ok(is_young.then_some(bounds.min))
 }
 
-/// Whether the queue, whose first message is at `first`, was added to the topic while the group already consumed the
-/// other queues. New queues get the highest ids. A group's retry topic exists since its first heartbeat. If the
-/// retry topic is younger than the queue, the group is new: it may have begun at the end of some queues and not have
-/// reached this one yet.
+/// Returns whether the queue, whose first message is at `first`, was added to the topic while the group already
+/// consumed the other queues. New queues get the highest ids. A group's retry topic exists since its first heartbeat.
+/// If the retry topic is younger than the queue, the group is new: it may have begun at the end of some queues and not
+/// have reached this one yet.
 fn grew_by(core: &Core, key: &OffsetKey, first: Position) -> bool {
     let progress = core.view.progress(&key.group, &key.topic);
     let consumes_others = progress.range(..key.queue_id).next().is_some();
@@ -298,7 +298,7 @@ pub async fn max(core: &Core, queue: &GetMaxOffsetHeader) -> Result<i64, Failure
     Ok(core.view.max_offset(&queue.topic, queue.queue_id))
 }
 
-/// The offset of the first message that is kept.
+/// Returns the offset of the oldest retained message.
 pub async fn min(core: &Core, queue: &QueueHeader) -> Result<i64, Failure> {
     core.read_barrier().await?;
     Ok(core.view.min_offset(&queue.topic, queue.queue_id)?)
@@ -314,7 +314,7 @@ pub async fn search_by_time(core: &Core, asked: &SearchOffsetHeader) -> Result<i
     Ok(core.view.offset_by_time(&asked.topic, asked.queue_id, asked.timestamp, boundary)?)
 }
 
-/// The store time of the first message that is kept; -1 if there is none.
+/// Returns the store time of the oldest retained message, or -1 if there is none.
 pub async fn earliest_time_ms(core: &Core, queue: &QueueHeader) -> Result<i64, Failure> {
     core.read_barrier().await?;
     let first = core.view.min_offset(&queue.topic, queue.queue_id)?;

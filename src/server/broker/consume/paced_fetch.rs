@@ -1,4 +1,4 @@
-//! Fetches messages for a consumer, within the limit for consumers that are far behind.
+//! Fetches messages for a consumer, subject to the catch-up rate limit for lagging consumers.
 
 use std::cell::Cell;
 
@@ -10,8 +10,7 @@ use super::catch_up::Reader;
 use super::filter::Filter;
 use crate::broker::core::Core;
 
-/// Fetches messages of a queue, or returns the time of the reader's turn to read them from files. Then they are being
-/// read ahead meanwhile.
+/// Fetches a queue's messages. If the disk read is throttled, starts read-ahead and returns the time to retry at.
 ///
 /// # Errors
 /// When an index or the log is damaged.

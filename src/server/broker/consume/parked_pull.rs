@@ -1,4 +1,4 @@
-//! A pull between its checks and its answer. It is kept small, because it may wait for long.
+//! A validated pull that awaits its response. It is kept small, because it may be parked for a long time.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub struct Pull {
     pub(super) asker: Asker,
     pub(super) topic: String,
     pub(super) queue_id: i32,
-    /// The offset at which the next search begins, behind messages that were examined and not wanted.
+    /// The offset at which the next scan starts, past the messages already filtered out.
     pub(super) offset: i64,
     /// The offset that the client requested.
     pub(super) requested_offset: i64,
@@ -31,7 +31,7 @@ pub struct Pull {
     pub(super) topic_sys_flag: i32,
     pub(super) group_sys_flag: i32,
     pub(super) traffic: Arc<GroupTraffic>,
-    /// What the pull does if its messages are in files.
+    /// How the pull handles throttling when its messages must be read from disk.
     pub(super) reader: Reader,
 }
 

@@ -5,8 +5,8 @@
 //! end has "moved", after it has made sure that it still leads. A follower that is behind holds such a pull, and
 //! then answers that there are no messages.
 //!
-//! Invariant: every answer contains the queue's bounds and a next offset that is safe to commit. A successful answer
-//! always contains messages.
+//! Invariant: every response contains the queue's bounds and a next offset that is safe to commit. A successful
+//! response always contains messages.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -39,8 +39,8 @@ use crate::broker::{long_names, repair_wait};
 /// seconds.
 const HOLD_MAX: Duration = Duration::from_secs(20);
 
-/// The most messages whose properties one pull examines. To ask again costs as much as to examine some hundred of them,
-/// so they are more than the messages whose tags one pull examines.
+/// Maximum number of messages whose properties one pull scans. A new request costs as much as scanning a few hundred,
+/// so this exceeds the limit for tag filters.
 const EXAMINED_MAX: usize = 3_200;
 
 const FLAG_COMMIT_OFFSET: i32 = 1;
@@ -54,11 +54,11 @@ const FORBIDDEN_BY_TOPIC: i32 = 3;
 /// What to do with a pull after its queue was searched.
 enum Verdict {
     Answer(i32, FetchResult),
-    /// There are no messages, or none up to the end is wanted.
+    /// There are no messages, or none up to the queue's end matches the filter.
     Wait(FetchResult),
     /// The offset is beyond the end.
     Beyond(FetchResult),
-    /// The messages are in files, and other pulls read first.
+    /// The disk read is throttled until this time.
     NotBefore(Instant),
     Fail(Failure),
 }
@@ -70,13 +70,13 @@ pub fn handle(core: &Arc<Core>, request: Request, asker: Asker) {
     }
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
     match header.and_then(|header| check(core, &header, request.command.language)) {
-        // Only the leader notes that the group has learned of its reset.
+        // Only the leader can record that the group has seen its offset reset.
         Ok(Checked { reset: Some(_), .. }) if !core.serving() => {
             refused(core, request, asker, no_leader());
         }
         // A removed member gets no more messages, and clients may keep its address for half a minute.
         Ok(_) if !core.serving() && !core.is_member() => refused(core, request, asker, no_leader()),
-        // The consumer would be moved past messages that the leader has.
+        // This follower lacks rewritten messages that the leader has, so the consumer would skip them.
         Ok(checked) if !core.serving() && lacks_carried(core, &checked.topic) => {
             refused(core, request, asker, no_leader());
         }
@@ -112,7 +112,7 @@ fn lacks_carried(core: &Core, topic: &str) -> bool {
         && core.view.lacks_kept_log()
 }
 
-/// The present offset of a group that was reset, if this consumer may not know of the reset.
+/// Returns the group's current offset, if this consumer may have missed an offset reset.
 fn missed_reset(core: &Core, checked: &Checked, connection_id: u64) -> Option<i64> {
     if core.consuming.reset_notices.is_empty() || !core.serving() {
         return None;
@@ -168,7 +168,7 @@ fn refused(core: &Arc<Core>, request: Request, asker: Asker, failure: Failure) {
     refuse(request.responder, &failure);
 }
 
-/// The results of the checks.
+/// The parameters of a validated pull.
 struct Checked {
     topic: String,
     queue_id: i32,
@@ -180,7 +180,7 @@ struct Checked {
     topic_sys_flag: i32,
     group_sys_flag: i32,
     traffic: Arc<GroupTraffic>,
-    /// The offset to which an operator reset the group, if the group has not taken the reset up yet.
+    /// The target offset of a pending reset, which the group has not pulled from yet.
     reset: Option<(OffsetKey, i64)>,
 }
 
@@ -293,7 +293,8 @@ fn try_fetch(core: &Core, pull: &Pull, bytes_max: usize) -> Verdict {
         Err(error) => return Verdict::Fail(Failure::from(error)),
     };
     match fetched.status {
-        // To pass over a copy would take it from the consumers of the group that have the right.
+        // Fail on an unauthorized retry message: skipping it would lose it for the group's consumers that have
+        // permission.
         FetchStatus::Found => match core.check_copies(&pull.asker, topic, &fetched.records) {
             Ok(()) => Verdict::Answer(response::SUCCESS, fetched),
             Err(failure) => Verdict::Fail(failure),
@@ -327,8 +328,7 @@ fn fetch_first(core: &Arc<Core>, pull: Pull) {
     }
 }
 
-/// Memory for answers is short because other clients read too slowly. This pull waits until there is room for its
-/// messages.
+/// Waits for response buffer memory, then fetches. The memory is short when other clients read too slowly.
 fn fetch_when_writable(core: &Arc<Core>, pull: Pull) {
     let core = core.clone();
     tokio::spawn(async move {
@@ -346,12 +346,12 @@ fn answer_or_wait(core: &Arc<Core>, pull: Pull, bytes_max: usize) {
     }
 }
 
-/// The pull's first message is in an entry that is being repaired.
+/// Retries a pull after the corrupt entry that holds its first message is repaired.
 fn fetch_after_repair(core: &Arc<Core>, mut pull: Pull) {
     pull.reader = Reader::HasWaited;
     let core = core.clone();
     tokio::spawn(async move {
-        // Only a probe: how much room there is for the answer is known after the wait.
+        // Only a probe: the memory available for the response is known only after the wait.
         let probe = || match try_fetch(&core, &pull, usize::MAX) {
             Verdict::Fail(failure) => ready(Err(failure)),
             _ => ready(Ok(())),
@@ -369,7 +369,7 @@ fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
         Verdict::Answer(code, fetched) => answer(core, pull, code, &fetched),
         Verdict::Fail(failure) => fail(pull, &failure),
         Verdict::NotBefore(turn) => fetch_again(core, pull, turn),
-        // After an empty answer the consumer would pull here again at once.
+        // After an empty response the consumer would pull here again at once.
         Verdict::Wait(_) | Verdict::Beyond(_)
             if pull.deadline.is_some() && core.sheds_clients() =>
         {
@@ -379,7 +379,7 @@ fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
             );
         }
         Verdict::Wait(fetched) => {
-            // Messages that were examined and not wanted are not examined again.
+            // Do not rescan messages that the filter has rejected.
             pull.offset = pull.offset.max(fetched.next_begin_offset);
             match pull.deadline {
                 Some(deadline) if !core.is_stopping() => park(core, pull, deadline),
@@ -394,14 +394,14 @@ fn follow(core: &Arc<Core>, mut pull: Pull, verdict: Verdict) {
     }
 }
 
-/// Answers with a few bytes. So a client that parks many pulls and does not read the answers gets no more messages
-/// queued.
+/// Sends an empty "retry immediately" response, so that no more messages are buffered for a client that parks many
+/// pulls and does not read the responses.
 fn ask_again(core: &Core, pull: Pull) {
     let later = without_messages(core, &pull, FetchStatus::NoMatchedMessage, pull.offset);
     answer(core, pull, response::PULL_RETRY_IMMEDIATELY, &later);
 }
 
-/// The answer to a pull whose queue was not searched.
+/// Builds an empty fetch result without reading the queue.
 fn without_messages(core: &Core, pull: &Pull, status: FetchStatus, next: i64) -> FetchResult {
     FetchResult {
         status,
@@ -413,7 +413,7 @@ fn without_messages(core: &Core, pull: &Pull, status: FetchStatus, next: i64) ->
     }
 }
 
-/// Sends a consumer to the offset to which an operator reset its group.
+/// Redirects a consumer to the offset to which an operator reset its group.
 fn go_there(core: &Core, pull: Pull, offset: i64) {
     let moved = without_messages(core, &pull, FetchStatus::OffsetReset, offset);
     answer(core, pull, response::PULL_OFFSET_MOVED, &moved);
@@ -443,8 +443,7 @@ fn confirm_beyond(core: &Arc<Core>, mut pull: Pull) {
     });
 }
 
-/// Searches again when it is the pull's turn to read from files. Meanwhile the messages are read ahead, and the pull
-/// keeps none of them in memory.
+/// Fetches again when the throttling delay ends. Read-ahead runs meanwhile, and the pull holds no messages in memory.
 fn fetch_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
     pull.reader = Reader::HasWaited;
     let core = core.clone();
@@ -458,7 +457,7 @@ fn fetch_again(core: &Arc<Core>, mut pull: Pull, turn: Instant) {
     });
 }
 
-/// Whether an operator has reset the group since the pull arrived.
+/// Returns whether an operator has reset the group since the pull arrived.
 fn was_reset(core: &Core, pull: &Pull) -> bool {
     let reset = offsets::standing_reset(core, &pull.key());
     reset.is_some_and(|offset| offset != pull.requested_offset)
@@ -480,7 +479,7 @@ fn park(core: &Arc<Core>, pull: Pull, deadline: Instant) {
     }
 }
 
-/// Answers or parks again the pulls that have left the table.
+/// Answers woken pulls, or parks them again.
 pub async fn answer_woken(core: Arc<Core>) {
     loop {
         for Woken { parked, reason } in core.consuming.long_polling.woken().await {
@@ -503,8 +502,8 @@ pub fn fetch_last(core: &Arc<Core>, mut pull: Pull) {
 }
 
 fn nothing_there(core: &Core, pull: Pull, mut fetched: FetchResult) {
-    // On a member that is behind, only the client's own offset is sure not to be a step back. After messages that
-    // were not wanted, the client continues behind them.
+    // On a lagging member, only the client's own offset is sure not to rewind it. The client still advances past
+    // messages that were filtered out.
     fetched.next_begin_offset = pull.offset;
     let code = if pull.offset > pull.requested_offset {
         response::PULL_RETRY_IMMEDIATELY

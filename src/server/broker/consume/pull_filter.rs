@@ -76,7 +76,7 @@ fn of_group(
     }
 }
 
-/// The filter that follows from the replicated state and the pull; none if the next heartbeat has to tell it.
+/// Derives the filter from the replicated state and the pull. Returns `None` if only the next heartbeat can supply it.
 fn without_heartbeat(
     core: &Core,
     header: &PullHeader<'_>,
@@ -87,7 +87,7 @@ fn without_heartbeat(
     let is_believed = names_its_filter(language) || names::is_retry_topic(header.topic);
     let kept = kept(core, header.consumer_group, header.topic);
     let by_tags = match &kept {
-        // A newer subscription may be one by SQL92.
+        // A subscription newer than the persisted one may use SQL92.
         Some(kept) if kept.expression.is_none() => {
             says_tags && (is_believed || kept.version >= header.sub_version)
         }

@@ -1,4 +1,4 @@
-//! Grants, renews and releases the queue locks of consumers in order, and frees the locks of holders that are gone.
+//! Grants, renews and releases the queue locks of ordered consumers, and frees the locks of dead holders.
 //!
 //! The locks are replicated state, see [`raftmq_engine::state::Locks`]. This file only decides whether a holder is gone
 //! before its lease has ended. The leader judges that by its connections:
@@ -8,8 +8,8 @@
 //!   longer relies on it. The lock is freed when another client asks for it. So a holder that died together with the
 //!   last leader does not block its queues until the lease ends.
 //!
-//! Invariant: a lock that was renewed after the judgement is not freed. A client holds no lock on the queues that an
-//! answer leaves out.
+//! Invariant: a lock renewed after its holder was declared gone is not freed. A client holds no lock on the queues that
+//! a response omits.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,12 +26,12 @@ use crate::broker::clients::ids;
 use crate::broker::clients::manager::Departure;
 use crate::broker::core::Core;
 
-/// The most queues in one request. Clients send the queues of one broker, at most ten thousand.
+/// Maximum number of queues in one request. Clients send the queues of one broker, at most ten thousand.
 const QUEUES_MAX: usize = 1 << 14;
-/// How often a request tries for a lock that was released while the request was handled.
+/// Maximum number of attempts to acquire a lock that was released while the request was being handled.
 const LOCK_TRIES: usize = 4;
-/// How long an answer may be under way. A client relies on a lock from the arrival of the answer, which is later
-/// than the time in the entry.
+/// Allowance for a response's transit time. The client's lease starts when the response arrives, which is later than
+/// the timestamp in the entry.
 const ANSWER_ON_ITS_WAY_MS: i64 = 3_000;
 
 /// Locks queues for a client, or renews its locks.
@@ -49,7 +49,7 @@ pub async fn lock(core: &Core, request: LockBatchRequest) -> Result<LockBatchRes
         let answer = try_lock(core, &request).await?;
         let left_out = left_out(&request, &answer);
         if !left_out.is_empty() {
-            // A grant goes through the log. A refusal does not, and a former leader would judge by old locks.
+            // A grant goes through the log, but a denial does not, and a deposed leader would base it on stale locks.
             core.read_barrier().await?;
         }
         if left_out.into_iter().all(is_denied) {
@@ -157,14 +157,14 @@ pub fn left(core: &Arc<Core>, departures: Vec<Departure>, may_return: bool) {
     }
 }
 
-/// Whether a holder without a connection to this leader no longer relies on its lock.
+/// Returns whether the holder is not connected to this leader and its client-side lease has expired.
 fn is_gone(core: &Core, group: &str, lock: &QueueLock) -> bool {
     let gone_at_ms = lock.granted_ms + LOCK_BELIEF_MS + ANSWER_ON_ITS_WAY_MS;
     mistake!(FreesUnseenHolders => let gone_at_ms = lock.granted_ms);
     core.view.lease_time_ms() >= gone_at_ms && !core.clients.is_member(group, &lock.client_id)
 }
 
-/// Whether the requesting client holds the queue's lock.
+/// Returns whether the requesting client holds the queue's lock.
 fn holds(core: &Core, request: &LockBatchRequest, queue: &MessageQueue) -> bool {
     lock_of(core, request, queue).is_some_and(|lock| *lock.client_id == *request.client_id)
 }
@@ -177,7 +177,7 @@ fn name(queue: &MessageQueue) -> QueueName {
     QueueName { topic: names::kept_topic(queue.topic.clone()), queue_id: queue.queue_id }
 }
 
-/// Whether there is such a queue that can be locked. A light queue cannot.
+/// Returns whether there is such a queue that can be locked. A light queue cannot.
 fn exists(core: &Core, queue: &MessageQueue) -> bool {
     let topic = name(queue).topic;
     if queue.broker_name.starts_with(LOGICAL_BROKER_PREFIX) {

@@ -1,15 +1,14 @@
-//! Remembers which consumers have learned of an operator's reset.
+//! Tracks which consumers have seen an operator's offset reset.
 //!
-//! While a group distributes its queues again, a queue may have two consumers for a moment. A reset stands in the
-//! log until one of them pulls from the new offset. The other one would go on from its old offset, and its commits
-//! would undo the reset, although nobody has consumed the messages for which the reset was made. So for resets to an
-//! earlier offset, the leader remembers the connections that know of the reset: those that were told, that pulled
-//! from the new offset, or that asked for the group's offset since.
+//! During a rebalance, a queue may briefly have two consumers. A reset stays pending in the log until one of them pulls
+//! from the new offset. The other would continue from its old offset, and its commits would undo the reset before
+//! anyone had re-consumed the messages. For backward resets, the leader therefore tracks the connections that know of
+//! the reset: those that were notified, pulled from the new offset, or queried the group's offset since.
 //!
-//! Invariant: while a consumer may not know of a reset, its commits do not advance the group. Before it gets any
-//! message, it is sent to the group's present offset. This ends when the group has committed everything that the
-//! queue held at the reset, or after [`REMEMBERED`]. The log does not contain this data, so a new leader knows only
-//! of resets that still stand.
+//! Invariant: while a consumer may have missed a reset, its commits do not advance the group, and it is redirected to
+//! the group's current offset before it gets any message. This ends when the group has committed everything the queue
+//! held at the reset, or after [`REMEMBERED`]. This data is not replicated, so a new leader knows only of pending
+//! resets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,7 +18,7 @@ use tokio::time::{Duration, Instant};
 
 use super::commits::OffsetKey;
 
-/// A client without a request for this long counts as gone.
+/// How long a reset is tracked. A client with no request for this long counts as gone.
 const REMEMBERED: Duration = Duration::from_secs(120);
 
 /// A queue normally has one consumer, or two for a moment. If more connections than this pull from it, as in a group
@@ -45,7 +44,7 @@ pub struct Reset {
     pub end: i64,
 }
 
-/// The connections that were told of a reset while it was being written to the log.
+/// The connections that were notified of a reset while it was being written to the log.
 struct Announced {
     to: i64,
     told: BTreeSet<u64>,
@@ -66,12 +65,13 @@ pub struct ResetNotices {
 }
 
 impl ResetNotices {
-    /// Whether no reset is remembered. Then no consumer can have missed one.
+    /// Returns whether no reset is remembered. Then no consumer can have missed one.
     pub fn is_empty(&self) -> bool {
         self.count.load(Ordering::Acquire) == 0
     }
 
-    /// Notes resets that are about to be applied. Consumers may be told of them before the operator gets an answer.
+    /// Records resets that are about to be applied. Consumers may be notified of them before the operator gets a
+    /// response.
     pub fn announce(&self, resets: &[Reset]) {
         let mut queues = self.queues.lock();
         for Reset { key, to, .. } in resets {
@@ -80,14 +80,14 @@ impl ResetNotices {
         self.count(&queues);
     }
 
-    /// Notes that announced resets were not applied.
+    /// Records that announced resets were not applied.
     pub fn withdraw(&self, resets: &[Reset]) {
         let mut queues = self.queues.lock();
         resets.iter().for_each(|reset| drop(queues.announced.remove(&reset.key)));
         self.count(&queues);
     }
 
-    /// Notes that announced resets were applied. From now on only the connections that were already told know of
+    /// Starts tracking announced resets once they are applied. Only connections already notified count as having seen
     /// them.
     pub fn begin(&self, resets: Vec<Reset>, now: Instant) {
         let mut queues = self.queues.lock();
@@ -100,8 +100,8 @@ impl ResetNotices {
         self.count(&queues);
     }
 
-    /// Notes that a connection knows of a queue's reset, if there was one. It was told the group's offset, or asked
-    /// for it, and goes on from `offset`.
+    /// Records that a connection has seen a queue's reset, if any: it received the group's offset and continues from
+    /// `offset`.
     pub fn heard(&self, key: &OffsetKey, connection: u64, offset: i64) {
         if self.is_empty() {
             return;
@@ -120,8 +120,8 @@ impl ResetNotices {
         }
     }
 
-    /// Whether a consumer may be at `offset` because it does not know of a reset that its group has taken up.
-    /// `committed` is the offset that the group has reached since.
+    /// Returns whether a consumer may be at `offset` because it missed a reset that its group has adopted. `committed`
+    /// is the offset that the group has reached since.
     pub fn has_missed(
         &self,
         key: &OffsetKey,

@@ -1,4 +1,4 @@
-//! Finds the queues that are consumed in order and do not move: one message keeps all later ones waiting.
+//! Detects head-of-line blocking: ordered-consumption queues in which one message holds up all later ones.
 //!
 //! Invariant: a queue counts only while a consumer has its lock or a message in flight. A queue that nobody consumes
 //! has a lag, and is not stuck.
@@ -11,11 +11,11 @@ use tokio::time::{Duration, Instant};
 
 use crate::broker::core::Core;
 
-/// The offset at which each queue in order stands before a message, and since when this leader has seen it there.
+/// The consumer offset of each ordered queue with a backlog, and when this leader first saw that offset.
 #[derive(Default)]
 pub struct Standstills(Mutex<BTreeMap<GroupQueue, (i64, Instant)>>);
 
-/// Looks at the offsets again, and returns each stuck queue with its offset and for how long it has stood there.
+/// Samples the offsets, and returns each stuck queue with its offset and how long it has been stuck.
 pub fn look(core: &Core) -> Vec<(GroupQueue, i64, Duration)> {
     let lease_time_ms = core.view.lease_time_ms();
     let waiting = match core.serving() {
@@ -34,7 +34,7 @@ pub fn look(core: &Core) -> Vec<(GroupQueue, i64, Duration)> {
     stuck.map(|(queue, (offset, since))| (queue.clone(), *offset, now - *since)).collect()
 }
 
-/// The queues in order that have a message at their group's offset.
+/// Returns the ordered-consumption queues that have a message waiting at their group's offset.
 fn waiting(state: &State, lease_time_ms: i64) -> Vec<(GroupQueue, i64)> {
     let locked = state.locks().iter().flat_map(|(group, locks)| {
         let held = locks.iter().filter(move |(_, lock)| lock.lasts(lease_time_ms));

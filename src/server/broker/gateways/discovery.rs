@@ -1,4 +1,5 @@
-//! Finds the group that serves MQTT or AMQP, if the name server does not name it: RocketMQ's, or that of a release.
+//! Discovers the group that serves MQTT or AMQP when the name server (RocketMQ's, or an earlier release's) does not
+//! report it.
 
 use futures_util::future::join_all;
 use raftmq_net::remoting::RemotingCommand;
@@ -8,10 +9,11 @@ use tokio::time::{Duration, sleep};
 use crate::broker::core::Core;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between two searches. Every new topic causes a registration.
+/// Minimum interval between searches. Registrations trigger them, and every new topic causes a registration.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Asks the other groups after each registration at such a name server, until one of them has a port.
+/// Queries the other groups after each registration with a name server that is unaware of gateways, until one of them
+/// has an MQTT or AMQP port.
 pub async fn discover(core: &Core) {
     while !super::has_port(core) && core.gateways.other_group.lock().is_none() {
         core.gateways.discovery_is_due.notified().await;

@@ -1,7 +1,8 @@
-//! Runs one gateway for one term: feeds its machine, proposes its steps, and writes to its clients.
+//! Drives one gateway for one term: feeds its protocol state machine, proposes its steps (batches of changes), and
+//! writes the output to clients.
 //!
-//! Invariant: bytes reach clients only after their step is applied. A machine whose step has failed is never used
-//! again, and the next one is loaded only after every earlier step is settled.
+//! Invariant: output reaches clients only after its step is applied. A state machine whose step failed is discarded,
+//! and the next one is loaded only after every earlier step is resolved.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -31,15 +32,15 @@ use crate::broker::lead::feature_level;
 use crate::broker::produce::admission::WritePermit;
 
 const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());
-/// The pause before a step is proposed again that found the queue of proposals full.
+/// Backoff before retrying a step that found the proposal queue full.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// How long that goes on, before clients are sent away.
+/// How long a step is retried before the clients are disconnected.
 const RETRY_LIMIT: Duration = Duration::from_secs(5);
-/// How long a new group may take to reach its feature level without a word in the log.
+/// How long a new group may take to reach the required feature level before a warning is logged.
 const LEVEL_PATIENCE: Duration = Duration::from_secs(5);
-/// The size at which a step takes no more work. A step has an entry's beginning to itself.
+/// The size at which a step accepts no more work. A step is always first in its log entry.
 const STEP_BYTES_TARGET: usize = 256 << 10;
-/// Room for the properties of a largest message.
+/// Allowance for the properties of a maximum-size message.
 const PROPERTIES_ROOM_BYTES: usize = 32 << 10;
 
 /// Runs until this member no longer leads in the term.
@@ -106,7 +107,7 @@ async fn store(
     }
 }
 
-/// A message with what every record has.
+/// Completes a published message with the fields and properties that every record has.
 fn completed(core: &Core, given: &Publication, now_ms: i64) -> GatewayMessage {
     let mut all = BytesMut::with_capacity(given.properties.len() + 96);
     all.extend_from_slice(&given.properties);
@@ -131,7 +132,8 @@ fn completed(core: &Core, given: &Publication, now_ms: i64) -> GatewayMessage {
     }
 }
 
-/// Whether a certificate with this common name signs a user in. None does so for the cluster's own user.
+/// Returns whether a certificate with this common name authenticates a user. Never true for the cluster's internal
+/// user.
 fn is_identity(core: &Core, name: &str) -> bool {
     core.config.gateway_certificate_identity
         && core.guard.options().own.as_ref().is_none_or(|own| own.access_key != name)
@@ -145,12 +147,12 @@ fn limits(core: &Core) -> Limits {
     Limits {
         message_bytes_max,
         step_bytes_target: STEP_BYTES_TARGET.min(entry_bytes / 16),
-        // Reading and delivering may each end with the largest piece of work.
+        // A step's input phase and its delivery phase may each end with a maximum-size work item.
         work_bytes_max: (entry_bytes / 3).max(message_bytes_max + PROPERTIES_ROOM_BYTES),
     }
 }
 
-/// One machine with its connections. They end when it is dropped.
+/// A gateway's state machine and its connections, which close when the driver is dropped.
 struct Driver<'a> {
     core: &'a Core,
     gateway: Gateway,
@@ -174,7 +176,7 @@ impl<'a> Driver<'a> {
             pipes: BTreeMap::new(),
             linger: Linger::default(),
         };
-        // Before the machine looks at any queue, so that it misses no arrival.
+        // Open the inbox before the state machine reads any queue, so that it misses no arrival.
         shared.inbox.open();
         let host = Arc::new(BrokerHost { core: Arc::clone(core), gateway });
         let protocol = match gateway {
@@ -187,7 +189,8 @@ impl<'a> Driver<'a> {
                 raftmq_mqtt::load(&rows, &*host, settings)?
             }
             Gateway::Amqp => {
-                // Commas separate too. A name with a comma, as earlier releases read it, stays valid.
+                // Commas are separators too. The unsplit name also stays valid, because earlier releases read it that
+                // way.
                 let listed =
                     config.amqp_virtual_hosts.split(';').flat_map(|it| it.split(',').chain([it]));
                 let names =
@@ -216,7 +219,7 @@ impl<'a> Driver<'a> {
         let (mut role, mut ticks) = (core.gateways.role.subscribe(), interval(TICK));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut in_flight = pin!(Fuse::terminated());
-        // The messages of the step in flight, and when it was proposed.
+        // The message count of the step in flight, and when it was proposed.
         let mut proposed = (0, Instant::now());
         while core.leads_in(self.term) {
             self.take_events();
@@ -231,7 +234,7 @@ impl<'a> Driver<'a> {
                     self.linger.proposed();
                     proposed = (step.messages.len(), Instant::now());
                     in_flight.set(store(core, self.gateway, self.term, step).fuse());
-                    // The next step begins with what had to wait for this one.
+                    // Start the next step with the input that had to wait for this one.
                     self.take_events();
                 } else {
                     self.release(step.outputs);
@@ -247,7 +250,7 @@ impl<'a> Driver<'a> {
                     self.with_machine(|machine, _| machine.applied());
                 }
                 _ = ticks.tick() => {
-                    // What has come meanwhile counts as a sign of life.
+                    // Process pending input first, so that it counts for keep-alive checks.
                     self.take_events();
                     self.with_machine(|machine, _| machine.tick());
                 }
@@ -260,8 +263,8 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// Until when the next step waits for the publishers that the last one has answered. Otherwise they would stay
-    /// split between two steps, and each would wait for both.
+    /// Returns how long to linger (as a deadline) for the publishers that the previous step acked. Otherwise publishers
+    /// would stay split between two alternating steps, and each would wait for both.
     fn lingers_until(&mut self) -> Option<Instant> {
         let (messages, is_full) = self.with_machine(|machine, _| machine.gathered());
         match self.linger.choose(messages, false, Instant::now()) {
@@ -317,7 +320,7 @@ impl<'a> Driver<'a> {
 impl Drop for Driver<'_> {
     fn drop(&mut self) {
         self.shared.inbox.close();
-        // The machine's host holds the core.
+        // Take the state machine out to break a reference cycle: its host holds the core.
         if let Some(machine) = self.shared.machine.lock().take() {
             self.pipes.iter().for_each(|(id, pipe)| pipe.put(machine.shutdown_notice(*id), true));
         }

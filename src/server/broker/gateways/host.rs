@@ -1,6 +1,6 @@
-//! Answers a gateway's questions from the group's applied state, by the rules of all other clients.
+//! Implements the gateways' `Host` on the group's applied state, under the same rules as for all other clients.
 //!
-//! Invariant: every right is checked against the present accounts. A gateway runs only on the leader, which has them.
+//! Invariant: every permission is checked against current accounts. A gateway runs only on the leader, which has them.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::broker::core::Core;
 use crate::broker::produce::admission::Origin;
 use crate::broker::produce::send::check_body;
 
-/// One read returns about so many bytes, but at least one message.
+/// Approximate size limit of one read. At least one message is always returned.
 const READ_BYTES: usize = 256 << 10;
 
 pub struct BrokerHost {
@@ -29,7 +29,7 @@ pub struct BrokerHost {
     pub gateway: Gateway,
 }
 
-/// Compares in a time that does not tell where two secrets differ.
+/// Compares two secrets in constant time.
 fn are_equal(one: &[u8], other: &[u8]) -> bool {
     subtle::ConstantTimeEq::ct_eq(one, other).into()
 }
@@ -43,7 +43,7 @@ impl BrokerHost {
                 .as_ref()
                 .is_none_or(|it| are_equal(it, account.secret.expose().as_bytes()))
         })?;
-        // A request that is open to all users of the remoting protocol opens nothing here.
+        // Use the relay request code, so that whitelisted remoting requests grant nothing here.
         Ok(guard.asker(&caller, request::RELAY_CONNECTION, user.address.ip()))
     }
 
@@ -175,7 +175,7 @@ impl Host for BrokerHost {
 
     fn read(&self, queue: u64, from: i64, count: usize) -> Option<Batch> {
         let (name, limits) = (self.gateway.queue(queue), FetchLimits::of_pull(count, READ_BYTES));
-        // The log reports its damage itself, and repairs it.
+        // The error can be dropped: the log reports and repairs its own corruption.
         let found = self.core.view.fetch_for_gateway(&name, from, limits).ok()?;
         if found.status == FetchStatus::NotYet {
             return None;
@@ -186,7 +186,7 @@ impl Host for BrokerHost {
             let record = record.ok()?;
             let offset = light_queue::offset_in(record.properties, &name)?;
             if bytes > READ_BYTES {
-                // Bodies have grown by decompression.
+                // Decompression has pushed the batch over its size limit.
                 batch.next = offset;
                 break;
             }

@@ -1,7 +1,7 @@
-//! The way between a client's connection and its gateway on this member.
+//! The in-process channel between a client's connection and its gateway.
 //!
-//! Invariant: a link has one piece of input with the gateway at a time, and one notice of sent bytes for each output.
-//! So the inbox is bounded by the number of connections.
+//! Invariant: a link has at most one input chunk outstanding, and one `Sent` event per output. The inbox is thus
+//! bounded by the number of connections.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,21 +12,22 @@ use raftmq_gateway::{ConnectionId, Peer};
 use raftmq_protocol::gateway::operation::Operation;
 use tokio::sync::Notify;
 
-/// The most bytes that go to a gateway, or come from it, at once.
+/// Maximum chunk size for data passed to or from a gateway.
 pub const PIECE_BYTES: usize = 64 << 10;
 const OUTPUT_BYTES: usize = 4 * PIECE_BYTES;
 
-/// What a gateway has to know.
+/// An input event for a gateway.
 pub enum Event {
     Opened(ConnectionId, Peer, Arc<Pipe>),
-    /// An operator's change. Its result is the only output of its link.
+    /// An admin operation. Its result is the only output of its link.
     Ordered(ConnectionId, Operation, Arc<Pipe>),
-    /// A client's bytes, or their end.
+    /// Bytes from a client, or `None` at end of stream.
     Received(ConnectionId, Option<Bytes>),
     Sent(ConnectionId, usize),
-    /// The follower that relays the connection stops.
+    /// The follower that relays the connection is shutting down.
     Dismissed(ConnectionId),
-    /// Queues with their new ends. Those of one entry come together, so that sessions can keep their order.
+    /// Queues with their new end offsets. One entry's arrivals come together, so that sessions can preserve message
+    /// order.
     Arrived(Vec<(u64, i64)>),
 }
 
@@ -39,7 +40,7 @@ pub struct Inbox {
 
 #[derive(Default)]
 struct Events {
-    /// None while the gateway does not run.
+    /// Pending events; `None` while the gateway is not running.
     waiting: Option<Vec<Event>>,
     last_id: ConnectionId,
 }
@@ -68,7 +69,7 @@ impl Inbox {
         self.inner.lock().waiting.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// Takes no more events, and ends the connections of which the gateway has not heard yet.
+    /// Stops accepting events, and closes the connections that the gateway has not seen yet.
     pub fn close(&self) {
         let unheard = self.inner.lock().waiting.take();
         for event in unheard.into_iter().flatten() {
@@ -83,7 +84,7 @@ impl Inbox {
         self.link(|id, pipe| Event::Opened(id, peer, pipe))
     }
 
-    /// The same for an operation.
+    /// Returns a link for an admin operation, or `None` if the gateway is not running.
     pub fn order(self: &Arc<Self>, operation: Operation) -> Option<Link> {
         self.link(|id, pipe| Event::Ordered(id, operation, pipe))
     }
@@ -113,7 +114,7 @@ pub struct Pipe {
 struct Output {
     pieces: VecDeque<Bytes>,
     is_closed: bool,
-    /// What the link has handed out last.
+    /// Size of the last output chunk that the link returned.
     taken_bytes: usize,
 }
 
@@ -135,7 +136,8 @@ impl Pipe {
     }
 }
 
-/// The connection's end. When it is dropped, the gateway handles what it has got, and takes the client for gone.
+/// The connection's end of a link. On drop, the gateway processes the remaining input and treats the client as
+/// disconnected.
 pub struct Link {
     id: ConnectionId,
     inbox: Arc<Inbox>,
@@ -152,7 +154,8 @@ impl Link {
         }
     }
 
-    /// The next bytes for the client; none at the end. The call says that those of the last call have left.
+    /// Returns the next bytes for the client, or `None` at end of stream. Each call confirms that the previous bytes
+    /// were sent.
     pub async fn next(&self) -> Option<Bytes> {
         let sent_bytes = std::mem::take(&mut self.pipe.output.lock().taken_bytes);
         if sent_bytes > 0 {
@@ -175,12 +178,12 @@ impl Link {
         }
     }
 
-    /// Ends the output with the protocol's notice of a shutdown.
+    /// Ends the output with the protocol's shutdown notification.
     pub fn dismiss(&self) {
         self.inbox.push(Event::Dismissed(self.id));
     }
 
-    /// Ends the waits of [`Link::send`] and [`Link::next`].
+    /// Closes the link, unblocking [`Link::send`] and [`Link::next`].
     pub fn hang_up(&self) {
         self.pipe.put(Bytes::new(), true);
     }

@@ -34,18 +34,18 @@ pub use self::operate::operate;
 pub use self::port::listen;
 use super::core::Core;
 
-/// The parts of both gateways that a broker shares.
+/// A broker's shared state for the MQTT and AMQP gateways.
 #[derive(Default)]
 pub struct Gateways {
     each: [Shared; 2],
     relayed: relay::Relayed,
     unserved: Mutex<LogThrottle>,
-    /// Changes whenever this member's role does. The status itself changes with each entry.
+    /// Signals role changes only, unlike the replica status, which changes with each entry.
     role: watch::Sender<()>,
     /// Another group of the cluster that serves a gateway. It is remembered, because its sessions and queues still
     /// wait for messages while it is down.
     pub other_group: Mutex<Option<String>>,
-    /// A name server that knows no gateways has answered a registration.
+    /// Notified when a name server that is unaware of gateways responds to a registration.
     pub discovery_is_due: Notify,
 }
 
@@ -63,7 +63,7 @@ impl Gateways {
         &self.each[gateway as usize]
     }
 
-    /// Takes note that queues have got messages.
+    /// Notifies the gateways of new messages in their queues.
     pub fn arrived(&self, arrivals: &[Arrival]) {
         for gateway in Gateway::ALL {
             let own = |it: &Arrival| {
@@ -75,12 +75,12 @@ impl Gateways {
         }
     }
 
-    /// Takes note that another member leads, that this one does, or that it stops.
+    /// Signals that the leader has changed, or that this member is shutting down.
     pub fn role_changed(&self) {
         self.role.send_replace(());
     }
 
-    /// Ends the connections of a member that stops. A client that does not read misses its notice.
+    /// Closes the connections at shutdown. A client that is not reading misses its shutdown notification.
     pub async fn stop(&self) {
         self.role_changed();
         if self.role.receiver_count() > 0 {
@@ -88,7 +88,7 @@ impl Gateways {
         }
     }
 
-    /// Logs why a client's connection is closed before any gateway has heard of it.
+    /// Logs why a client's connection was closed before it reached a gateway.
     fn note_unserved(&self, gateway: Gateway, reason: String) -> String {
         if self.unserved.lock().is_due(gateway.name().to_owned()) {
             let gateway = gateway.name();
@@ -101,12 +101,12 @@ impl Gateways {
         reason
     }
 
-    /// Ends the connections that a follower has relayed over a connection that has ended.
+    /// Closes all client links that a follower relayed over a now-closed connection.
     pub fn connection_closed(&self, connection: u64) {
         self.relayed.connection_closed(connection);
     }
 
-    /// How many connections the gateways have that run here.
+    /// Returns the number of connections to the gateways running on this member.
     pub fn connections(&self) -> usize {
         self.each.iter().filter_map(|it| it.machine.lock().as_ref().map(Machine::connections)).sum()
     }
@@ -117,13 +117,13 @@ impl Gateways {
     }
 }
 
-/// Whether this member takes clients of MQTT or AMQP.
+/// Returns whether this member has an MQTT or AMQP port.
 pub fn has_port(core: &Core) -> bool {
     Gateway::ALL.into_iter().any(|gateway| port::number(&core.config, gateway) > 0)
 }
 
-/// Starts the gateways for a term. One that has rows runs without a port too: its followers may have one, and wills,
-/// dead letters and expiry go on.
+/// Starts the gateways for a term. A gateway with stored state runs even without a local port: followers may have one,
+/// and wills, dead-lettering and expiry must continue.
 pub fn lead(core: &Arc<Core>, term: Term) {
     for gateway in Gateway::ALL {
         let has_rows = core.view.with_state(|state| state.rows(gateway).bytes() > 0);

@@ -1,4 +1,4 @@
-//! Carries out an operator's change of sessions, retained messages or queues.
+//! Executes an operator's change of sessions, retained messages or queues.
 
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::gateway::operation::{BODY_BYTES_MAX, Done, Operation};
@@ -7,7 +7,7 @@ use crate::broker::answer::{Failure, Outcome, success_with};
 use crate::broker::audit;
 use crate::broker::core::Core;
 
-/// Answers when the last step of the operation is applied.
+/// Runs an admin operation on a gateway, and responds once its last step is applied.
 pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {
     if command.body.len() > BODY_BYTES_MAX {
         return Err(Failure::invalid(format!("an operation has at most {BODY_BYTES_MAX} bytes")));
@@ -15,7 +15,7 @@ pub async fn operate(core: &Core, command: &RemotingCommand) -> Outcome {
     let operation: Operation = serde_json::from_slice(&command.body)
         .map_err(|error| Failure::invalid(error.to_string()))?;
     let gateway = operation.gateway();
-    // An operation that changes nothing has no entry, which would show that this member still leads.
+    // Confirm leadership explicitly: an operation that changes nothing commits no entry that would prove it.
     core.read_barrier().await?;
     let unserved = || {
         Failure::unavailable(format!(

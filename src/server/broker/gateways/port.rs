@@ -29,20 +29,20 @@ use super::relay::Relay;
 use crate::broker::core::Core;
 use crate::broker::error::BrokerError;
 
-/// The longest time from the beginning of a connection to its first bytes behind the handshakes.
+/// Timeout from the start of a connection to its first bytes after the handshakes.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// How long a new connection waits for a leader.
 const ELECTION_WAIT: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// The most bytes of one write, and of those that wait unsent in the kernel. So a slow link shows its progress.
+/// Maximum size of one write, and of unsent data in the kernel, so that progress on a slow link is visible.
 const WRITE_BYTES: u32 = 16 << 10;
-/// How long a client may take to read them.
+/// Timeout for one write to a client.
 const WRITE_MAX: Duration = Duration::from_secs(60);
-/// How long a client's further bytes are read and dropped at the end. Otherwise the system would reset the connection,
-/// and the client might never see why it was closed.
+/// How long input is read and discarded when closing. Otherwise the OS would reset the connection, and the client might
+/// never see why it was closed.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// How long a connection that has to end may wait for its notice of the shutdown.
+/// How long a closing connection waits for its shutdown notification.
 pub(super) const NOTICE_WAIT: Duration = Duration::from_millis(250);
 
 /// The configured port of a gateway; zero for none.
@@ -59,7 +59,7 @@ pub struct Ports(Vec<(Gateway, TcpListener)>, Option<Port>);
 /// Binds the configured ports.
 ///
 /// # Errors
-/// When one cannot be used.
+/// If a port cannot be bound.
 pub async fn listen(config: &BrokerConfig, tls: Option<Port>) -> Result<Ports, BrokerError> {
     let mut listeners = Vec::new();
     for gateway in Gateway::ALL {
@@ -78,7 +78,7 @@ pub async fn listen(config: &BrokerConfig, tls: Option<Port>) -> Result<Ports, B
 }
 
 impl Ports {
-    /// Serves them until their tasks are ended.
+    /// Spawns an accept loop for each port. The loops run until their tasks are aborted.
     pub fn serve(self, core: &Arc<Core>) -> Vec<JoinHandle<()>> {
         let Ports(listeners, tls) = self;
         let serve = |(gateway, listener)| {
@@ -122,7 +122,7 @@ async fn accept(core: Arc<Core>, gateway: Gateway, listener: TcpListener, tls: O
     }
 }
 
-/// What has arrived; none at the end. The buffer is on the stack, so a connection that waits has none.
+/// Reads the available bytes; `None` at end of stream. The buffer is on the stack, so an idle connection holds none.
 async fn read_some(stream: &mut (impl AsyncRead + Unpin)) -> Option<Bytes> {
     poll_fn(|context| {
         let mut space = [MaybeUninit::uninit(); PIECE_BYTES];
@@ -135,13 +135,13 @@ async fn read_some(stream: &mut (impl AsyncRead + Unpin)) -> Option<Bytes> {
     .await
 }
 
-/// A client's bytes.
+/// The read half of a client connection.
 pub(super) trait Inlet: Send {
-    /// The next ones; none at the end.
+    /// Returns the next bytes, or `None` at end of stream.
     fn next(&mut self) -> impl Future<Output = Option<Bytes>> + Send;
 }
 
-/// The way of bytes to a client.
+/// The write half of a client connection.
 pub(super) trait Outlet: Send {
     fn put(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>> + Send;
     fn close(&mut self) -> impl Future<Output = ()> + Send;
@@ -163,7 +163,7 @@ impl<T: AsyncWrite + Unpin + Send> Outlet for Bare<T> {
     }
 
     async fn close(&mut self) {
-        // The connection is dropped next, whatever this gives.
+        // Ignore errors: the connection is dropped next anyway.
         let _ = self.0.shutdown().await;
     }
 }
@@ -179,7 +179,7 @@ async fn converse(
     let _place = limit.take(peer.ip()).ok_or(io::ErrorKind::QuotaExceeded)?;
     stream.set_nodelay(true)?;
     keepalive::limit_unsent(&stream, WRITE_BYTES);
-    // On the heap, because a connection should not keep room for its handshakes.
+    // Boxed, so that the handshake state does not enlarge the long-lived connection future.
     let opening = Box::pin(timeout(HANDSHAKE_MAX, async {
         let mut stream = match &tls {
             Some(tls) => tls.open(stream).await?,
@@ -206,7 +206,7 @@ async fn converse(
     way.pump(core, first, Bare(inlet), Bare(outlet)).await
 }
 
-/// The way from a connection to its gateway.
+/// How a connection reaches its gateway: locally, or relayed to the leader.
 enum Way {
     Own(Link),
     Relayed(Relay),
@@ -272,7 +272,7 @@ impl Way {
                 Way::Own(link) => link.send(bytes).await,
                 Way::Relayed(relay) => {
                     if !Box::pin(relay.send(bytes)).await {
-                        // The leader may still have a last word for the client.
+                        // The leader may still have a final packet for the client.
                         return sleep(LINGER).await;
                     }
                 }
@@ -299,7 +299,7 @@ impl Way {
 
     /// Waits until the member at the other end of a relay no longer leads. It may be unable to say so itself.
     async fn deposed(&self, core: &Core) {
-        // While it is held, a member that stops waits for this connection.
+        // Shutdown waits for this connection as long as this receiver is held.
         let mut role = core.gateways.role.subscribe();
         let Way::Relayed(relay) = self else { return std::future::pending().await };
         while !core.is_stopping()

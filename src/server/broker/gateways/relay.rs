@@ -1,7 +1,7 @@
-//! Carries the bytes of a follower's MQTT and AMQP clients to the leader and back, in remoting requests.
+//! Tunnels the bytes of a follower's MQTT and AMQP clients to the leader and back, in remoting requests.
 //!
-//! So they take the way of all forwarded requests: signed by the cluster, with TLS if that is configured, and without a
-//! further port. A read waits at the leader until there are bytes.
+//! The traffic takes the same path as all forwarded requests: signed by the cluster, over TLS if configured, and with
+//! no extra port. A read long-polls at the leader.
 //!
 //! Invariant: a connection has one write and one read under way at most, and ends with the first request that fails. So
 //! no byte is lost, repeated or reordered within a connection.
@@ -22,11 +22,11 @@ use super::link::{Link, PIECE_BYTES};
 use crate::broker::answer::{Failure, Outcome, respond, success, success_with};
 use crate::broker::core::Core;
 
-/// How long the leader holds a read.
+/// How long a relay read long-polls at the leader.
 const HOLD: Duration = Duration::from_secs(30);
-/// How long a write may wait for a blocked connection. The reads notice a silent leader meanwhile.
+/// Timeout for a relayed write to a blocked connection. Meanwhile the reads detect an unresponsive leader.
 const WRITE_PATIENCE: Duration = Duration::from_secs(24 * 3_600);
-/// How long a follower waits for the answer to a read.
+/// How long a follower waits for the response to a read.
 const PATIENCE: Duration = Duration::from_secs(40);
 const OPEN_PATIENCE: Duration = Duration::from_secs(1);
 const ROOM_PAUSE: Duration = Duration::from_millis(20);
@@ -37,9 +37,9 @@ const IDENTITY: &str = "identity";
 /// The connections that followers relay to this member.
 #[derive(Default)]
 pub struct Relayed {
-    /// By the follower's connection, and its number for the link.
+    /// The links, keyed by the follower's connection id and the link number that it chose.
     links: Mutex<BTreeMap<(u64, i64), Arc<Link>>>,
-    /// The last number that this member has used as a follower.
+    /// Counter for the link numbers that this member assigns as a follower.
     last_number: AtomicU64,
 }
 
@@ -54,7 +54,7 @@ impl Relayed {
     }
 }
 
-/// Carries out a follower's request.
+/// Executes a follower's request.
 pub fn handle(
     core: &Arc<Core>,
     Request { command, connection, responder }: Request,
@@ -85,7 +85,7 @@ async fn carry_out(
                 .zip(fields.require("client")?.parse().ok());
             let (gateway, address) =
                 named.ok_or_else(|| Failure::invalid("no gateway or no client is named"))?;
-            // A user who may change the cluster must not pose as any other one.
+            // Only a super user may assert a client's identity: cluster admin permission must not allow impersonation.
             let identity =
                 fields.get(IDENTITY).filter(|it| is_super && !it.is_empty()).map(str::to_owned);
             let client = Peer { address, identity };
@@ -137,10 +137,10 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// Has the leader take a client's connection.
+    /// Opens a relayed client connection on the leader.
     ///
     /// # Errors
-    /// Why it does not.
+    /// The reason, if the leader rejects the connection or cannot be reached.
     pub async fn open(
         core: &Arc<Core>,
         leader: String,
@@ -171,7 +171,7 @@ impl Relay {
         }
     }
 
-    /// As [`Link::send`]. False if the connection has to end.
+    /// Relays a client's bytes, like [`Link::send`]. Returns false if the connection must close.
     pub async fn send(&self, mut bytes: Bytes) -> bool {
         while !bytes.is_empty() {
             let request =
@@ -183,12 +183,12 @@ impl Relay {
         true
     }
 
-    /// As [`Link::dismiss`].
+    /// Requests the shutdown notification from the leader, like [`Link::dismiss`].
     pub fn dismiss(&self) {
         self.core.client.invoke_oneway(&self.leader, self.request("dismiss"));
     }
 
-    /// As [`Link::next`], but there may be no bytes.
+    /// Returns the next bytes for the client, like [`Link::next`]. They are empty if the long poll timed out.
     pub async fn next(&self) -> Option<Bytes> {
         self.ask(self.request("read"), PATIENCE).await.ok()
     }

@@ -1,6 +1,6 @@
-//! MQTT over WebSocket. The packets are the bytes of binary messages, cut anywhere.
+//! MQTT over WebSocket. Binary messages carry the MQTT byte stream, and need not align with packet boundaries.
 //!
-//! Invariant: a message is no larger than the largest packet.
+//! Invariant: a WebSocket message is no larger than the largest MQTT packet.
 
 use std::io::{self, Cursor};
 
@@ -18,10 +18,10 @@ use tokio_tungstenite::{WebSocketStream, accept_hdr_async_with_config};
 
 use super::port::{Inlet, Outlet};
 
-/// The names under which clients ask for MQTT. Those of 3.1 use the second one.
+/// The WebSocket subprotocol names for MQTT. MQTT 3.1 clients use the second.
 const PROTOCOLS: [&str; 2] = ["mqtt", "mqttv3.1"];
 const BUFFER_BYTES: usize = 4 << 10;
-/// The room of a packet beside its payload.
+/// Allowance for a packet's overhead beyond its payload.
 const PACKET_ROOM_BYTES: usize = 256 << 10;
 
 /// Completes the handshake that begins with `first`.
@@ -72,7 +72,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Outlet for SplitSink<WebSocketStr
     }
 
     async fn close(&mut self) {
-        // The connection is dropped next, whatever this gives.
+        // Ignore errors: the connection is dropped next anyway.
         let _ = futures_util::SinkExt::close(self).await;
     }
 }

@@ -9,10 +9,10 @@ use raftmq_base::read_lock::Watched;
 use raftmq_replication::ReplicaStatus;
 use tokio::sync::watch;
 
-/// This member's state differs from the group's.
+/// Reports that this member's state has diverged from the group's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Distrust {
-    /// The last entry behind which a majority had the same state.
+    /// The last log index at which a majority had the same state.
     pub agreed: LogIndex,
     /// The state had already been rebuilt from the log.
     pub rebuilt: bool,
@@ -20,13 +20,13 @@ pub struct Distrust {
 
 /// The results of comparing this member's state with those of the others.
 pub struct Agreement {
-    /// This member's role, without regard to its state.
+    /// This member's Raft role, whether or not its state is verified.
     pub(super) role: Watched<ReplicaStatus>,
     /// The term in which this member may act as leader.
     pub(super) confirmed: watch::Sender<Term>,
-    /// The last entry behind which a majority had this member's state.
+    /// The last log index at which a majority had this member's state.
     pub(super) agreed: AtomicU64,
-    /// An entry behind which another member reports a different state.
+    /// A log index at which another member reports a different state.
     pub(super) questioned: watch::Sender<LogIndex>,
     /// The state was rebuilt from the log, because it had differed from that of the others.
     pub(super) rebuilt: bool,
@@ -34,7 +34,7 @@ pub struct Agreement {
 }
 
 impl Agreement {
-    /// The agreement of a member with this role.
+    /// Creates the tracker for a member with this Raft role.
     pub fn new(role: Watched<ReplicaStatus>, rebuilt: bool) -> Agreement {
         Agreement {
             role,
@@ -95,7 +95,7 @@ impl Agreement {
         (role.serving && role.term != *self.confirmed.borrow()).then_some(role.term)
     }
 
-    /// Waits until there is an unconfirmed term.
+    /// Waits until this member leads in a term in which its state is not verified yet.
     pub(super) async fn elected(&self) -> Result<(), watch::error::RecvError> {
         let mut role = self.role.clone();
         role.wait_for(|role| self.unconfirmed_term_of(role).is_some()).await.map(drop)

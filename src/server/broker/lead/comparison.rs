@@ -1,8 +1,8 @@
 //! Members compare their states, so that a member with a damaged state does not act for the group.
 //!
-//! The log is the same on all members, and the state follows from it. Still, the state of one member may differ,
-//! because derived files or memory failed. All members note the digest of their state behind the same entries
-//! ([`raftmq_engine::Mark`]), and each asks the others for their digests. A new leader does this before it serves.
+//! The log is identical on all members and determines the state. One member's state may still diverge through corrupt
+//! derived files or memory. All members record a state digest after the same entries ([`raftmq_engine::Mark`]), and
+//! each requests the others' digests. A new leader does this before it serves.
 //!
 //! Invariant: each member judges only its own state. It rebuilds its state from the log if a majority has another
 //! state, or if the leader has another state and there is no majority. A message from another member can only make
@@ -27,11 +27,11 @@ use crate::broker::core::Core;
 /// If no member reports another state, a new leader waits at most this long for a majority to confirm its own. The
 /// others have its log and only have to apply it, so the limit matters only if they cannot be asked at all.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(10);
-/// How long a member that is asked waits until it has applied the entry itself.
+/// How long a queried member waits to apply the requested entry before it responds.
 const ANSWERED_WITHIN: Duration = Duration::from_millis(400);
-/// The time limit for an answer.
+/// Timeout for a state comparison request.
 const ASKED_FOR: Duration = Duration::from_secs(1);
-/// The pause before the same question is asked again.
+/// Backoff before a state comparison is retried.
 const ASKED_AGAIN: Duration = Duration::from_millis(100);
 /// How often a member that was elected right after its start checks whether the name servers have answered.
 const REGISTRATION_POLL: Duration = Duration::from_millis(10);
@@ -43,7 +43,7 @@ const FITS: &str = "fits";
 const REBUILT: &str = "rebuilt";
 const LEADS: &str = "leads";
 
-/// Another member's report of its state behind an entry.
+/// Another member's report of its state at a log index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Answer {
     Has {
@@ -56,21 +56,21 @@ enum Answer {
     Silent,
 }
 
-/// The conclusion from the answers.
+/// The outcome of comparing this member's state with the others' reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Judgement {
     /// A majority has this member's state.
     Agreed,
     /// A majority has the same state, and it differs from this member's.
     Odd,
-    /// A member has another state, and no state has a majority.
+    /// A member has a different state, and no state has a majority.
     Disputed {
-        /// A member with another state has rebuilt it from the log.
+        /// Whether a disagreeing member has already rebuilt its state from the log.
         rebuilt: bool,
-        /// The leader has another state.
+        /// Whether the leader disagrees.
         leader: bool,
     },
-    /// No member has another state, and too few have answered.
+    /// No member disagrees, but too few have responded.
     Unheard,
 }
 
@@ -113,7 +113,7 @@ fn give_up(core: &Core) {
         .send_replace(Some(Distrust { agreed, rebuilt: core.agreement.rebuilt }));
 }
 
-/// Confirms the state of a new leader while it leads in that term. False if it must not lead.
+/// Confirms the state of a new leader while it leads in that term. Returns false if it must not lead.
 async fn confirm(core: &Core, term: Term) -> bool {
     let agreement = &core.agreement;
     let since = Instant::now();
@@ -123,7 +123,7 @@ async fn confirm(core: &Core, term: Term) -> bool {
             sleep(REGISTRATION_POLL).await;
             continue;
         }
-        // There is no mark only if a later snapshot replaced the state.
+        // The term's opening digest is missing only if a later snapshot replaced the state.
         let opening = core.view.newest_term().filter(|mark| mark.term == term);
         let index = opening.map_or(core.view.applied(), |mark| mark.index);
         match judge(core, index, Instant::now() + ASKED_FOR).await {
@@ -158,7 +158,7 @@ async fn confirm(core: &Core, term: Term) -> bool {
     true
 }
 
-/// Compares the states behind an entry. False if this member's state is wrong.
+/// Compares the members' states at a log index. Returns false if this member's state is wrong.
 async fn poll(core: &Core, index: LogIndex) -> bool {
     match judge(core, index, Instant::now() + ASKED_FOR).await {
         Judgement::Agreed => core.agreement.agree(index),
@@ -174,12 +174,12 @@ async fn poll(core: &Core, index: LogIndex) -> bool {
     true
 }
 
-/// Asks the other members for their state behind an entry, until the answers suffice or the time has passed.
+/// Queries the other members' states at a log index, until the responses are conclusive or the deadline passes.
 async fn judge(core: &Core, index: LogIndex, until: Instant) -> Judgement {
     let own = core.view.verdict(index);
     let (group, peers) = (core.members(), core.status.borrow().peers.clone());
     let members = group.voters.len();
-    // A standby compares itself with the voters, and outvotes none of them.
+    // A standby compares itself with the voters, but its own state never counts as a vote.
     let others = peers
         .into_iter()
         .filter(|peer| !group.is_standby(peer.id))
@@ -252,7 +252,7 @@ async fn ask(core: &Core, address: String, index: LogIndex, own: Verdict) -> Ans
     }
 }
 
-/// Answers another member's question, as soon as the entry is applied here.
+/// Serves another member's state comparison request, once the requested entry is applied here.
 pub async fn answer(core: &Core, command: &RemotingCommand) -> Outcome {
     let index = LogIndex(number(command, INDEX)?.ok_or(FieldError::Missing { field: INDEX })?);
     let theirs = taken(command)?;
@@ -269,7 +269,7 @@ pub async fn answer(core: &Core, command: &RemotingCommand) -> Outcome {
             }
         }
     };
-    // After the limit the answer is that the state is unknown.
+    // On timeout, the response reports the state as unknown.
     let _ = timeout(ANSWERED_WITHIN, applied).await;
     let own = core.view.verdict(index);
     if differs(own, theirs) {

@@ -1,4 +1,4 @@
-//! Messages that waited and are due: by destination, and their way into the log.
+//! Groups due delayed messages by destination, and writes them to the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use tokio::time::Duration;
 use crate::broker::core::Core;
 use crate::broker::produce::admission::WritePermit;
 
-/// The pause before a refused delivery is repeated.
+/// Backoff before a refused delivery is repeated.
 const PAUSE_REFUSED: Duration = Duration::from_millis(20);
-/// The same pause if an operator has to help first, for example with a damaged log or a setting.
+/// Backoff before retrying a delivery that needs an operator's help, for example with a corrupt log or a setting.
 pub const PAUSE_STUCK: Duration = Duration::from_secs(5);
 
 /// Due messages. Those for one queue keep the order in which they are added.
@@ -27,12 +27,12 @@ pub const PAUSE_STUCK: Duration = Duration::from_secs(5);
 pub struct DueBatch {
     /// The messages of each queue.
     pub messages: Vec<Records>,
-    /// Place of each queue in `messages`.
+    /// Index of each queue in `messages`.
     places: BTreeMap<Arc<str>, BTreeMap<i32, usize>>,
 }
 
 impl DueBatch {
-    /// Adds a message that waited. `stored` holds its record. A message without a destination is discarded.
+    /// Adds a due message. `stored` holds its record. A message without a destination is discarded.
     ///
     /// The message is stored as it was sent. As in RocketMQ, it keeps its properties about the delay, which no code
     /// reads again.
@@ -56,8 +56,8 @@ impl DueBatch {
     }
 }
 
-/// The queue for a message that waited for `queue_id`. If the topic has lost that queue meanwhile, nobody reads it, so
-/// another one takes the message.
+/// Returns the queue for a delayed message addressed to `queue_id`. If the topic has shrunk meanwhile, nobody reads
+/// that queue, so another is chosen.
 pub(crate) fn remaining_queue(config: &TopicConfig, queue_id: i32) -> i32 {
     if queue_id < config.queue_nums() {
         return queue_id;
@@ -67,9 +67,8 @@ pub(crate) fn remaining_queue(config: &TopicConfig, queue_id: i32) -> i32 {
     if config.has_priorities() { queues - 1 } else { queue_id % queues }
 }
 
-/// Delivers messages with one entry, which also makes the progress `advance`. `due_ms` is when the last of them is due.
-/// Proposes the entry at once and returns a future of the outcome: if nothing was written or that is unknown, the pause
-/// before the next attempt.
+/// Delivers messages and records the progress `advance` in one entry. `due_ms` is the last message's due time. Proposes
+/// immediately; if the write failed or its outcome is unknown, the future yields the backoff before a retry.
 pub fn deliver(
     core: &Core,
     permit: WritePermit,
@@ -82,7 +81,7 @@ pub fn deliver(
     async move { outcome_of(asked.await, &waited) }
 }
 
-/// What an outcome means for messages that made this progress.
+/// Logs a delivery's outcome, and maps a failure to its retry backoff.
 fn outcome_of(outcome: WriteOutcome, waited: &str) -> Result<(), Duration> {
     match outcome {
         Ok(written) => {
@@ -117,8 +116,8 @@ pub fn destination<'a>(record: &RecordView<'a>) -> Option<(&'a str, i32)> {
     (!waits_again && queue_id >= 0).then_some((topic, queue_id))
 }
 
-/// Whether a record is the one at that offset of the topic, and its body matches its checksum. The copy gets a new
-/// checksum, so later reads could not detect the damage.
+/// Returns whether a record is the one at that offset of the topic, and its body matches its checksum. The copy gets a
+/// new checksum, so later reads could not detect the damage.
 pub fn is_intact(record: &RecordView<'_>, topic: &str, offset: i64) -> bool {
     record.topic == topic && record.queue_offset == offset && record.body_is_intact()
 }

@@ -1,6 +1,6 @@
 //! Periodic tasks of a broker, and its reactions to a change of role.
 //!
-//! A change of role releases waiting clients, drops commits that are still collected, and informs the name servers.
+//! A role change releases long-polling clients, drops buffered offset commits, and notifies the name servers.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -28,9 +28,9 @@ use crate::broker::core::Core;
 use crate::broker::gateways::{self, Gateways};
 use crate::broker::group_settings;
 
-/// A waiting pull may exceed its deadline by this time.
+/// Interval between expiry sweeps. A parked pull may overrun its deadline by this much.
 const SWEEP_PERIOD: Duration = Duration::from_millis(50);
-/// The pause before the default topics are proposed again.
+/// Backoff before the default topics are proposed again.
 const BOOTSTRAP_RETRY: Duration = Duration::from_millis(100);
 
 /// Wakes the tasks that wait for effects of applied entries.
@@ -70,7 +70,7 @@ impl EffectsSink for Effects {
     }
 }
 
-/// Answers pulls whose time has passed, expires clients, and takes samples of the counters.
+/// Periodically times out parked pulls, expires clients, and samples the counters.
 pub async fn sweep(core: Arc<Core>) {
     let mut sweeps = interval(SWEEP_PERIOD);
     let mut sampled_at = Instant::now();
@@ -89,8 +89,8 @@ pub async fn sweep(core: Arc<Core>) {
     }
 }
 
-/// Has all indexes checked again at their next use, as often as the log is searched for damage. If a damaged index
-/// hid messages from queries by key, no client would notice.
+/// Marks all indexes for re-verification on next use, once per log scrub interval. No client would notice if a corrupt
+/// index hid messages from key queries.
 pub async fn doubt_indexes(core: Arc<Core>) {
     if core.config.log_scrub_bytes_per_second == 0 {
         return;
@@ -156,7 +156,7 @@ pub async fn follow_role(core: Arc<Core>) {
         tokio::select! {
             biased;
             Ok(()) = members.changed() => if !core.is_member() {
-                // The next pulls of these consumers are forwarded.
+                // This member was removed: release its parked pulls, so that the consumers' next pulls are forwarded.
                 core.consuming.release_waiting();
             },
             changed = status.changed() => if changed.is_err() {
@@ -166,7 +166,8 @@ pub async fn follow_role(core: Arc<Core>) {
     }
 }
 
-/// Runs a duty that adds messages to queues, or removes some. After a restore it waits as producers do.
+/// Runs a leader task that adds or removes messages. Like producers, it first waits out the write fence after a
+/// restore.
 async fn after_quiet<F: Future<Output = ()>>(
     core: Arc<Core>,
     term: raft_log::Term,

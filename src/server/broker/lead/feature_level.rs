@@ -33,8 +33,8 @@ fn all_connected(status: &ReplicaStatus) -> bool {
     status.peers.iter().all(|peer| peer.connected)
 }
 
-/// Refuses a request that needs a higher level than the group has. The answer names the request as `what`. Members
-/// of an earlier version do not know the request, and refuse it with the same code.
+/// Rejects a request that needs a higher level than the group has. The response names the request as `what`. Members of
+/// an earlier version do not know the request, and refuse it with the same code.
 pub fn require(group_level: u32, needed: u32, what: &str) -> Result<(), Failure> {
     if group_level >= needed {
         return Ok(());
@@ -46,7 +46,7 @@ pub fn require(group_level: u32, needed: u32, what: &str) -> Result<(), Failure>
     Err(Failure::new(response::REQUEST_CODE_NOT_SUPPORTED, remark))
 }
 
-/// Raises the level after all members have known a higher one for the configured time.
+/// Raises the feature level once all members have supported a higher one for the configured time.
 pub async fn raise_in_time(core: Arc<Core>) {
     let wait = Duration::from_millis(core.config.feature_level_raise_after_ms);
     if wait.is_zero() {

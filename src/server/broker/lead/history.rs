@@ -1,6 +1,6 @@
-//! What a broker and its name servers tell each other of the group's history.
+//! Exchanges the group's history id between a broker and its name servers.
 //!
-//! Invariant: a member with a new directory founds no group before it has asked its name servers.
+//! Invariant: a member with an empty data directory does not bootstrap a group before querying its name servers.
 
 use std::sync::Arc;
 
@@ -14,16 +14,17 @@ use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 use super::registrar::NAME_SERVER_PATIENCE;
 use crate::broker::core::Core;
 
-/// How long fewer than [`ENOUGH_FOUNDERS`] wait for members that their files do not name. Those connect every second.
+/// How long a group smaller than [`ENOUGH_FOUNDERS`] delays its bootstrap to hear from members missing from its config.
+/// Those try to connect every second.
 const STRANGER_PATIENCE: Duration = Duration::from_millis(1500);
 const ENOUGH_FOUNDERS: usize = 3;
 /// The longest wait for a name server that has just started.
 const UNSURE_MAX: Duration = Duration::from_secs(30);
-/// How often the group's feature level is checked, until it allows an id.
+/// Interval for checking whether the feature level allows a history id.
 const LEVEL_PERIOD: Duration = Duration::from_secs(1);
 
-/// Lets a new member found its group once no sign of the group can be expected any more. Later lets a group of an
-/// earlier release get an id.
+/// Allows a new member to bootstrap its group once no sign of an existing group can be expected. Later allows a group
+/// created by an earlier release to get a history id.
 pub async fn allow(core: Arc<Core>) {
     let (started, lineage) = (Instant::now(), core.replica.lineage());
     // Name servers that stay silent must not keep a new cluster from starting.
@@ -47,10 +48,11 @@ pub(super) fn describe(core: &Core, registration: &mut RemotingCommand) -> bool 
     history.inspect(|history| registration.ext_fields.insert(HISTORY, history.as_str())).is_some()
 }
 
-/// Takes what the answer to a registration says of the group. Returns the history that is listed in this one's place.
+/// Processes a registration response. Returns the competing history that the name server lists instead of this
+/// member's, if any.
 pub(super) fn learn(core: &Core, answer: &RemotingCommand) -> Option<History> {
     let (fields, lineage) = (&answer.ext_fields, core.replica.lineage());
-    // Other name servers show only whether the group has a leader.
+    // Name servers that do not send this field show only whether the group has a leader.
     let has_leader = || fields.get("masterAddr").is_some_and(|address| !address.is_empty());
     if fields.get(GROUP_EXISTS).map_or_else(has_leader, |exists| exists == "true") {
         lineage.set_founding(Founding::Forbidden);
@@ -60,8 +62,8 @@ pub(super) fn learn(core: &Core, answer: &RemotingCommand) -> Option<History> {
     fields.get(HISTORY).and_then(History::decode).inspect(|listed| lineage.hear_of(listed))
 }
 
-/// The higher term that a name server knows, if a majority confirms this leader after the answer that named it. Raft
-/// rules that out, unless the whole group was set back to backups.
+/// Returns the higher term reported by a name server, if a quorum still confirms this leader afterwards. Raft rules
+/// that out, unless the whole group was rolled back to backups.
 pub(super) async fn set_back_from(
     core: &Core,
     answer: &RemotingCommand,

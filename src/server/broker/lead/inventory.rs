@@ -1,6 +1,7 @@
-//! Everything that a group holds for somebody. Retention, tiers, retiring, `doctor` and the console go by this list.
+//! Lists every kind of live data that a group holds for clients. Retention, tiering, retirement, `doctor` and the
+//! console all use this list.
 //!
-//! Every question is a `match` without a wildcard, so a new kind does not compile until it answers all of them.
+//! Every method is an exhaustive `match`, so a new kind does not compile until all of them handle it.
 
 mod counts;
 
@@ -13,31 +14,31 @@ use super::{kept_topics, old_timers, pins, transactions, waiting_queues};
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// On a full disk, half messages are stored again only if they take at most this part of the removed log.
+/// On a full disk, half messages are rewritten only up to the size of the removed log divided by this.
 const KEPT_PER_REMOVED: u64 = 4;
 
-/// Declares the kinds together with their list.
+/// Declares the `Holding` enum together with the list of its variants.
 macro_rules! holdings {
     ($($(#[$doc:meta])* $kind:ident,)*) => {
-        /// See the module.
+        /// A kind of live data that a group holds for clients.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Holding {
             $($(#[$doc])* $kind,)*
         }
 
         impl Holding {
-            /// In the order in which retention releases them.
+            /// All kinds, in the order in which retention releases them.
             pub const ALL: &[Holding] = &[$(Holding::$kind,)*];
         }
     };
 }
 
 holdings! {
-    /// Unsettled messages in queues of AMQP.
+    /// Unacked messages in AMQP queues.
     AmqpQueues,
     /// Messages in delay levels.
     Delayed,
-    /// Topics that are compacted, or outlive the log.
+    /// Topics that are compacted, or have a longer retention than the log.
     KeptTopics,
     Transactions,
     Timers,
@@ -45,25 +46,25 @@ holdings! {
     Popped,
     /// Messages that are not consumed yet.
     Backlogs,
-    /// Those of static topics that this group leads.
+    /// The logical queues of static topics that this group leads.
     LogicalQueues,
     /// Sessions and retained messages of MQTT.
     MqttState,
 }
 
-/// Where the messages of a holding have to stay.
+/// The storage tier in which a kind of live data must stay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     /// On the members' disks.
     LocalLog,
-    /// There, or in the archive.
+    /// On the members' disks or in the archive.
     AnyTier,
-    /// Retention does not wait for it.
+    /// No requirement: the data does not block retention.
     Nothing,
 }
 
 impl Holding {
-    /// See [`Needs`].
+    /// Returns the storage tier that this kind requires; see [`Needs`].
     pub fn needs(self) -> Needs {
         match self {
             Self::Transactions | Self::Timers | Self::Delayed => Needs::LocalLog,
@@ -72,7 +73,7 @@ impl Holding {
         }
     }
 
-    /// The position of its oldest message that cannot be moved.
+    /// Returns the position of this kind's oldest message that cannot be rewritten, and so pins the log.
     pub fn pinned_from(self, core: &Core) -> Option<Position> {
         match self {
             Self::AmqpQueues | Self::Delayed if core.view.level() >= level::CARRIED_QUEUES => None,
@@ -88,8 +89,8 @@ impl Holding {
         }
     }
 
-    /// Moves its messages out of the log below a position. Returns how far that has succeeded, which holds as long as
-    /// the guards do.
+    /// Moves this kind's messages out of the log below `position`. Returns the position reached, which stays valid
+    /// while the guards are held.
     pub async fn release_below<'a>(
         self,
         core: &'a Core,
@@ -123,7 +124,7 @@ impl Holding {
         }
     }
 
-    /// Adds what would be lost with the group.
+    /// Adds to `remains` the data of this kind that would be lost if the group were removed.
     pub fn count(self, core: &Core, remains: &mut Remains) -> Result<(), Failure> {
         match self {
             Self::AmqpQueues => counts::amqp_queues(core, remains),
@@ -134,7 +135,7 @@ impl Holding {
             }
             Self::Timers => remains.waiting += core.view.timers_waiting().cast_signed(),
             Self::Delayed => counts::delayed(core, remains),
-            // They are a part of their group's backlog.
+            // Unacked messages are already counted in their consumer group's backlog.
             Self::Popped => {}
             Self::Backlogs => counts::backlogs(core, remains)?,
             Self::LogicalQueues => counts::logical_queues(core, remains),
@@ -143,14 +144,14 @@ impl Holding {
         Ok(())
     }
 
-    /// How many messages, transactions, queues or sessions it has.
+    /// Returns the number of messages, transactions, queues or sessions of this kind.
     pub fn size(self, core: &Core) -> Result<i64, Failure> {
         let mut it = Remains::default();
         self.count(core, &mut it)?;
         Ok(it.unconsumed + it.unread + it.waiting + it.open_transactions + it.kept)
     }
 
-    /// What it is, and how an operator ends it.
+    /// Describes this kind, and how an operator can clear it.
     pub fn remedy(self) -> &'static str {
         match self {
             Self::AmqpQueues => "queues of AMQP: consume or purge them (see gatewayStatus)",

@@ -1,7 +1,8 @@
-//! The leader's duties for topics with a retention of their own: messages expire early, or are carried past the log's.
+//! Per-topic retention and compaction on the leader: expires messages early, or rewrites them so that they outlive the
+//! log's retention.
 //!
-//! Invariant: retention removes a segment only after all messages that are to stay were carried out of it, and no
-//! topic gets such a rule in between.
+//! Invariant: retention deletes a segment only after all its live messages were rewritten, and no topic gains a
+//! retention rule in between.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -27,31 +28,32 @@ use crate::broker::{repair_wait, static_topics};
 
 /// The interval at which new keys of compacted topics are read.
 const READ_PERIOD: Duration = Duration::from_millis(200);
-/// A shorter read has reached the end of its queue, and need not wait for its turn.
+/// Minimum size of a throttled read. A shorter read has reached the end of its queue.
 const PACED_BYTES_MIN: usize = 64 << 10;
-/// How fast messages are read to be carried, beside few sends. It is far below the limit for consumers, because each
-/// member writes and indexes them again.
+/// Read rate limit for rewriting messages under a light send load. Far below the consumers' limit, because every member
+/// writes and indexes the messages again.
 const CARRY_BYTES_PER_SECOND: u64 = 16 << 20;
-/// If carried messages take more than so many eighths of the log, its removal makes no room.
+/// If rewritten messages take more than this many eighths of the log, deleting segments frees no space.
 const EIGHTHS_MAX: u64 = 7;
-/// Tombstones take memory too, so values and tombstones together have a limit: so many times that of the values.
+/// Limit on values plus tombstones, as a multiple of the limit on values, because tombstones take memory too.
 const WITH_TOMBSTONES_FACTOR: u64 = 4;
 
-/// What the leader knows of these topics.
+/// The leader's state for topics with compaction or per-topic retention.
 #[derive(Default)]
 pub struct KeptTopics {
     /// The keys of each compacted topic, and the term in which they were read.
     tables: Mutex<(Term, BTreeMap<Arc<str>, KeyTable>)>,
-    /// Whether a table has reached the limit, so that other sends need not look.
+    /// Whether any key table is full. If none is, sends skip the lookup.
     is_any_full: AtomicBool,
     warned: Mutex<LogThrottle>,
     carry_turns: OnceLock<CatchUp>,
-    /// Held while a rule is changed, and from a decision by the rules until it is applied.
+    /// Held while a retention rule changes, and from any decision based on the rules until its entry is applied.
     pub turn: tokio::sync::Mutex<()>,
 }
 
 impl KeptTopics {
-    /// None unless a topic has reached its limit of live bytes. Then the length of the key's body, if it has one.
+    /// Returns `None` unless the topic is at its live-bytes limit. Otherwise returns the length of the key's current
+    /// body, if any.
     pub fn room_when_full(
         &self,
         core: &Core,
@@ -67,7 +69,7 @@ impl KeptTopics {
         Some(table.body_bytes(queue_id, properties))
     }
 
-    /// What makes room in a topic that has reached its limit.
+    /// Returns advice on freeing space in a compacted topic that is at its limit.
     pub fn remedy(&self, core: &Core, topic: &str) -> &'static str {
         let value_bytes = self.tables.lock().1.get(topic).map_or(0, KeyTable::value_bytes);
         match value_bytes >= core.settings().compaction_live_bytes_max {
@@ -91,7 +93,8 @@ impl KeptTopics {
             .collect()
     }
 
-    /// Runs a query on a topic's table in a term. Another leader may have changed what an earlier table has read.
+    /// Runs a query on a topic's key table. Tables from an earlier term are discarded, because another leader may have
+    /// made them stale.
     fn with_table<T>(
         &self,
         core: &Core,
@@ -159,7 +162,7 @@ pub async fn follow_keys(core: Arc<Core>, term: Term) {
     core.kept_topics.tidy(&core);
 }
 
-/// Brings a topic's table up to the messages that are there now.
+/// Updates a topic's key table to the current end of each queue.
 async fn read_keys(core: &Core, topic: &Arc<str>, term: Term) -> Result<(), Failure> {
     for queue_id in queue_ids(core, topic) {
         let until = core.view.max_offset(topic, queue_id);
@@ -172,7 +175,7 @@ async fn read_keys(core: &Core, topic: &Arc<str>, term: Term) -> Result<(), Fail
     Ok(())
 }
 
-/// Waits for the next turn after a read, so that sends go on.
+/// Throttles after a read, so that sends are not starved.
 async fn pace(core: &Core, turns: &CatchUp, bytes: usize) {
     let sent = core.view.traffic().put.totals();
     let turn = (bytes >= PACED_BYTES_MIN).then(|| turns.turn(Instant::now(), sent, bytes, true));
@@ -182,8 +185,8 @@ async fn pace(core: &Core, turns: &CatchUp, bytes: usize) {
     }
 }
 
-/// Gives up messages whose topic's time is over, and the empty physical queues of static topics, while this member
-/// leads in that term.
+/// Expires messages past their topic's retention time, and drops the empty physical queues of static topics, while this
+/// member leads in `term`.
 pub async fn expire(core: Arc<Core>, term: Term) {
     while core.leads_in(term) {
         for (topic, rules) in core.view.all_rules() {
@@ -229,7 +232,7 @@ async fn expire_topic(core: &Core, topic: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The topics with messages that outlive the log.
+/// Returns the topics that are compacted, or have a longer retention than the log.
 pub(super) fn outliving(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
     let log_ms = reserved_ms(core.settings().file_reserved_time_hours);
     let mut topics = core.view.all_rules();
@@ -237,8 +240,8 @@ pub(super) fn outliving(core: &Core) -> BTreeMap<Arc<str>, Arc<TopicRules>> {
     topics
 }
 
-/// Carries the messages that are to stay out of the log below a position. Returns up to where the log may be removed
-/// while the guard is held. That is less when a segment's worth was carried, because a full disk has room for no more.
+/// Rewrites the live messages below `position`. Returns the position up to which the log may be deleted while the guard
+/// is held. Stops early after rewriting a segment's worth, because a full disk has no space for more.
 pub async fn carry_below(
     core: &Core,
     position: Position,
@@ -254,7 +257,7 @@ pub async fn carry_below(
             bytes += carry_all(core, reached, term).await?;
         }
         let turn = core.kept_topics.turn.lock().await;
-        // A topic may have got its rule meanwhile.
+        // Second pass under the lock: a topic may have gained a retention rule meanwhile.
         carry_all(core, reached, term).await?;
         Ok::<_, Failure>((reached.min(position), turn))
     };
@@ -266,7 +269,8 @@ pub async fn carry_below(
     carried.await.inspect_err(tell).ok()
 }
 
-/// Refuses to turn a log over that holds little but carried messages: those of topics, and `other_bytes`.
+/// Fails if rewriting would free almost no space, because the topics' rewritten messages plus `other_bytes` fill most
+/// of the log.
 pub(super) fn check_makes_room(core: &Core, other_bytes: u64) -> Result<(), Failure> {
     let live = core.kept_topics.sizes();
     let kept_bytes = outliving(core).into_keys().map(|topic| {
@@ -282,7 +286,7 @@ pub(super) fn check_makes_room(core: &Core, other_bytes: u64) -> Result<(), Fail
     }
 }
 
-/// Returns the bytes that were stored again.
+/// Rewrites the live messages below `below` for all long-lived topics. Returns the bytes rewritten.
 async fn carry_all(core: &Core, below: Position, term: Term) -> Result<u64, Failure> {
     let mut bytes = 0;
     for (topic, rules) in outliving(core) {
@@ -298,7 +302,7 @@ async fn carry_all(core: &Core, below: Position, term: Term) -> Result<u64, Fail
     Ok(bytes)
 }
 
-/// `compacted_in` is the term of the topic's table, if it has one.
+/// Rewrites one queue's live messages. `compacted_in` is the term of the key table, if the topic is compacted.
 async fn carry_queue(
     core: &Core,
     (topic, queue_id): (&Arc<str>, i32),
@@ -327,7 +331,7 @@ async fn carry_queue(
     Ok(all_bytes)
 }
 
-/// Stores one entry of carried messages, and waits for the turn of the next.
+/// Appends one entry of rewritten messages, then throttles.
 pub(super) async fn store(
     core: &Core,
     Carried { part, read_bytes, .. }: Carried,

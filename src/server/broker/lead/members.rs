@@ -1,6 +1,7 @@
 //! An operator's request to add, remove or replace members of the group, or to switch to its standbys.
 //!
-//! The leader answers when the goal is committed. Whoever leads then finishes the change, without the operator.
+//! The leader responds once the target configuration is committed. It or a later leader then completes the change
+//! without the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Duties that no request triggers. Most of them belong to the leader alone.
+//! Background tasks, most of which run only on the leader.
 
 pub mod agreement;
 pub mod comparison;

@@ -1,7 +1,7 @@
 //! The name servers that an operator has set for the group at run time.
 //!
-//! The stored setting names the lists that it replaces. A member whose file has another list goes by its file, so
-//! editing a file always works, and a store that is restored at another site does not register at the first one.
+//! The stored setting records which config file lists it overrides. A member whose file has a different list uses its
+//! file. Editing a file thus always works, and a store restored at another site does not register at the original site.
 
 use futures_util::future::join_all;
 use raftmq_engine::state::StoredSetting;
@@ -15,10 +15,10 @@ use crate::broker::group_settings::files_of_other_voters;
 
 pub const KEY: &str = "namesrvAddr";
 const NAME_SERVERS_MAX: usize = 64;
-/// With the time for the other members, less than the 3 s for which tools wait.
+/// Timeout for probing a name server. Together with querying the other members, it stays below the tools' 3 s timeout.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// The list in this member's file, in a form that does not depend on its order.
+/// Returns the name server list from this member's config file, sorted.
 pub fn of_file(core: &Core) -> String {
     let mut addresses = core.config.namesrv_addr.clone();
     addresses.sort();
@@ -37,14 +37,15 @@ fn replaces(setting: &StoredSetting, file: &str) -> bool {
     !setting.value.is_empty() && setting.file_value.split(' ').any(|list| list == file)
 }
 
-/// Whether a list is stored, and none of these files is one that it replaces.
+/// Returns whether a name server list is stored but overrides none of these config file lists.
 pub fn is_outdated<'a>(core: &Core, mut files: impl Iterator<Item = &'a String>) -> bool {
     core.stored_settings()
         .get(KEY)
         .is_some_and(|it| !it.value.is_empty() && !files.any(|file| replaces(it, file)))
 }
 
-/// The setting for a new list. A list without a living name server would take the group out of all routes.
+/// Builds the setting for a new name server list. Rejects a list with no live name server, which would remove the group
+/// from all routes.
 pub async fn setting(core: &Core, addresses: &[String]) -> Result<StoredSetting, Failure> {
     if addresses.len() > NAME_SERVERS_MAX {
         return Err(Failure::invalid(format!(

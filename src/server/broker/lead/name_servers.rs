@@ -23,16 +23,16 @@ use super::registration::{Told, Untold, broker_id, identified, tell};
 use crate::broker::core::Core;
 use crate::broker::gateways;
 
-/// The pause after the first failed registration. It doubles up to `RETRY_MAX`, which is less than the time that a new
+/// Backoff after the first failed registration. It doubles up to `RETRY_MAX`, which is less than the time that a new
 /// name server gives running brokers to register (`routeSettleMillis`).
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// The time limit for unregistering.
+/// Timeout for unregistering.
 const GOODBYE: Duration = Duration::from_secs(1);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Runs until the broker stops. Heartbeats have a client of their own: a late answer resets its connection,
-/// and a name server forgets a broker with the connection of its registration.
+/// Keeps this broker registered until it stops. Heartbeats use a separate client, because a timeout resets the
+/// connection, and a name server drops a broker whose registration connection closes.
 pub async fn run(core: Arc<Core>, heartbeats: RemotingClient) {
     let (mut list, mut before) = (core.registrar.name_servers.subscribe(), Vec::new());
     loop {
@@ -137,7 +137,7 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
         }
         tokio::select! {
             biased;
-            // This comes first, so that a stream of changes does not hide it.
+            // Polled first, so that a stream of changes cannot starve the disconnect event.
             () = closed_to(&mut closed, address), if !failing => told = Told::default(),
             () = forgotten.notified() => told = Told::default(),
             // The sender belongs to `core`, so this does not fail.
@@ -149,7 +149,7 @@ async fn keep_registered(core: Arc<Core>, (address, known): &NameServer, forgott
     }
 }
 
-/// Leaves the routes for good, and says so in every period, so that `doctor` can name this broker.
+/// Unregisters this fenced broker permanently, and reports that periodically so that `doctor` can show it.
 async fn report_fenced(core: &Core, address: &str) {
     unregister_at(core, address).await;
     loop {
@@ -165,7 +165,7 @@ async fn closed_to(closed: &mut broadcast::Receiver<String>, address: &str) {
     loop {
         match closed.recv().await {
             Ok(ended) if ended != address => {}
-            // After a lag, the end of this connection may be among the missed ones.
+            // If the receiver lagged, it may have missed this connection's close event.
             Ok(_) | Err(RecvError::Lagged(_)) => return,
             Err(RecvError::Closed) => std::future::pending().await,
         }

@@ -1,7 +1,7 @@
-//! Keeps timers that wait for longer than their part of the log is kept: the leader stores them again.
+//! Rewrites pending timers on the leader before retention deletes their segments.
 //!
-//! Invariant: one entry holds the copies and says that the messages up to there no longer count. So a timer is neither
-//! lost nor delivered twice, whichever member leads. The log is not removed before its last timer was stored again.
+//! Invariant: one entry both holds the copies and invalidates the originals, so a timer is neither lost nor delivered
+//! twice across leader changes. A segment is not deleted before its last timer is rewritten.
 
 use raft_log::Position;
 use raftmq_engine::state::TimerProgress;
@@ -16,15 +16,14 @@ use super::timers::{fetch, may_wait, recalled_until};
 use crate::broker::core::Core;
 use crate::broker::produce::admission::WritePermit;
 
-/// The most timers that are looked up at once. They take about 10 MB.
+/// Maximum number of timers that are looked up at once. They take about 10 MB.
 const LOOKED_UP_MAX: usize = 1 << 17;
-/// The most timers in one entry.
+/// Maximum number of timers in one entry.
 const TIMERS_AT_ONCE: usize = 4_096;
-/// If timers take more than so many eighths of the log, its removal makes no room.
+/// If timers take more than this many eighths of the log, deleting segments frees no space.
 const EIGHTHS_MAX: u64 = 7;
 
-/// Stores the timers that wait below a position again, because the log is about to be removed up to there. Returns
-/// whether it may be removed.
+/// Rewrites the pending timers below `position`. Returns whether the log may now be deleted up to there.
 pub async fn keep_below(core: &Core, position: Position) -> bool {
     if !may_wait(core) {
         return true;
@@ -37,7 +36,7 @@ pub async fn keep_below(core: &Core, position: Position) -> bool {
 }
 
 async fn keep_all_below(core: &Core, position: Position) -> Result<(), String> {
-    // Otherwise deliveries would move the progress on all the time.
+    // Pause timer delivery, which would otherwise keep advancing the progress marker.
     let _turn = core.producing.timers_turn.lock().await;
     loop {
         let found = core.view.timers_below(position, LOOKED_UP_MAX).await;

@@ -1,7 +1,7 @@
-//! Finds the waiting messages that retention cannot store again: popped messages in flight, and those in delay levels
-//! and queues of AMQP while the feature level is too low to carry them.
+//! Finds the pending messages that pin the log because retention cannot rewrite them: unacked popped messages and,
+//! below the feature level for rewriting them, those in delay levels and AMQP queues.
 //!
-//! Their place in a queue is part of what they wait for. So their segment stays until they have left it.
+//! These messages depend on their queue offset, so their segment stays until they are no longer pending.
 //!
 //! Invariant: a message that cannot be located counts as waiting in the oldest segment.
 
@@ -23,7 +23,7 @@ pub fn first_delayed(core: &Core) -> Option<Position> {
     lowest(core, heads)
 }
 
-/// The position of the oldest message that a queue of AMQP has not settled.
+/// Returns the position of the oldest unacked message in any AMQP queue.
 pub fn first_queued(core: &Core) -> Option<Position> {
     let held = core.view.with_state(State::held_queues).into_iter();
     lowest(core, held.map(|(queue, offset)| core.view.position_for_gateway(&queue, offset)))
@@ -58,8 +58,8 @@ pub fn holding_expiry_up(state: &State, now_ms: i64) -> BTreeMap<(String, i32), 
     })
 }
 
-/// The offsets of the messages in flight, by topic and queue. A message that was popped in order counts only while it
-/// is invisible. After that it is an unconsumed message of its queue like those behind it.
+/// Returns the offsets of in-flight messages, by topic and queue. A message from an ordered POP counts only until its
+/// visibility timeout; after that it is an ordinary unconsumed message.
 fn in_flight(
     state: &State,
     now_ms: i64,

@@ -1,10 +1,10 @@
-//! Hands leadership to the member that `preferredLeaderId` names, so that the leaders of several groups stay spread
-//! over the nodes. A leader that misses half of its name servers hands over to a member that reaches more, and
-//! one whose file lacks the group's archive to a member that has it.
+//! Transfers leadership to the member named by `preferredLeaderId`, so that the leaders of several groups stay spread
+//! over the nodes. A leader also transfers if it cannot reach half of its name servers and another member reaches more,
+//! or if its config lacks the group's archive and another member's has it.
 //!
-//! Invariant: only a serving leader hands over, and only to a member that has been connected and up to date for a
-//! while. A member that reconnects repeatedly, or is stopping, does not get leadership. The reasons never undo
-//! each other, and name servers that no member reaches move nothing.
+//! Invariant: only a serving leader transfers, and only to a member that has been connected and caught up for a while,
+//! never to one that is flapping or stopping. The criteria never undo each other's transfers, and name servers that no
+//! member reaches cause none.
 
 use std::sync::Arc;
 
@@ -20,12 +20,12 @@ use crate::broker::group_settings::LACKS_ARCHIVE;
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// So many successive checks must find the same member fit. That takes longer than a stop without a drain.
+/// Number of consecutive checks that must find the same member eligible. They outlast a shutdown without a drain.
 const FIT_POLLS: u32 = 5;
 /// A member may lack this many entries and still count as up to date.
 const LAG_ENTRIES_MAX: u64 = 256;
 
-/// Checks once a second while the broker runs.
+/// Checks once a second whether leadership should be transferred.
 pub async fn keep_preferred(core: Arc<Core>) {
     let preferred = core.config.preferred_raft_ids();
     let mut fit = (None, 0);
@@ -65,7 +65,7 @@ async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
         let question = RemotingCommand::request(request::RAFT_STATUS);
         let answer = core.client.invoke(peer.client_addr.as_ref()?, question, STATUS_TIMEOUT).await;
         let fields = answer.ok()?.ext_fields;
-        // Earlier releases say neither.
+        // Earlier releases report neither field.
         let reached =
             fields.get(NAME_SERVERS_REACHED).and_then(|it| it.parse().ok()).unwrap_or(own);
         Some(Candidate {
@@ -81,7 +81,7 @@ async fn successor(core: &Core, preferred: &[u64]) -> Option<u64> {
 
 struct Candidate {
     id: u64,
-    /// The number of name servers that it reaches.
+    /// The number of name servers that the candidate can reach.
     reached: usize,
     lacks_archive: bool,
 }
@@ -90,7 +90,7 @@ fn is_hard_to_find(reached: usize, name_servers: usize) -> bool {
     reached < name_servers && reached * 2 <= name_servers
 }
 
-/// The members in the order in which they should lead. The present leader is given first.
+/// Ranks the members by suitability as leader. `members` must start with the current leader.
 fn ranked(preferred: &[u64], mut members: Vec<Candidate>, all: usize) -> Vec<u64> {
     // The sort is stable, so among equals the leader stays.
     members.sort_by_key(|Candidate { id, reached, lacks_archive }| {

@@ -1,4 +1,4 @@
-//! The changes that the name servers have to know, and how far each name server knows them.
+//! Tracks the changes to send to the name servers, and each name server's progress.
 //!
 //! Code that changes something reports it here, and `name_servers` sends it.
 
@@ -15,7 +15,7 @@ use super::topic_changes::TopicChanges;
 
 /// How long [`Registrar::register_now`] waits for slow name servers.
 const PROMPT: Duration = Duration::from_secs(1);
-/// How long after its start a member waits for name servers that do not answer, before it founds or leads a group.
+/// How long after startup a member waits for unresponsive name servers before it bootstraps or leads a group.
 pub(super) const NAME_SERVER_PATIENCE: Duration = Duration::from_secs(3);
 
 /// The last known state of one name server.
@@ -27,7 +27,7 @@ pub(super) struct Known {
     pub(super) answered: bool,
     /// The leader that the name server knows, if it is another member.
     pub(super) leader: Option<String>,
-    /// The history that the name server lists in place of this member's.
+    /// The competing group history that the name server lists instead of this member's.
     pub(super) rival: Option<History>,
 }
 
@@ -38,9 +38,9 @@ pub(super) type NameServer = (String, watch::Sender<Known>);
 pub struct Registrar {
     changes: Mutex<TopicChanges>,
     started: Instant,
-    /// From this time on, a name server that has answered knows all running groups.
+    /// The earliest time at which a responding name server has been up long enough to know all running groups.
     sure_at: Mutex<Option<Instant>>,
-    /// The number of the last change that the name servers have to know.
+    /// Sequence number of the latest change to send to the name servers.
     pub(super) wanted: watch::Sender<u64>,
     pub(super) name_servers: watch::Sender<Vec<NameServer>>,
     /// The name servers that take heartbeats, and whether each has answered the last one.
@@ -72,7 +72,7 @@ impl Registrar {
         self.name_servers.borrow().iter().map(|(address, _)| address.clone()).collect()
     }
 
-    /// Registers with these name servers from now on. Returns whether they are others than before.
+    /// Replaces the list of name servers. Returns whether it changed.
     pub fn set_addresses(&self, addresses: &[String]) -> bool {
         self.name_servers.send_if_modified(|all| {
             let differs = all.iter().map(|(address, _)| address).ne(addresses);
@@ -86,7 +86,7 @@ impl Registrar {
         })
     }
 
-    /// Reports a change of anything. Does not wait for the new registration.
+    /// Schedules a full re-registration, without waiting for it.
     pub fn changed(&self) {
         self.tell_of(|changes| changes.everything_changed());
     }
@@ -156,13 +156,14 @@ impl Registrar {
         }
     }
 
-    /// Notes that a name server knows all running groups after this time.
+    /// Records that a name server needs `time` more before it knows all running groups.
     pub(super) fn note_unsure_for(&self, time: Duration) {
         let (at, mut sure_at) = (Instant::now() + time, self.sure_at.lock());
         *sure_at = Some(sure_at.map_or(at, |known| known.min(at)));
     }
 
-    /// If all name servers that have answered are new, waits until one knows all running groups, and asks again.
+    /// If all responding name servers have just started, waits until one knows all running groups, then registers
+    /// again.
     pub(super) async fn sure_answers(&self) {
         let sure_at = *self.sure_at.lock();
         if let Some(sure_at) = sure_at.filter(|at| *at > Instant::now()) {
@@ -171,8 +172,8 @@ impl Registrar {
         }
     }
 
-    /// Whether this member may lead, as far as the name servers are concerned. After a start they first get the chance
-    /// to refuse its history, or a group that was founded by mistake would take sends until their answer arrives.
+    /// Returns whether the name servers allow this member to lead. After startup they first get a chance to reject its
+    /// history; otherwise a group bootstrapped by mistake would accept sends until they respond.
     pub fn allows_leading(&self) -> bool {
         let name_servers = self.all();
         let all = || name_servers.iter().map(|(_, known)| known.borrow());
@@ -180,7 +181,7 @@ impl Registrar {
         (were_asked || self.started.elapsed() >= NAME_SERVER_PATIENCE) && self.rival().is_none()
     }
 
-    /// The history that is listed in place of this member's, if no name server lists this member.
+    /// Returns the competing history listed instead of this member's, if no name server lists this member.
     pub fn rival(&self) -> Option<History> {
         let all: Vec<Known> = self.all().iter().map(|(_, known)| known.borrow().clone()).collect();
         let is_unlisted = all.iter().all(|known| known.tried > 0 && !known.answered);
@@ -194,7 +195,7 @@ impl Registrar {
         accepted.filter(|(address, _)| heartbeats.get(address) != Some(&false)).count()
     }
 
-    /// Whether every name server that answers knows another member as leader.
+    /// Returns whether every name server that answers knows another member as leader.
     pub fn leader_is_elsewhere(&self) -> bool {
         self.all().iter().all(|(_, known)| {
             let known = known.borrow();

@@ -4,7 +4,7 @@
 //! Changes in between are sent for single topics, so a new topic costs the same however many others there are.
 //!
 //! Invariants: a name server that has lost its data or missed a change gets the whole list. The broker registers in
-//! every period, however often topics change: no name server takes a single topic for a sign of life.
+//! every period, however often topics change, because a single-topic update does not count as a heartbeat.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ use crate::broker::{aliases, gateways};
 
 /// Up to this many topics are listed in every registration, which takes a millisecond.
 const LISTED_MAX: usize = 256;
-/// A longer list is compressed, because it would not fit a frame otherwise.
+/// Maximum number of topics sent uncompressed. A longer list would not fit in a frame.
 const PLAIN_MAX: usize = 20_000;
 /// The whole list is sent again after this time, because operators may have removed topics from a name server.
 const WHOLE_LIST_PERIOD: Duration = Duration::from_secs(600);
@@ -40,7 +40,7 @@ const WHOLE_LIST_PERIOD: Duration = Duration::from_secs(600);
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(1);
 const SUCCESSOR_POLL: Duration = Duration::from_millis(20);
 
-/// The data that a name server received over its present connection.
+/// The data that a name server received over its current connection.
 #[derive(Debug, Default)]
 pub struct Told {
     /// The last change that the name server knows; 0 before the first registration.
@@ -51,9 +51,9 @@ pub struct Told {
     leader: Option<String>,
     /// When the last registration was sent.
     registered: Option<Instant>,
-    /// Whether that registration claimed id 0.
+    /// Whether the last registration claimed broker id 0.
     as_master: bool,
-    /// The name server had no topics of this broker after a registration without them.
+    /// Whether the name server dropped this broker's topics after a registration that did not list them.
     needs_lists: bool,
 }
 
@@ -66,11 +66,11 @@ impl Told {
     }
 }
 
-/// Why a name server was not informed.
+/// Why a registration with a name server failed.
 #[derive(Debug)]
 pub struct Untold {
     pub reason: String,
-    /// The history that the name server lists in place of this member's.
+    /// The competing group history that the name server lists instead of this member's.
     pub rival: Option<History>,
 }
 
@@ -171,9 +171,9 @@ async fn successor_is_listed(core: &Core, address: &str) {
     }
 }
 
-/// Whether the name server still has this broker's topics. It has lost them if the group was silent for too long. With
-/// `deleteTopicWithBrokerRegistration`, RocketMQ's name server removes them at every registration that does not list
-/// them.
+/// Returns whether the name server still has this broker's topics. It has lost them if the group was silent for too
+/// long. With `deleteTopicWithBrokerRegistration`, RocketMQ's name server removes them at every registration that does
+/// not list them.
 async fn has_topics(core: &Core, address: &str) -> Result<bool, String> {
     let route = common_route(core, address).await?;
     Ok(route.queue_datas.iter().any(|queues| queues.broker_name == core.config.broker_name))
@@ -200,8 +200,8 @@ fn is_static(core: &Core, topic: &str) -> bool {
     core.view.rules(topic).is_some_and(|rules| rules.mapping.is_some())
 }
 
-/// Sends single topics. False if that is not enough: a topic was deleted, has a mapping or must have no aliases, or
-/// the name server does not support such requests.
+/// Registers topics incrementally. Returns false if a full registration is needed: a topic was deleted, has a mapping
+/// or must have no aliases, or the name server does not support such requests.
 async fn announce(core: &Core, address: &str, topics: &BTreeSet<Arc<str>>) -> Result<bool, String> {
     let known: Vec<_> = topics.iter().map_while(|topic| core.view.topic(topic)).collect();
     if known.len() < topics.len() || topics.iter().any(|topic| is_static(core, topic)) {
@@ -295,14 +295,14 @@ fn version_of_list(data_version: DataVersion) -> RegisterBrokerBody {
     RegisterBrokerBody { topic_config_serialize_wrapper, ..RegisterBrokerBody::default() }
 }
 
-// In a simulation `spawn_blocking` runs in place, and is marked as deprecated.
+// In a simulation `spawn_blocking` runs inline, and is marked as deprecated.
 #[cfg_attr(madsim, allow(deprecated))]
 async fn list(core: &Arc<Core>, compressed: bool) -> Result<Bytes, String> {
     let is_short = core.view.topic_count() <= threshold!(ListedTopics, LISTED_MAX);
     let core = Arc::clone(core);
     let encode = move || {
         let mut topic_config_serialize_wrapper = core.topic_table();
-        // After the table, so that its version is never newer than the permissions.
+        // Read the permissions after the topic table, so that the table's version is never newer than they are.
         let routed = routed_permission(&core);
         for (name, config) in &mut topic_config_serialize_wrapper.topic_config_table {
             config.perm = routed(name, config.perm);

@@ -1,11 +1,11 @@
 //! Removes old messages: the leader checks their age and the disks, and proposes where the log should begin.
 //!
-//! The disk is checked periodically, and also when the log has grown by a part of the free space. A fast producer
+//! The disk is checked periodically, and also when the log has grown by a fraction of the free space. A fast producer
 //! could otherwise fill the disk between two checks.
 //!
-//! All members keep the same messages, so the fullest disk that the group needs decides. These are the leader's own
-//! and those of the followers with the most room that make a majority with it. A member with a smaller disk than
-//! the others costs the group no messages while a majority can do without it.
+//! All members keep the same messages, so the fullest disk needed for a quorum decides. That quorum is the leader plus
+//! the followers with the most free space. A member with a smaller disk causes no early deletion as long as a quorum
+//! can do without it.
 //!
 //! With an archive, a segment stays until it was read back from there, unless the disk is too full. With [`tiered`]
 //! storage, messages outlive their segments.
@@ -13,7 +13,7 @@
 //! Invariants:
 //! - Nothing is deleted here. The leader's choice becomes a log entry, and every member removes the same messages when
 //!   it applies the entry.
-//! - Nothing that a [holding](super::inventory) needs is removed, however full the disk is.
+//! - No [live data](super::inventory) that needs the log is removed, however full the disk is.
 
 mod removal;
 mod tiered;
@@ -34,43 +34,45 @@ use self::removal::Removal;
 pub use self::tiered::is_on as has_tiers;
 use crate::broker::core::Core;
 
-/// The most segments that one entry removes. The next entry follows soon.
+/// Maximum number of segments that one entry removes. The next entry follows soon.
 const SEGMENTS_AT_ONCE: usize = 10;
 /// How many bytes of a segment's beginning are searched for a timestamp. In a simulation it is less, because
 /// simulated disks copy the data that is read.
 const TIME_SEARCH_BYTES: usize = if cfg!(madsim) { 4 << 10 } else { 64 << 10 };
-/// No disk is so full.
+/// A disk usage threshold that is never reached.
 const NEVER_PERCENT: u8 = u8::MAX;
 const HOUR_MS: usize = 3_600_000;
-/// The disk is checked again when the log has grown by this part of the free space. Indexes grow along with the log,
-/// and other members may use the same disk.
+/// The disk is rechecked when the log has grown by the free space divided by this. Indexes grow with the log, and other
+/// members may use the same disk.
 const POLL_PER_FREE: u64 = 16;
 /// The disk is not checked again before the log has grown by this much.
 const POLL_BYTES_MIN: u64 = 1 << 20;
-/// The part of the free space that is filled ahead while no entries are appended, with its upper limit. A start
-/// reads all of this space.
+/// Divisor of the free space that gives the preallocation for an idle log. Its cap follows, because startup reads all
+/// preallocated space.
 const AHEAD_PER_FREE: u64 = 64;
 const AHEAD_AT_REST_BYTES_MAX: u64 = 256 << 20;
-/// Files of deleted segments that wait for new ones take at most this part of the disk. That is more than the one
-/// percent that retention removes at once.
+/// Segment files kept for recycling take at most the disk size divided by this. That exceeds the 1 % that retention
+/// deletes at once.
 const SPARES_PER_DISK: u64 = 64;
 /// The interval between checks while the disk is full. It is long enough for removed segments to be deleted.
 const FULL_POLL_PERIOD: Duration = Duration::from_secs(1);
-/// Followers also check their disks at that interval. So after so many intervals they have said what a removal gave.
+/// Number of check intervals after a deletion until the followers, which poll at the same rate, have reported their new
+/// disk usage.
 const POLLS_UNTIL_HEARD: u32 = 3;
 
-/// The fullest disk that the group needs.
+/// The fullest of the disks needed for a quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Fullest {
     used_percent: u8,
-    /// It is a follower's.
+    /// Whether the disk belongs to a follower.
     elsewhere: bool,
-    /// Its size, or the least that it can have.
+    /// The disk's size, or a lower bound on it.
     disk_bytes: Option<u64>,
 }
 
 impl Fullest {
-    /// A follower's disk has at least the size of its log, which is also the leader's.
+    /// Picks the fuller of the local disk and the needed follower's. A follower's disk size is estimated from the log
+    /// size, which is the same on all members.
     fn of(own: (u8, Option<u64>), needed_used_percent: u8, log_bytes: u64) -> Fullest {
         let (used_percent, disk_bytes) = own;
         if needed_used_percent <= used_percent {
@@ -80,7 +82,7 @@ impl Fullest {
         Fullest { used_percent: needed_used_percent, elsewhere: true, disk_bytes }
     }
 
-    /// How long after a removal the disk's use is known again.
+    /// Returns how long after a deletion the reported disk usage is up to date again.
     fn settles_after(self, period: Duration) -> Duration {
         FULL_POLL_PERIOD.min(period) * if self.elsewhere { POLLS_UNTIL_HEARD } else { 1 }
     }
@@ -172,8 +174,8 @@ fn own_use(core: &Core, used_percent: impl Fn(&Path) -> u8) -> u8 {
     if others >= config.disk_space_warning_level_ratio { others.max(emptiest) } else { emptiest }
 }
 
-/// The most segments to remove at once. On a disk that is too full, segments are removed whatever their age, so only
-/// as many as bring the use below the limit.
+/// Maximum number of segments to remove at once. On a disk that is too full, segments are removed whatever their age,
+/// so only as many as bring the use below the limit.
 fn segments_at_once(config: &BrokerConfig, used_percent: u8, disk_bytes: Option<u64>) -> usize {
     let too_much = (used_percent + 1).checked_sub(config.disk_space_clean_forcibly_ratio);
     let (Some(too_much), Some(disk_bytes)) = (too_much, disk_bytes) else {
@@ -190,14 +192,13 @@ fn free_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
     disk_bytes.map_or(u64::MAX, |bytes| bytes / 100 * free_percent)
 }
 
-/// How far the log is filled ahead while no entries are appended. It is enough for a burst, and a small part of the
-/// free space.
+/// Returns how much an idle log preallocates: enough for a burst, but a small fraction of the free space.
 fn ahead_at_rest_bytes(disk_bytes: Option<u64>, used_percent: u8) -> u64 {
     let free_bytes = disk_bytes.map_or(0, |bytes| free_bytes(Some(bytes), used_percent));
     (free_bytes / AHEAD_PER_FREE).min(AHEAD_AT_REST_BYTES_MAX)
 }
 
-/// How many files of deleted segments are kept for new ones.
+/// Returns how many deleted segment files are kept for recycling.
 fn spare_segments_max(core: &Core, disk_bytes: Option<u64>) -> usize {
     let segment_bytes = core.config.mapped_file_size_commit_log;
     let fitting = disk_bytes.map_or(u64::MAX, |bytes| bytes / SPARES_PER_DISK / segment_bytes);
@@ -215,7 +216,7 @@ async fn filled(core: &Core, tail: Position, free_bytes: u64) {
     }
 }
 
-/// Waits until the disks of followers that the group needs are too full.
+/// Waits until the disk of a follower needed for a quorum is too full.
 async fn filled_elsewhere(disks: &mut watch::Receiver<GroupDisks>, forced_percent: u8) {
     if disks.wait_for(|disks| disks.needed_used_percent >= forced_percent).await.is_err() {
         // The member is stopping.
@@ -223,9 +224,9 @@ async fn filled_elsewhere(disks: &mut watch::Receiver<GroupDisks>, forced_percen
     }
 }
 
-/// What age and disks allow to remove.
+/// The segments that message age and disk usage allow deleting.
 struct Choice {
-    /// The segments below it.
+    /// The segments below this position may be deleted.
     position: Position,
     segments: Vec<SegmentAge>,
     reserved_ms: i64,
@@ -244,7 +245,7 @@ async fn poll<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_tim
     true
 }
 
-/// From this use of a disk on, messages are removed whatever their age.
+/// Returns the disk usage at which messages are deleted regardless of age.
 fn forced_percent(core: &Core) -> u8 {
     match core.settings().clean_file_forcibly_enable {
         true => core.config.disk_space_clean_forcibly_ratio,
@@ -252,7 +253,7 @@ fn forced_percent(core: &Core) -> u8 {
     }
 }
 
-/// What a leader may remove; none if that is nothing.
+/// Chooses the segments that the leader may delete, if any.
 fn choose<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
@@ -291,13 +292,13 @@ pub fn log_keeps_ms(core: &Core) -> i64 {
     reserved_ms(tiered_hours.max(settings.file_reserved_time_hours))
 }
 
-/// A time that the settings give in hours.
+/// Converts a retention time from hours to milliseconds.
 pub fn reserved_ms(hours: u64) -> i64 {
     i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(threshold!(HourMs, HOUR_MS) as i64)
 }
 
-/// Lowers a position to what the archive has. An archive that is down must not stop sends, so on a disk that is too
-/// full the segments go all the same, and the archive gets a gap.
+/// Caps `position` at the end of the archived log. An archive outage must not block sends, so on a disk that is too
+/// full the segments are deleted anyway, leaving a gap in the archive.
 fn within_archive(core: &Core, position: Position, used_percent: u8) -> Position {
     mistake!(RetainsUnarchived => return position);
     if !core.settings().has_archive || core.is_rehearsal() {
@@ -327,20 +328,20 @@ fn log_removal(core: &Core, choice: &Choice, fullest: Fullest) {
     }
 }
 
-/// Whether messages below a position are younger than the configured age.
+/// Returns whether messages below a position are younger than the configured age.
 fn is_early(segments: &[SegmentAge], position: Position, now_ms: i64, reserved_ms: i64) -> bool {
     let mut given_up = segments.iter().filter(|segment| segment.end <= position);
     given_up.any(|segment| now_ms.saturating_sub(segment.newest_ms) < reserved_ms)
 }
 
-/// The segments that are no longer written, oldest first, up to the number that may be removed at once. All of their
-/// entries are applied: otherwise a timer or a half message that is not known yet would go with its segment.
+/// Returns the sealed segments, oldest first, up to the per-deletion limit. All their entries must be applied, or a
+/// timer or half message not yet in the state would be deleted with its segment.
 fn full_segments<D: Disk>(core: &Core, log: &LogReader<D>) -> Vec<SegmentAge> {
     let (mut segments, segment_bytes) = (Vec::new(), core.config.mapped_file_size_commit_log);
     let last = log.segment_start(core.view.max_position());
     let mut end = Position(log.segment_start(log.first_position()).0 + segment_bytes);
-    // A log begins only at a snapshot, and a full disk leaves segments without one. Those that were given up already
-    // stay until a later one goes, so they must not use up the number.
+    // The log can start only at a boundary snapshot, and a full disk leaves segments without one. Such segments stay
+    // after their logical deletion until a later one goes, so they must not count against the limit.
     let given_up = core.view.with_state(|state| state.local_position());
     while end <= given_up && log.snapshots().contains(end).is_ok_and(|has| !has) {
         end.0 += segment_bytes;
@@ -373,7 +374,7 @@ mod tests {
         let of = |needed| Fullest::of((70, Some(1_000)), needed, 450);
         let own = Fullest { used_percent: 70, elsewhere: false, disk_bytes: Some(1_000) };
         assert_eq!((of(0), of(70)), (own, own));
-        // At least 450 bytes of it are used, which are 90 %.
+        // The follower's disk holds at least the log's 450 bytes, at 90 % usage.
         let other = Fullest { used_percent: 90, elsewhere: true, disk_bytes: Some(500) };
         assert_eq!(of(90), other);
         assert!(other.settles_after(FULL_POLL_PERIOD) > own.settles_after(FULL_POLL_PERIOD));

@@ -1,11 +1,10 @@
-//! Delivers popped messages again that nobody acknowledged while they were invisible.
+//! Redelivers popped messages that were not acked within their visibility timeout.
 //!
-//! A message gets a copy in the topic for further attempts of its group and topic, or in the group's dead letter topic
-//! if its attempts are used up. The same entry ends its flight ([`raftmq_engine::Revival`]).
+//! The message is copied to the retry topic of its group and topic, or to the group's dead-letter topic once its
+//! retries are exhausted. The same entry removes it from the in-flight set ([`raftmq_engine::Revival`]).
 //!
-//! Invariant: a message that is not acknowledged is delivered again. If it cannot be read or stored now, it is tried
-//! again. Retention waits for it; only if a leader of an earlier release has removed it, its flight ends without a
-//! copy.
+//! Invariant: an unacked message is redelivered, and failed reads or writes are retried. Retention waits for it. It is
+//! dropped without a copy only if a leader running an earlier release has deleted it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,15 +27,15 @@ use crate::broker::produce::admission::{Origin, WritePermit};
 use crate::broker::produce::send_back;
 use crate::broker::repair_wait::pause_after;
 
-/// The most batches in one entry.
+/// Maximum number of batches in one entry.
 const BATCHES_AT_ONCE: usize = 256;
 /// The interval at which the leader looks for messages that are visible again.
 const POLL_PERIOD: Duration = Duration::from_millis(100);
-/// Queues of the topics for further attempts and for dead letters.
+/// Number of queues in a retry or dead-letter topic.
 const QUEUES: i32 = 1;
 const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
 
-/// Delivers again while this member leads in that term.
+/// Redelivers timed-out messages while this member leads in `term`.
 pub async fn revive(core: Arc<Core>, term: Term) {
     while core.leads_in(term) {
         let pause = poll(&core).await;
@@ -44,15 +43,15 @@ pub async fn revive(core: Arc<Core>, term: Term) {
     }
 }
 
-/// Messages for one entry.
+/// The messages to redeliver with one log entry.
 #[derive(Default)]
 struct Revived {
     batches: Vec<AckedBatch>,
     copies: BTreeMap<String, Vec<NewMessage>>,
     bytes: usize,
-    /// Messages that retention has removed.
+    /// Number of messages that retention has already deleted.
     lost: usize,
-    /// Why a message has to wait.
+    /// The read error that postpones a message's redelivery.
     stuck: Option<StoreError>,
 }
 
@@ -81,7 +80,7 @@ async fn poll(core: &Core) -> Duration {
 }
 
 impl Revived {
-    /// Adds the messages of a batch. False if the entry is full.
+    /// Adds the messages of a batch. Returns false if the entry is full.
     fn add_batch(&mut self, core: &Core, batch: AckedBatch) -> bool {
         let mut added = Vec::with_capacity(batch.distances.len());
         let mut has_room = true;
@@ -108,10 +107,10 @@ impl Revived {
         has_room
     }
 
-    /// Adds the copy of a message. False if it does not fit beside the others.
+    /// Adds a message's retry copy. Returns false if the entry is full.
     fn add(&mut self, core: &Core, batch: &AckedBatch, stored: &Bytes) -> bool {
         let Ok(record) = RecordView::parse(stored) else { return true };
-        // The names of the topics stand in the copy twice.
+        // The topic names appear twice in the copy.
         let bytes = stored.len() + 2 * (batch.group.len() + batch.topic.len());
         if self.bytes > 0 && self.bytes + bytes > core.config.raft_entry_bytes_max {
             return false;
@@ -153,7 +152,7 @@ fn fetch(core: &Core, batch: &AckedBatch, offset: i64) -> Result<Option<Bytes>, 
     }
     let fetched = core.view.fetch(topic, queue_id, offset, ONE_MESSAGE, None)?;
     if fetched.status == FetchStatus::NoMatchedMessage || fetched.next_begin_offset > offset + 1 {
-        // Compaction has removed it, so a newer message of its key follows.
+        // The message was compacted away, so a newer one with its key follows.
         return Ok(None);
     }
     let stored = fetched.records;

@@ -4,9 +4,9 @@
 //! not due, no later message is. The due messages become one entry, which also holds the level's new offset
 //! ([`raftmq_engine::Guard::Advance`]). Each level has at most one such entry in flight.
 //!
-//! Invariant: a message leaves its level once, and never before its store time plus its delay by the group's clock.
-//! If a message cannot be read or stored now, its delivery is tried again. Retention waits for it. Only messages that a
-//! leader of an earlier release has removed, or that have no destination any more, are skipped.
+//! Invariant: a message is delivered from its level exactly once, and never before its store time plus its delay by the
+//! group's clock. Failed reads or writes are retried, and retention waits for the message. Only messages that a leader
+//! running an earlier release has deleted, or that no longer have a destination, are skipped.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::broker::produce::admission::{Origin, WritePermit};
 use crate::broker::produce::delayed::level_of_queue;
 use crate::broker::repair_wait::pause_after;
 
-/// The most messages in one entry.
+/// Maximum number of messages in one entry.
 const MESSAGES_MAX: i64 = 4_096;
 /// How often levels are checked if no message is known to be due earlier. The interval is shorter than the shortest
 /// delay, so that no message is found only after it was due.
@@ -56,7 +56,7 @@ struct Batch {
     due_ms: i64,
 }
 
-/// Delivers while this member leads in that term.
+/// Delivers delayed messages while this member leads in `term`.
 pub async fn deliver(core: Arc<Core>, term: Term) {
     let shortest_ms = core.config.message_delay_level.shortest_ms().cast_unsigned();
     let period = POLL_PERIOD.min(Duration::from_millis(shortest_ms / 2));
@@ -116,7 +116,7 @@ async fn poll(core: &Core, level: &mut Level) -> Polled {
     }
 }
 
-/// The due messages of a level that stands at `next`. Notes when the head is due.
+/// Returns a delay level's due messages from offset `next` on, and caches the head's due time.
 fn due(core: &Core, level: &mut Level, next: i64) -> Result<Option<Batch>, StoreError> {
     let (view, queue_id) = (&core.view, level.queue_id);
     let delay_ms = core.config.message_delay_level.delay_ms(level_of_queue(queue_id));
@@ -148,7 +148,7 @@ fn due(core: &Core, level: &mut Level, next: i64) -> Result<Option<Batch>, Store
         Boundary::Lower,
     );
     let not_due = match not_due {
-        // The search only saves reading. The messages before a damaged one do not wait for it.
+        // The search is only an optimization. Messages before a corrupt one must not wait for its repair.
         Err(StoreError::Damaged { .. }) => next + MESSAGES_MAX,
         not_due => not_due?,
     };
@@ -163,7 +163,7 @@ fn due(core: &Core, level: &mut Level, next: i64) -> Result<Option<Batch>, Store
     batch(core, &fetched.records, next, now_ms - delay_ms, delay_ms)
 }
 
-/// The messages of a stretch of a level that were stored up to `stored_until_ms`, by destination.
+/// Groups by destination those of a delay level's fetched records that were stored by `stored_until_ms`.
 fn batch(
     core: &Core,
     stretch: &Bytes,

@@ -1,11 +1,11 @@
-//! Delivers messages with a delivery time of their own when they are due.
+//! Delivers timer messages (those scheduled for a specific time) when they are due.
 //!
-//! The leader holds the timers of the next seconds in memory ([`Timeline`]). The due ones become one entry, which also
-//! moves the progress of timers on ([`raftmq_engine::TimersAdvance`]). An entry takes long on a busy machine. So while
-//! it is in flight, the next one is proposed already and begins where the first one ends.
+//! The leader holds the next few seconds' timers in memory ([`Timeline`]). The due ones become one entry, which also
+//! advances the delivery cursor ([`raftmq_engine::TimersAdvance`]). Commits are slow on a busy machine, so entries are
+//! pipelined: each starts where the previous in-flight one ends.
 //!
-//! Invariant: a timer leaves once, and never before its time by most members' clocks. If a message cannot be read or
-//! stored now, its delivery is tried again.
+//! Invariant: a timer fires exactly once, and never before its time by a majority of the members' clocks. Failed reads
+//! or writes are retried.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,15 +26,15 @@ use crate::broker::core::Core;
 use crate::broker::produce::admission::{Origin, WritePermit};
 use crate::broker::repair_wait::pause_after;
 
-/// The most timers in one entry.
+/// Maximum number of timers in one entry.
 const TIMERS_AT_ONCE: usize = 4_096;
 /// The interval at which the leader looks for new timers.
 const POLL_PERIOD: Duration = Duration::from_millis(50);
-/// A timer that is due may have to wait until an earlier one is applied. That takes about so long.
+/// Estimated wait for a due timer that is blocked until an earlier timer's entry is applied.
 const APPLIED_SOON_MS: i64 = 5;
-/// The most such entries in flight.
+/// Maximum number of delivery entries in flight.
 const IN_FLIGHT_MAX: usize = 4;
-/// After so many entries retention has its turn, if it waits for one.
+/// Number of delivery entries after which the timer lock is released, so that retention can take it.
 const DELIVERIES_A_TURN: usize = 64;
 const ONE_MESSAGE: FetchLimits = FetchLimits { messages: 1, bytes: 1, scanned: 1 };
 
@@ -50,16 +50,16 @@ pub async fn deliver(core: Arc<Core>, term: Term) {
     }
 }
 
-/// Whether there may be timers. Before the group has their feature level, a topic of that name is a client's.
+/// Returns whether timers may be pending. Below their feature level, a topic with the timer topic's name is a user
+/// topic.
 pub fn may_wait(core: &Core) -> bool {
     core.view.topic(TIMER_TOPIC).is_some() && core.view.level() >= level::TIMERS
 }
 
-/// Delivers the timers that are due, until there are none or others should have their turn. Returns the pause before
-/// the next turn.
+/// Delivers due timers until none are left or the lock should be yielded. Returns the delay before the next round.
 async fn take_turn(core: &Core, timeline: &mut Timeline) -> Duration {
     let mut in_flight = FuturesOrdered::new();
-    // Where the progress stands after all entries in flight.
+    // The delivery cursor as of the last entry in flight.
     let mut progress = None;
     let mut deliveries = 0;
     loop {
@@ -80,7 +80,7 @@ async fn take_turn(core: &Core, timeline: &mut Timeline) -> Duration {
         }
         let outcome = timeout(pause.unwrap_or(PAUSE_STUCK), in_flight.next()).await;
         if let Ok(Some(Err(pause))) = outcome {
-            // Those behind it do not begin where the progress stands, and are refused too.
+            // The later in-flight entries no longer start at the delivery cursor, so they are rejected too.
             while in_flight.next().await.is_some() {}
             return pause;
         }
@@ -90,8 +90,8 @@ async fn take_turn(core: &Core, timeline: &mut Timeline) -> Duration {
     }
 }
 
-/// The timers that are due for the next entry, or else the pause before the next look. `progress` is where the entries
-/// in flight bring the progress.
+/// Returns the due timers for the next entry, or else the delay before the next poll. `progress` is the delivery cursor
+/// as of the last entry in flight.
 async fn poll(
     core: &Core,
     timeline: &mut Timeline,
@@ -116,7 +116,7 @@ async fn poll(
     }
 }
 
-/// What the timeline says of the next entry.
+/// The result of checking the timeline for due timers.
 enum Next {
     Due(Due),
     /// Nothing is due before this time.
@@ -179,7 +179,7 @@ pub fn recalled_until(core: &Core, due_ms: i64) -> BTreeSet<TimerPlace> {
     core.view.with_state(|state| state.timers().recalled().range(..=last).copied().collect())
 }
 
-/// Adds a timer to the messages of an entry. False if it does not fit beside them.
+/// Adds a timer's message to the batch. Returns false if the entry is full.
 fn add(
     core: &Core,
     batch: &mut DueBatch,
@@ -202,7 +202,7 @@ fn add(
 /// The record of a waiting timer.
 ///
 /// # Errors
-/// When it is damaged. It is repaired meanwhile.
+/// If the record is corrupt. It is repaired in the background.
 pub fn fetch(core: &Core, timer: &WaitingTimer) -> Result<Bytes, StoreError> {
     let WaitingTimer { place, queue_id, offset } = *timer;
     let stored = core.view.fetch(TIMER_TOPIC, queue_id, offset, ONE_MESSAGE, None)?.records;

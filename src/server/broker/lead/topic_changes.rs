@@ -1,4 +1,4 @@
-//! The topics that changed recently, for name servers that know all others.
+//! Tracks recently changed topics, for incremental registration with the name servers.
 //!
 //! Invariant: a change that is no longer known in detail counts as a change of everything.
 
@@ -12,14 +12,14 @@ const RECENT_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub struct TopicChanges {
     newest: u64,
-    /// For the changes up to this number, the topics are not known.
+    /// Changes up to this sequence number have no per-topic detail, and need a full registration.
     everything: u64,
     /// The changed topics, oldest first.
     recent: VecDeque<(u64, Arc<str>)>,
 }
 
 impl TopicChanges {
-    /// Notes a change of anything. Returns its number; the first is 1.
+    /// Records a change that needs a full registration. Returns its sequence number; the first is 1.
     pub fn everything_changed(&mut self) -> u64 {
         self.newest += 1;
         self.everything = self.newest;
@@ -27,7 +27,7 @@ impl TopicChanges {
         self.newest
     }
 
-    /// Notes that topics were created, changed or removed. Returns the number of the change.
+    /// Records that topics were created, changed or removed. Returns the number of the change.
     pub fn topics_changed(&mut self, topics: &[Arc<str>]) -> u64 {
         self.newest += 1;
         self.recent.extend(topics.iter().map(|topic| (self.newest, Arc::clone(topic))));

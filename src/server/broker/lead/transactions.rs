@@ -1,12 +1,11 @@
-//! Asks producers for the outcome of their open transactions, and gives up transactions without a known outcome.
+//! Transaction check-back: asks producers for the outcome of open transactions, and abandons those that stay unknown.
 //!
-//! The leader writes each check to the log before it asks, so the number of checks survives a failover. Any producer
-//! of the group may answer that has the right to send to the topic. The leader first asks a producer that is connected
-//! to it, and otherwise one that is connected to another member.
+//! The leader logs each check before sending it, so the check count survives a failover. Any producer of the group with
+//! permission to send to the topic may respond. The leader prefers a producer connected to itself, then one connected
+//! to another member.
 //!
-//! Invariant: a transaction is checked at most `transactionCheckMax` times, whether or not a producer could be
-//! asked, so no transaction stays open for ever. Its message is never dropped, but moves to the topic of given-up
-//! messages.
+//! Invariant: a transaction is checked at most `transactionCheckMax` times, whether or not a producer was reachable, so
+//! none stays open forever. Its message is never dropped, but moves to the topic for abandoned transactions.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -33,18 +32,18 @@ use crate::broker::forward::{HOP, is_forwarded};
 use crate::broker::produce::transactions::{self, Half, first_position};
 use crate::broker::repair_wait;
 
-/// The most transactions that one entry marks as checked.
+/// Maximum number of transactions that one entry marks as checked.
 const AT_ONCE: usize = 256;
 /// The interval at which the leader looks for due transactions.
 const POLL_PERIOD: Duration = Duration::from_millis(250);
-/// The pause after a transaction could neither be checked nor ended.
+/// Backoff after a transaction could neither be checked nor ended.
 const PAUSE_STUCK: Duration = Duration::from_secs(5);
-/// The time limit for another member to ask a producer.
+/// Timeout for another member to ask a producer.
 const PEER_LIMIT: Duration = Duration::from_millis(500);
-/// The number of half messages that are stored again at the same time.
+/// Number of half messages that are rewritten concurrently.
 const KEPT_AT_ONCE: usize = 64;
 
-/// Where a round found a producer for each group and topic that has none here: the address of another member, or none.
+/// Per-round cache for each (group, topic) with no local producer: the address of a member that has one, if any.
 type Elsewhere = BTreeMap<(Arc<str>, String), Option<String>>;
 
 /// Checks open transactions while this member leads in that term.
@@ -62,10 +61,10 @@ pub async fn check(core: Arc<Core>, term: Term) {
     }
 }
 
-/// Asks about due transactions, or gives them up. Returns the pause before the next round.
+/// Checks due transactions with their producers, or abandons them. Returns the delay before the next round.
 async fn poll(core: &Core, due: Vec<i64>, turn: &mut usize) -> Duration {
     let checks_max = core.config.transaction_check_max;
-    // A check for which the producer cannot be asked must not count.
+    // Skip corrupt half messages: their check cannot be sent, so it must not count.
     let (damaged, due): (Vec<i64>, Vec<i64>) = due.into_iter().partition(|transaction| {
         transactions::half(core, *transaction).is_err_and(|failure| failure.awaits_repair)
     });
@@ -116,7 +115,7 @@ async fn read_half(core: &Core, transaction: i64) -> Result<Option<Half>, Failur
     repair_wait::carry_out(|| ready(transactions::half(core, transaction))).await
 }
 
-/// Gives up a transaction whose checks had no result. Returns whether it has ended.
+/// Abandons a transaction that has exhausted its checks. Returns whether it has ended.
 async fn give_up(core: &Core, transaction: i64) -> bool {
     let given_up = match read_half(core, transaction).await {
         Ok(Some(half)) => transactions::give_up(core, &half).await.map(|()| {
@@ -184,7 +183,7 @@ pub fn pass_on(core: &Core, command: &RemotingCommand) -> Outcome {
     let mut asked: CheckTransactionHeader = header(command)?;
     let group = asked.producer_group.take().unwrap_or_default();
     let question = RemotingCommand { body: command.body.clone(), ..asked.to_request() };
-    // The turn can be any number that differs between transactions.
+    // The round-robin index can be any number that differs between transactions.
     let turn = asked.transaction.unsigned_abs() as usize;
     if ask_here(core, &group, &question, turn) {
         return Ok(success());
@@ -193,12 +192,12 @@ pub fn pass_on(core: &Core, command: &RemotingCommand) -> Outcome {
     Err(Failure::new(response::SYSTEM_ERROR, remark))
 }
 
-/// Asks a producer that is connected to this member. Each turn asks another one. Returns whether there is one.
+/// Sends the check to a locally connected producer, chosen round-robin by `turn`. Returns whether there is one.
 fn ask_here(core: &Core, group: &str, question: &RemotingCommand, turn: usize) -> bool {
     let (topic, mut producers) =
         (core.whole_topic(topic_of(question)), core.clients.producers(group));
-    // Anybody may name a producer group, and the question contains the message. The groups of a front end stand for
-    // topics, to which it has checked the rights.
+    // Any client can claim a producer group, and the check contains the message, so authorize the producer. A front
+    // end's groups are named after topics, for which it has already checked permissions.
     producers.retain(|Member { channel, .. }| match core.front_ends.has(channel.id()) {
         true => topic == group,
         false => core
@@ -209,7 +208,7 @@ fn ask_here(core: &Core, group: &str, question: &RemotingCommand, turn: usize) -
     producer.channel.send_oneway(question.clone())
 }
 
-/// The topic of the half message in a question.
+/// Returns the topic of the half message in a check request.
 fn topic_of(question: &RemotingCommand) -> &str {
     RecordView::parse(&question.body).map_or("", |record| record.topic)
 }
@@ -241,8 +240,8 @@ fn question(core: &Core, half: &Half) -> Result<RemotingCommand, Failure> {
     Ok(RemotingCommand { body: body.freeze(), ..question.to_request() })
 }
 
-/// Stores the half messages of open transactions below a position again, because the log is about to be removed up
-/// to there. Returns whether it may be removed. None is stored if they take more than `bytes_max` bytes.
+/// Rewrites the half messages of open transactions below `position`. Returns whether the log may now be deleted up to
+/// there. Rewrites none if together they exceed `bytes_max`.
 pub async fn keep_below(core: &Core, position: Position, bytes_max: u64) -> bool {
     let kept = keep_all_below(core, position, bytes_max).await;
     if let Err(Failure { remark: reason, .. }) = &kept {
@@ -277,7 +276,7 @@ async fn keep_all_below(core: &Core, position: Position, bytes_max: u64) -> Resu
     Ok(())
 }
 
-/// Those of the transactions that are still open.
+/// Reads the half messages of those transactions that are still open.
 async fn read_halves(core: &Core, transactions: &[i64]) -> Result<Vec<Half>, Failure> {
     let mut halves = Vec::new();
     for transaction in transactions {

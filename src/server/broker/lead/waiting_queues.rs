@@ -1,5 +1,5 @@
-//! Carries the messages that wait in AMQP's queues and in delay levels to the end of the log, so that they do not pin
-//! it.
+//! Rewrites the pending messages of AMQP queues and delay levels to the log's tail, so that they do not pin old
+//! segments.
 //!
 //! Invariant: a message keeps its offset and its store time, and so its order, delivery tag, time to live and delay.
 
@@ -18,13 +18,14 @@ use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 use crate::broker::repair_wait;
 
-/// A message in several queues is stored once, but carried for each. The copies out of one segment may take this part
-/// of the log, or a segment if that is more. A disk that forces retention has room for so much.
+/// The copies from one segment may take the log size divided by this, or one segment if that is more; a disk under
+/// forced retention has that much free. A message in several queues is stored once but rewritten for each.
 const LOG_PER_COPIES: u64 = 16;
-/// Carried delayed messages may take this part of the local log. More of them leave it sooner by their delivery.
+/// Rewritten delayed messages may take the local log size divided by this. Beyond that, waiting for their delivery
+/// frees space sooner.
 const LOG_PER_DELAYED: u64 = 4;
 
-/// A queue with unsettled messages. It may be outdated: a settled message is never unsettled again.
+/// A snapshot of a queue with unacked messages. A stale one is safe, because an ack is never undone.
 struct Queue {
     name: String,
     queue_id: i32,
@@ -37,7 +38,7 @@ impl Queue {
         let queue = |(name, first_offset): (String, i64)| {
             let row = gateway::queue_of(&name)
                 .and_then(|(of, id)| state.rows(of).get(&gateway::queue_key(id)));
-            // Without a readable row, every message counts as unsettled.
+            // If the queue's stored state is unreadable, every message counts as unacked.
             let deliveries = row.and_then(|row| Deliveries::decode(row).ok());
             Queue {
                 name,
@@ -53,7 +54,7 @@ impl Queue {
         self.deliveries.has_unsettled(offset..=offset)
     }
 
-    /// The bytes of its carried messages that are still needed.
+    /// Returns the size of the queue's rewritten messages that are still live.
     fn carried_bytes(&self, state: &State) -> u64 {
         let kept = state.kept_queues().get(&self.name, self.queue_id).into_iter();
         let stretches = kept.flat_map(|kept| kept.stretches_from(self.first_offset));
@@ -63,14 +64,14 @@ impl Queue {
     }
 }
 
-/// See [`carry_below`].
+/// Rewrites unacked AMQP messages below `position`; see [`carry_below`].
 pub async fn carry_amqp_below(core: &Core, position: Position) -> Option<Position> {
     mistake!(RemovesQueued => return Some(position));
     let queues = core.view.with_state(Queue::of_amqp);
     carry_below(core, &queues, core.view.min_position()..position, u64::MAX).await
 }
 
-/// See [`carry_below`].
+/// Rewrites pending delayed messages below `position`; see [`carry_below`].
 pub async fn carry_delayed_below(core: &Core, position: Position) -> Option<Position> {
     let (view, first) = (&core.view, core.view.local_position());
     let level = |queue_id| {
@@ -87,8 +88,8 @@ pub async fn carry_delayed_below(core: &Core, position: Position) -> Option<Posi
     carry_below(core, &levels, first..position, bytes_max).await
 }
 
-/// Returns up to where a part of the log may be removed. That is not all of it when a segment's worth was carried.
-/// `bytes_max` bounds all carried messages of these queues.
+/// Rewrites the queues' pending messages in a log range, stopping after a segment's worth. Returns the position up to
+/// which the log may be deleted. `bytes_max` bounds all rewritten messages of these queues.
 async fn carry_below(
     core: &Core,
     queues: &[Queue],
@@ -96,7 +97,7 @@ async fn carry_below(
     bytes_max: u64,
 ) -> Option<Position> {
     if queues.is_empty() || position <= first || core.view.level() < level::CARRIED_QUEUES {
-        // Below that level the queues have pinned their segments.
+        // Below this feature level, the queues pin their segments instead.
         return Some(position);
     }
     let segment_bytes = core.config.mapped_file_size_commit_log;
@@ -114,7 +115,7 @@ async fn carry_below(
     (reached > first).then_some(reached)
 }
 
-/// Returns the bytes that were stored again.
+/// Rewrites one segment's pending messages. Returns the bytes rewritten.
 async fn carry_segment(
     core: &Core,
     queues: &[Queue],
@@ -129,7 +130,7 @@ async fn carry_segment(
         };
         let mut offset = queue.first_offset;
         while let Some(carried) = repair_wait::carry_out(|| ready(read(offset))).await? {
-            // A segment without such messages may go in any case.
+            // Check the space only at the first pending message: a segment without any can always be deleted.
             if !std::mem::replace(&mut has_room, true) {
                 check_room(core, queues, below, bytes_max)?;
             }
@@ -161,7 +162,7 @@ fn check_room(
             })?;
     }
     let log_bytes = view.max_position().0.saturating_sub(view.local_position().0);
-    // Copies that take more than the segment they release must not go on filling a full disk.
+    // On a full disk, the copies must not take more space than the segment that they free.
     let spare_bytes = core.check_disk_space().map_or(0, |()| log_bytes / LOG_PER_COPIES);
     if bytes > spare_bytes.max(core.config.mapped_file_size_commit_log)
         || carried_bytes + bytes > bytes_max

@@ -1,6 +1,7 @@
 //! Opens a broker's store: its directories, its keys, the log, and the data that is derived from the log.
 //!
-//! Invariant: a store that is not this member's, or that its keys do not fit, is refused before anything is changed.
+//! Invariant: a store that belongs to another member, or does not match the encryption keys, is rejected before
+//! anything is changed.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use crate::broker::lead::duties::Effects;
 use crate::broker::storage::{Storage, check_key};
 use crate::store::{KeyFile, KeyFileError, restore};
 
-/// If the disk is at least this full, a failed start is repeated with the space of the log's reserve.
+/// At or above this disk usage, a failed startup is retried after releasing the log's reserved space.
 const FULL_PERCENT: u8 = 95;
 
 /// An open store.
@@ -31,7 +32,7 @@ pub(super) struct Store<D: Disk> {
     pub key_file: Arc<KeyFile<D>>,
 }
 
-/// What a group is opened with beside its log.
+/// The inputs, other than the log, for opening a group.
 struct Beside<'a> {
     effects: &'a Effects,
     storage: StorageOptions,
@@ -61,7 +62,7 @@ pub(super) fn check_root(host: &impl Host, config: &BrokerConfig) -> Result<(), 
     }
 }
 
-/// Opens the store. Damage that the start finds is repaired.
+/// Opens the store, repairing any corruption found at startup.
 pub(super) async fn open<H: Host>(
     host: &H,
     config: &BrokerConfig,
@@ -128,8 +129,8 @@ async fn open_whole<H: Host>(
     }
 }
 
-/// Removes the snapshots of a wrong state, which replaying the log makes again. The snapshot at the log's start is
-/// needed for that replay. It is removed only if the state that was rebuilt from it was wrong too.
+/// Deletes the snapshots of a diverged state; replay recreates them. Replay needs the snapshot at the log's start, so
+/// that one is deleted only if the state rebuilt from it diverged too.
 fn forget_snapshots<D: Disk>(log: &Log<D>, distrust: Distrust) -> Result<(), LogError> {
     let first = log.first_position().0 + u64::from(!distrust.rebuilt);
     log.snapshots().remove_later(Position(first), distrust.agreed)

@@ -1,6 +1,6 @@
-//! Stops a broker in an orderly way.
+//! Graceful shutdown of a broker.
 //!
-//! A stop hands leadership over while everything still works, unregisters from the name servers, answers the requests
+//! Shutdown transfers leadership while everything still works, unregisters from the name servers, answers the requests
 //! in flight, and closes the connections last.
 //!
 //! Invariant: an orderly stop answers every request that can be answered.
@@ -16,7 +16,7 @@ use crate::broker::lead::name_servers;
 
 /// How long a stopping leader waits for offsets to be stored, in addition to the time for the handover.
 const SETTLE_LIMIT: Duration = Duration::from_secs(2);
-/// How long it then waits until the name servers know the new leader.
+/// How long a stopping leader waits, after the transfer, for the name servers to list its successor.
 const SUCCESSOR_LIMIT: Duration = Duration::from_secs(2);
 const SUCCESSOR_POLL: Duration = Duration::from_millis(20);
 
@@ -27,7 +27,7 @@ impl Broker {
         self.close().await;
     }
 
-    /// As [`Broker::shutdown`], but serves connected clients until they have a route without this member.
+    /// Same as [`Broker::shutdown`], but serves connected clients until they have a route without this member.
     #[doc(hidden)]
     pub async fn drain_and_shutdown(mut self) {
         self.core.replica.give_up_leading().await;
@@ -59,7 +59,7 @@ impl Broker {
         core.consuming.release_waiting();
         core.gateways.stop().await;
         if registering.is_some() {
-            // That task ends first, so that no registration follows the unregistration.
+            // Stop the registration task first, so that no registration follows the unregistration.
             end(registering).await;
             name_servers::unregister(&core).await;
         }

@@ -1,7 +1,7 @@
-//! Users and their rights (3001 to 3010), and what operators have changed (9006).
+//! Admin requests for users and ACLs (3001 to 3010), and for the audit log (9006).
 //!
-//! mqadmin sends each change to every member of a cluster, and the leader of a group carries all of them out. So a
-//! change that has taken effect is a success when it comes again.
+//! mqadmin sends each change to every member of a cluster, and a group's leader executes all the duplicates. Changes
+//! are therefore idempotent.
 //!
 //! Invariant: only a super user makes super users, changes them, or reads passwords.
 
@@ -20,9 +20,9 @@ use crate::broker::core::Core;
 use crate::broker::fields::{body, named};
 use crate::broker::lead::feature_level;
 
-/// How often a change is tried again when others change accounts at the same time.
+/// Maximum attempts of an account change that conflicts with concurrent changes.
 const TRIES: usize = 5;
-/// The most records in an answer.
+/// Maximum number of records in a response.
 const RECORDS_MAX: usize = 1_000;
 
 impl From<ChangeError> for Failure {
@@ -31,7 +31,7 @@ impl From<ChangeError> for Failure {
     }
 }
 
-/// Carries out a request that changes users or rights.
+/// Handles a request that changes users or ACLs.
 pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
     let field = |name: &str| command.ext_fields.get(name).unwrap_or_default();
     let sender = sender(command);
@@ -91,7 +91,7 @@ pub async fn change(core: &Core, command: &RemotingCommand) -> Outcome {
     }
 }
 
-/// Refuses a rule for MQTT or AMQP that would have no effect, under this leader or another one.
+/// Rejects a rule for MQTT or AMQP that would have no effect, under this leader or another one.
 fn check_gateway_rules(core: &Core, acl: &AclInfo) -> Result<(), Failure> {
     let rules = acl.policies.iter().flat_map(|it| &it.entries).filter_map(|it| Rule::read(it).ok());
     rules.filter(gateway_rules::is_gateway_rule).try_for_each(|rule| {
@@ -104,7 +104,7 @@ fn check_gateway_rules(core: &Core, acl: &AclInfo) -> Result<(), Failure> {
     })
 }
 
-/// Replaces a user's account by what `make` makes of it. `make` may be called again.
+/// Replaces a user's account with the result of `make`, which is called again after a conflict.
 async fn set(
     core: &Core,
     user: &str,
@@ -140,7 +140,7 @@ async fn set(
     Err(Failure::unavailable("others change users at the same time; send it again"))
 }
 
-/// Answers a request that asks for users or rights.
+/// Handles a request that reads users or ACLs.
 pub async fn read(core: &Core, command: &RemotingCommand) -> Outcome {
     core.read_barrier().await?;
     let field = |name: &str| command.ext_fields.get(name).unwrap_or_default();
@@ -181,7 +181,7 @@ pub async fn read(core: &Core, command: &RemotingCommand) -> Outcome {
     }
 }
 
-/// The rules whose resource contains a text.
+/// Filters an ACL to the rules whose resource contains `resource`.
 fn about(acl: AclInfo, resource: &str) -> Option<AclInfo> {
     let matching = |mut policy: PolicyInfo| {
         policy.entries.retain(|entry| entry.resource.contains(resource));
@@ -191,7 +191,7 @@ fn about(acl: AclInfo, resource: &str) -> Option<AclInfo> {
     (!policies.is_empty()).then_some(AclInfo { policies, subject: acl.subject })
 }
 
-/// What operators have changed, from a number on.
+/// Returns the audit log from a given sequence number on.
 pub async fn audit_log(core: &Core, command: &RemotingCommand) -> Outcome {
     core.read_barrier().await?;
     let from = command.ext_fields.get_i64("from")?.unwrap_or(0).max(0).cast_unsigned();

@@ -1,4 +1,4 @@
-//! The broker itself: its settings, figures and role in the Raft group, and the transfer of leadership.
+//! Admin requests about the broker itself: settings, statistics, Raft status and leadership transfer.
 
 use raftmq_base::metrics::history::{Flow, SAMPLE_PERIOD_MS};
 use raftmq_base::open_files::OpenFiles;
@@ -27,7 +27,7 @@ use crate::broker::stats::store;
 /// The version of the broker that tools show: the RocketMQ release whose protocol it speaks.
 const VERSION_DESCRIPTION: &str = "V5_3_3";
 
-/// The most attributes without effect that are named.
+/// Maximum number of ignored topic attributes that are reported.
 const IGNORED_ATTRIBUTES_MAX: usize = 10;
 
 /// The settings in effect, one per line.
@@ -176,8 +176,8 @@ fn why_nobody(status: &ReplicaStatus, target: Option<u64>) -> Option<String> {
     }
 }
 
-/// Figures under the names that tools read. Some of them have no meaning here and are zero, because tools fail if
-/// one is missing.
+/// Returns runtime statistics under the names that tools expect. Some do not apply here and are zero, because tools
+/// fail if one is missing.
 pub async fn runtime_info(core: &Core) -> Outcome {
     let certificates = ends_of_certificates(&core.config).await;
     let mut table = super::replication::members_info(core);
@@ -211,7 +211,7 @@ fn file_settings(core: &Core) -> String {
     serde_json::json!(texts).to_string()
 }
 
-/// The first attributes without effect that topics got from an earlier release or an import, as `topic:key`.
+/// Lists the first few ignored attributes that topics got from an earlier release or an import, as `topic:key`.
 fn ignored_attributes(core: &Core) -> String {
     let rules = core.view.all_rules();
     core.view.with_state(|state| {
@@ -234,7 +234,7 @@ fn ignored_attributes(core: &Core) -> String {
     })
 }
 
-/// The keys under which certificates are configured, and when these end.
+/// Lists the config key and expiry time of each certificate.
 async fn ends_of_certificates(config: &BrokerConfig) -> String {
     let files = [
         ("tls.server.certPath", &config.tls_server_cert_path),

@@ -67,7 +67,7 @@ async fn store(core: &Core, config: &SubscriptionGroupConfig) -> Result<(), Fail
 /// messages that wait for their next attempt.
 pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
     let (group, clean_offset) = (named("groupName", &asked.group_name)?, asked.clean_offset);
-    // Commits that are still collected would bring offsets back.
+    // Flush buffered offset commits first, or they would recreate the deleted offsets.
     core.consuming.commits.settled(None).await;
     let (mut commands, mut retry_topics) = (Vec::new(), Vec::new());
     let mut topics = Vec::new();
@@ -76,7 +76,7 @@ pub async fn delete(core: &Core, asked: &DeleteGroupHeader) -> Outcome {
         retry_topics
             .extend(topics.iter().filter_map(|topic| topic::pop_retry_topic(core, group, topic)));
     } else if core.view.level() < level::WHOLE_DELETIONS {
-        // The deletion ends all flights. So the group goes back to the first message that it has not acknowledged.
+        // The deletion drops the in-flight state, so rewind the group to its first unacked message.
         let first = core.view.with_state(|state| state.popped().first_in_flight(group));
         commands.extend((!first.is_empty()).then(|| Command::commit_offsets(first)));
     }

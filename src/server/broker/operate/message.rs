@@ -14,11 +14,11 @@ use crate::broker::answer::{Failure, Outcome, success, success_with};
 use crate::broker::core::Core;
 use crate::broker::fields::named;
 
-/// The most messages with the same unique key. Clients use the last of them.
+/// Maximum number of messages with the same unique key. Clients use the last of them.
 const UNIQUE_KEY_MESSAGES_MAX: usize = 32;
-/// The most messages that one query may return.
+/// Maximum number of messages that one query may return.
 const MESSAGES_MAX: usize = 1_000;
-/// The most bytes in one answer, unless its first message alone is larger.
+/// Maximum number of bytes in one response, unless its first message alone is larger.
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 
 /// The message stored at a position.
@@ -38,7 +38,7 @@ pub fn stored_at(core: &Core, offset: i64) -> Result<Bytes, Failure> {
     })
 }
 
-/// The messages of a topic with a key that were stored within a span of time, as far as the asker may have them.
+/// Returns a topic's messages with a given key and store time range, filtered by the caller's permissions.
 pub fn by_key(core: &Core, asked: &QueryMessageHeader, asker: &Asker) -> Outcome {
     let (topic, key) = (named("topic", &asked.topic)?, named("key", &asked.key)?);
     let (begin_ms, end_ms) = (asked.begin_timestamp, asked.end_timestamp);

@@ -1,7 +1,7 @@
-//! Operators' changes of offsets: they reset a group, or copy the offsets of another one.
+//! Admin requests that reset a consumer group's offsets, or copy them from another group.
 //!
-//! Invariant: an answer lists the offsets that are in the state. A connected consumer learns of a reset with its
-//! next pull. That pull comes at once, because waiting pulls are released.
+//! Invariant: a response lists the offsets that are in the state. A connected consumer learns of a reset with its next
+//! pull. That pull comes at once, because waiting pulls are released.
 
 use raftmq_engine::Boundary;
 use raftmq_engine::state::{Command, CommittedOffset};
@@ -29,7 +29,7 @@ pub async fn reset(core: &Core, command: &RemotingCommand) -> Outcome {
     let (topic, group) = (asked.topic.as_str(), asked.group.as_str());
     let queue = Some(asked.queue_id).filter(|queue| *queue >= 0);
     let offset = asked.offset.filter(|offset| *offset >= 0);
-    // mqadmin commits a named offset first, and then asks for the reset without force.
+    // Given an explicit offset, mqadmin commits it first and then requests the reset without force.
     let (timestamp_ms, force) = (asked.timestamp, asked.is_force || offset.is_some());
     let known = core.view.topic(topic).ok_or_else(|| Failure::no_topic(topic))?;
     core.view.group(group).ok_or_else(|| Failure::no_group(group))?;
@@ -60,7 +60,7 @@ pub async fn reset(core: &Core, command: &RemotingCommand) -> Outcome {
             None => core.view.offset_by_time(topic, queue_id, timestamp_ms, Boundary::Lower)?,
         };
         let current = core.view.offset(group, topic, queue_id);
-        // Any offset but 0 would pass the backlog in the former physical queues.
+        // Any offset but 0 would skip the backlog in the logical queue's earlier physical queues.
         if (target == bounds.min || (current.unwrap_or(0) == 0 && !force))
             && mapping.is_some_and(|mapping| static_topics::follows_a_move(mapping, queue_id))
         {

@@ -15,12 +15,12 @@ use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus, Role};
 use crate::broker::answer::{Outcome, success_with};
 use crate::broker::core::Core;
 
-/// The most terms in an answer; the newest are listed.
+/// Maximum number of terms in a response; the newest are listed.
 const TERMS_MAX: usize = 64;
-/// So much of the log is searched for a store timestamp. Entries that open terms or change members have none.
+/// Number of log bytes searched for a store timestamp. Entries that open a term or change membership have none.
 const TIME_SEARCH_BYTES: usize = 64 << 10;
 
-/// A leader reports how far its followers are behind, and a follower how far it is itself.
+/// Reports replication status: the followers' lag on a leader, and the member's own progress on a follower.
 pub fn ha_status(core: &Core) -> Outcome {
     let status = core.status.borrow().clone();
     let leads = status.role == Role::Leader;
@@ -97,7 +97,7 @@ pub(super) fn members_info(core: &Core) -> BTreeMap<String, String> {
 pub fn standbys_behind_ms(core: &Core) -> Vec<(u64, i64)> {
     let (members, status) = (core.members(), core.status.borrow().clone());
     let behind = |peer: &PeerStatus| {
-        // A new leader has no progress of a member that is away.
+        // A new leader has no match index for a disconnected member.
         let is_unknown = !peer.connected && peer.matched == LogIndex(0);
         let held = if is_unknown { core.replica.claimed_by(peer.id) } else { peer.matched };
         let lacked = (held < status.applied).then(|| position_behind(core, &status, held));
@@ -130,7 +130,7 @@ fn connection(core: &Core, status: &ReplicaStatus, peer: &PeerStatus) -> HaConne
     }
 }
 
-/// The position behind an entry.
+/// Returns the log position just after an entry.
 fn position_behind(core: &Core, status: &ReplicaStatus, index: LogIndex) -> Position {
     if index >= status.last_index {
         return status.last_position;

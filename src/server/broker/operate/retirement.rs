@@ -1,9 +1,9 @@
-//! Retires a broker group, and says what it still holds.
+//! Retires (decommissions) a broker group, and reports the data it still holds.
 //!
-//! A retired group registers its topics as read-only. Sends of clients with an old route are taken for
-//! `drainTimeoutMs`, and refused from then on. Retry and dead letter topics stay open, so that consumers can finish.
+//! A retired group registers its topics as read-only. Sends from clients with a stale route are accepted for
+//! `drainTimeoutMs`, then rejected. Retry and dead-letter topics stay writable, so that consumers can finish.
 //!
-//! Invariant: once [`Remains::takes_sends_for_ms`] is zero, no producer adds a message that the remains do not count.
+//! Invariant: once [`Remains::takes_sends_for_ms`] is zero, no producer adds a message that the report does not count.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ use crate::broker::lead::inventory::Holding;
 const SEND_LIMIT_MS: i64 = 3_000;
 
 impl Core {
-    /// Whether this group is retired.
+    /// Returns whether this group is retired.
     pub fn is_retired(&self) -> bool {
         self.view.with_state(|state| state.retired_at_ms().is_some())
     }
@@ -34,7 +34,7 @@ impl Core {
         Some(retired_at_ms.saturating_add_unsigned(self.config.drain_timeout_ms))
     }
 
-    /// Refuses a producer's message if this group is retired.
+    /// Rejects a producer's message if this group is retired.
     pub fn check_not_retired(&self, topic: &str) -> Result<(), Failure> {
         let is_closed = self.closes_at_ms().is_some_and(|at_ms| self.replica.now_ms() >= at_ms);
         if is_closed && !stays_open(topic) {
@@ -50,7 +50,8 @@ fn stays_open(topic: &str) -> bool {
     names::is_retry_topic(topic) || names::is_dead_letter_topic(topic)
 }
 
-/// Gives the permission with which this group registers a topic. A stage needs the route to send its last outputs.
+/// Returns a function giving the permission with which a topic is registered. A pipeline stage needs a writable route
+/// for its last outputs.
 pub fn routed_permission(core: &Core) -> impl Fn(&str, i32) -> i32 + use<> {
     let outputs = core.view.with_state(|state| {
         state.retired_at_ms()?;
@@ -64,7 +65,7 @@ pub fn routed_permission(core: &Core) -> impl Fn(&str, i32) -> i32 + use<> {
     }
 }
 
-/// Retires this group, or takes that back.
+/// Retires this group, or reverts its retirement.
 pub async fn set(core: &Core, command: &RemotingCommand) -> Outcome {
     let field = "retired";
     let is_retired = command.ext_fields.get_bool(field)?.ok_or(FieldError::Missing { field })?;
@@ -78,7 +79,7 @@ pub async fn set(core: &Core, command: &RemotingCommand) -> Outcome {
     Ok(success())
 }
 
-/// What would be lost with this group.
+/// Reports the data that would be lost if this group were removed.
 pub async fn remains(core: &Core) -> Outcome {
     let now_ms = core.replica.now_ms();
     core.consuming.commits.settled(None).await;

@@ -1,6 +1,6 @@
 //! Changes the group's settings while it runs (25).
 //!
-//! Invariant: a request changes all its settings or none, and only to values that a file may have.
+//! Invariant: a request changes all its settings or none, and only to values that are valid in a config file.
 
 use std::net::SocketAddr;
 

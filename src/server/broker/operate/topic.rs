@@ -31,9 +31,9 @@ use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 use crate::broker::lead::retention::log_keeps_ms;
 
-/// The most queues of a topic. Each queue costs memory on every member.
+/// Maximum number of queues of a topic. Each queue costs memory on every member.
 pub const QUEUES_MAX: i32 = 65_536;
-/// The most topics or groups in one request.
+/// Maximum number of topics or groups in one request.
 pub const LIST_MAX: usize = 10_000;
 const PERMISSION_MAX: i32 =
     permission::PRIORITY | permission::READ | permission::WRITE | permission::INHERIT;
@@ -87,7 +87,7 @@ fn names_rule(changes: &str) -> bool {
     changes.contains(RESERVE_TIME) || changes.contains(CLEANUP_POLICY)
 }
 
-/// Waits for the turn to change rules, if these topics have some or may get some.
+/// Acquires the retention rule lock, if any of these topics has rules or may gain some.
 fn turn_for<'a>(
     core: &Core,
     topics: impl IntoIterator<Item = &'a str>,
@@ -98,7 +98,7 @@ fn turn_for<'a>(
     is_needed.then(|| core.kept_topics.turn.lock()).into()
 }
 
-/// The attributes that count from now on, because a request has named them.
+/// Returns the retention attributes that take effect now, because the request sets them explicitly.
 fn confirmed(config: &TopicConfig, is_named: impl Fn(&str) -> bool) -> GivenRules {
     GivenRules {
         confirms_reserve_time: config.reserve_ms().is_some() && is_named(RESERVE_TIME),
@@ -119,7 +119,7 @@ async fn store(core: &Core, config: &TopicConfig, rules: GivenRules) -> Result<(
     Ok(())
 }
 
-/// The settings of a topic after a request, and the attributes that the request confirms.
+/// Returns a topic's settings after a request, and the retention attributes that the request sets explicitly.
 pub fn changed(
     core: &Core,
     wanted: CreateTopicHeader,
@@ -172,7 +172,7 @@ fn check(
     }
 }
 
-/// A group compacts only its own part of a logical queue.
+/// Rejects enabling compaction after a queue has moved, because a group compacts only its own part of a logical queue.
 pub fn refuse_compaction_after_move(
     core: &Core,
     config: &TopicConfig,
@@ -189,7 +189,7 @@ pub fn refuse_compaction_after_move(
     Ok(())
 }
 
-/// Checks what holds for ordinary and for static topics.
+/// Validates the settings common to ordinary and static topics.
 pub fn check_settings(
     core: &Core,
     config: &TopicConfig,
@@ -221,7 +221,7 @@ pub fn check_settings(
     Ok(())
 }
 
-/// Checks the attribute of a topic that stores each message once.
+/// Validates a topic's deduplication attribute.
 fn check_dedup(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
     match config.attributes.get(DEDUP_ATTRIBUTE).map(String::as_str) {
         Some("true") if !may_deduplicate(&config.topic_name) => Err(Failure::invalid(
@@ -234,7 +234,7 @@ fn check_dedup(core: &Core, config: &TopicConfig) -> Result<(), Failure> {
     }
 }
 
-/// Checks the attributes that a request confirms.
+/// Validates the retention attributes that a request sets explicitly.
 fn check_retention(core: &Core, config: &TopicConfig, given: &GivenRules) -> Result<(), Failure> {
     if !given.confirms_reserve_time && !given.confirms_cleanup_policy {
         return Ok(());
@@ -255,7 +255,7 @@ fn check_retention(core: &Core, config: &TopicConfig, given: &GivenRules) -> Res
     Err(Failure::invalid(remark))
 }
 
-/// Whether a topic that exists would lose messages earlier with these settings.
+/// Returns whether a topic that exists would lose messages earlier with these settings.
 fn keeps_less(core: &Core, config: &TopicConfig, given: &GivenRules) -> bool {
     let (before, log_ms) =
         (core.view.rules(&config.topic_name).unwrap_or_default(), log_keeps_ms(core));
@@ -289,7 +289,7 @@ fn refuse_light_queue(core: &Core, topic: &str) -> Result<(), Failure> {
 pub async fn delete(core: &Core, topic: &str) -> Outcome {
     refuse_system_topic(topic, |topic| core.is_system_topic(topic))?;
     refuse_light_queue(core, topic)?;
-    // Commits that are still collected would count for the next topic of this name.
+    // Flush buffered offset commits first, or they would apply to a recreated topic of this name.
     core.consuming.commits.settled(None).await;
     let groups = core.view.groups_of_topic(topic);
     let retry_topics: Vec<_> =
@@ -304,8 +304,8 @@ pub async fn delete(core: &Core, topic: &str) -> Outcome {
     Ok(success())
 }
 
-/// The name of the topic for messages that a group has popped from a topic and not acknowledged, whether it exists or
-/// not. None if another group uses a topic of that name too, because the names of groups and topics may contain `_`.
+/// Returns the name of a group's POP retry topic for `topic`, whether or not it exists. Returns `None` if another group
+/// uses the same name, which can happen because group and topic names may contain `_`.
 pub(super) fn pop_retry_topic(core: &Core, group: &str, topic: &str) -> Option<Arc<str>> {
     let both = format!("{group}_{topic}");
     let mut splits = both.match_indices('_').map(|(at, _)| (&both[..at], &both[at + 1..]));
@@ -315,8 +315,8 @@ pub(super) fn pop_retry_topic(core: &Core, group: &str, topic: &str) -> Option<A
     is_own.then(|| names::kept_topic(names::pop_retry_topic(group, topic)).into())
 }
 
-/// Proposes `commands`, which end the flight of popped messages, and deletes the topics for their further attempts.
-/// Returns those that existed. `popped` has each group with the topic whose messages it has popped.
+/// Proposes `commands`, which drop the in-flight state of popped messages, and deletes their retry topics. Returns the
+/// retry topics that existed. `popped` lists each group with the topic that it pops.
 pub(super) async fn delete_with_retries(
     core: &Core,
     commands: Vec<Command>,
@@ -324,11 +324,11 @@ pub(super) async fn delete_with_retries(
     popped: &[(&str, &str)],
 ) -> Result<Vec<Arc<str>>, Failure> {
     let (mut deleted, mut skipped) = (Vec::new(), Vec::new());
-    // The second round finds a topic that an entry in flight has created, or copies that it has added.
+    // The second pass catches retry topics or retry messages created by entries that were still in flight.
     for mut commands in [commands, Vec::new()] {
         let ends = ends_of_shared_retries(core, popped, retry_topics);
         if ends != skipped && !ends.is_empty() {
-            // A reset also ends the flight of copies that the group has popped.
+            // An offset reset also drops the in-flight state of the retry messages that the group has popped.
             commands.push(Command::reset_offsets(ends.clone()));
             skipped = ends;
         }
@@ -343,7 +343,7 @@ pub(super) async fn delete_with_retries(
     Ok(deleted)
 }
 
-/// The offsets behind the copies of a topic's messages, in retry topics that have to stay for other groups.
+/// Returns the end offsets of the shared retry topics, which must stay for other groups.
 fn ends_of_shared_retries(
     core: &Core,
     popped: &[(&str, &str)],
@@ -419,7 +419,7 @@ pub fn system_topics(core: &Core) -> Outcome {
 }
 
 impl Core {
-    /// Whether a topic is a system topic: its name is reserved in every cluster, or the brokers of this cluster
+    /// Returns whether a topic is a system topic: its name is reserved in every cluster, or the brokers of this cluster
     /// create it.
     pub fn is_system_topic(&self, topic: &str) -> bool {
         let cluster = &self.config.broker_cluster_name;
@@ -447,7 +447,7 @@ impl Core {
             let topic_name = self.whole_topic(&topic.name).into_owned();
             (topic_name.clone(), TopicConfig { topic_name, ..(*topic.config).clone() })
         });
-        // After the topics, so that their version is never newer than a mapping.
+        // Read the mappings after the topics, so that the topic table's version is never newer than a mapping.
         let routed = self.view.all_rules().into_iter().filter_map(|(topic, rules)| {
             Some((topic.to_string(), json!(rules.mapping.as_ref()?.for_route())))
         });

@@ -1,4 +1,4 @@
-//! Operators' requests for maintenance: cleaning up (306, 316, 329), and the index units of a queue (321).
+//! Admin requests for maintenance: cleanup (306, 316, 329), and listing a queue's index entries (321).
 //!
 //! Invariant: success means that the work is done, or that it is never necessary here. All other requests are
 //! refused with advice.
@@ -13,9 +13,9 @@ use crate::broker::consume::filter::Filter;
 use crate::broker::consume::offsets::check_queue;
 use crate::broker::core::Core;
 
-/// The most units in one answer.
+/// Maximum number of queue index entries in one response.
 const UNITS_MAX: i64 = 10_000;
-/// The number of units if the request names none.
+/// Default number of queue index entries in a response.
 const UNITS: i64 = 10;
 
 /// Index files are removed with their part of the log, so there are never expired ones.
@@ -35,7 +35,7 @@ pub fn delete_expired(core: &Core) -> Outcome {
     Ok(success())
 }
 
-/// The index units of a queue from an index on.
+/// Returns a queue's index entries from a given offset on.
 pub fn queue_units(core: &Core, asked: &QueryConsumeQueueHeader) -> Outcome {
     let (topic, queue_id, from) = (asked.topic.as_str(), asked.queue_id, asked.index);
     let count = asked.count.filter(|count| *count > 0).unwrap_or(UNITS);

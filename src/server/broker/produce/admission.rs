@@ -1,4 +1,4 @@
-//! Decides whether the group takes a write now. Every [`Origin`] meets every rule here, without a wildcard.
+//! Admission control for writes. Every rule matches exhaustively on every [`Origin`].
 //!
 //! Invariant: records are proposed only with a [`WritePermit`], and new messages get one only from [`Core::admit`].
 
@@ -13,7 +13,7 @@ use crate::broker::core::Core;
 pub enum Origin {
     /// A client of any protocol sends or publishes.
     Producer,
-    /// An exactly-once stage sends the outputs of its inputs.
+    /// An exactly-once pipeline stage sends its output messages.
     Output,
     /// A producer deletes keys of a compacted topic.
     Tombstone,
@@ -25,7 +25,7 @@ pub enum Origin {
     Commit,
     /// Timers are due.
     Timer,
-    /// Messages leave a place where they can pin the log: a delay level, a pop, or a queue of AMQP.
+    /// Messages are moved out of a delay level, the POP in-flight set or an AMQP queue, where they can pin the log.
     Redelivery,
 }
 
@@ -33,7 +33,7 @@ pub enum Origin {
 enum Rule {
     /// The broker's and the topic's permission to write.
     Permission,
-    /// Nothing enters a queue during `restoreQuietMs`.
+    /// The write fence after a restore: nothing is enqueued during `restoreQuietMs`.
     RestoreFence,
     /// Disk usage is below `diskSpaceWarningLevelRatio`.
     DiskWatermark,
@@ -44,13 +44,14 @@ impl Rule {
     const ALL: [Rule; 4] =
         [Rule::Permission, Rule::RestoreFence, Rule::DiskWatermark, Rule::Retirement];
 
-    /// `retention_waits` says that messages pin the oldest segment.
+    /// Returns whether this rule applies to `origin`. `retention_waits` means that messages pin the oldest segment.
     fn binds(self, origin: Origin, retention_waits: bool) -> bool {
         use Origin::{Commit, Mirror, Output, Producer, Redelivery, Retry, Timer, Tombstone};
         match self {
             Rule::Permission => match origin {
                 Producer | Output | Tombstone | Retry => true,
-                // A second site refuses producers, and takes copies. The others have had their SEND_OK.
+                // A secondary site rejects producers but accepts mirrored messages. The other origins were already
+                // acknowledged with SEND_OK.
                 Mirror | Commit | Timer | Redelivery => false,
             },
             Rule::RestoreFence => match origin {
@@ -60,25 +61,25 @@ impl Rule {
             },
             Rule::DiskWatermark => match origin {
                 Producer | Output | Retry | Mirror | Commit | Timer => true,
-                // These are the ways to make room.
+                // Redeliveries and tombstones are how disk space gets freed.
                 Redelivery => !retention_waits,
                 Tombstone => false,
             },
             Rule::Retirement => match origin {
                 Producer | Tombstone | Mirror => true,
-                // These finish what the group still holds.
+                // These writes drain the data that the retired group still holds.
                 Output | Retry | Commit | Timer | Redelivery => false,
             },
         }
     }
 }
 
-/// Shows that a write was admitted.
+/// Proof that a write has passed admission control.
 #[derive(Debug, Clone, Copy)]
 pub struct WritePermit(());
 
 impl WritePermit {
-    /// For messages that were admitted before: a gateway's batch, or those that are stored again to keep them.
+    /// A permit for messages admitted earlier: a gateway's batch, or messages rewritten to survive retention.
     pub const ACCEPTED: WritePermit = WritePermit(());
 }
 

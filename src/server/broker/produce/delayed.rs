@@ -18,7 +18,7 @@ use raftmq_protocol::topic::TopicConfig;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// A topic and queue: the destination of a message, or the place where it waits.
+/// A topic and queue: a message's destination, or the system queue that holds it until delivery.
 pub struct Place {
     /// Topic.
     pub topic: Arc<str>,
@@ -72,7 +72,7 @@ pub fn park(
     Place { topic, queue_id: queue_of_level(level) }
 }
 
-/// One of `queues` queues, in turn.
+/// Picks one of `queues` queues, round-robin.
 pub fn any_queue(core: &Core, queues: i32) -> i32 {
     let turn = core.producing.queue_turn.fetch_add(1, Ordering::Relaxed);
     (turn % queues.max(1).cast_unsigned()).cast_signed()

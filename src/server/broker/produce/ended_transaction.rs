@@ -1,8 +1,8 @@
-//! Answers a decision about a transaction that has ended, for senders that may repeat their requests.
+//! Handles a commit or rollback of an already ended transaction, so that clients can retry it idempotently.
 //!
 //! The state forgets a transaction when it ends. But a committed message is in its topic, under its unique key.
 //!
-//! Invariant: such a decision succeeds only if the transaction has ended that way.
+//! Invariant: a repeated commit or rollback succeeds only if it matches the transaction's actual outcome.
 
 use raftmq_engine::KeyQuery;
 use raftmq_net::remoting::RemotingCommand;
@@ -15,10 +15,10 @@ use raftmq_protocol::sysflag::TRANSACTION_COMMIT;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// The most messages with that key that are compared, newest first.
+/// Maximum number of messages with the same unique key that are compared, newest first.
 const COPIES_MAX: usize = 32;
 
-/// Compares a decision with the outcome that its transaction has had. The end of the transaction is applied.
+/// Checks a commit or rollback against the transaction's actual outcome, which must already be applied.
 pub fn confirm(
     core: &Core,
     header: &EndTransactionHeader,
@@ -28,7 +28,7 @@ pub fn confirm(
     let (topic, key) = (command.ext_fields.require("topic")?, command.ext_fields.require("msgId")?);
     let query = KeyQuery { topic, key, messages: COPIES_MAX, begin_ms: 0, end_ms: i64::MAX };
     let found = core.view.query_keys(query)?.records;
-    // The index also finds messages that have the text among their keys.
+    // The index also returns messages that have this string as a user key.
     let mut copies = found
         .iter()
         .flat_map(|record| RecordView::parse(record))

@@ -1,4 +1,4 @@
-//! Brings the sends that arrive at a follower to the leader, by the rules of [`forward`].
+//! Forwards sends from a follower to the leader, following the rules of [`forward`].
 //!
 //! While a leader is known, a send goes onto the one connection to it at once. Otherwise it waits in a queue, and
 //! later sends wait behind it.
@@ -26,15 +26,15 @@ use crate::broker::static_topics;
 pub struct Forwarding {
     last_number: AtomicU64,
     waiting: Mutex<BTreeMap<u64, Pending>>,
-    /// Sends wait, or are just leaving the queue. Changed under the lock of `waiting`.
+    /// Whether sends are queued or being dequeued. Changed only under the `waiting` lock.
     has_backlog: AtomicBool,
-    /// A send has come back from a member that did not take it.
+    /// Whether a send was requeued because a member did not accept it.
     was_refused: AtomicBool,
     queued: Notify,
 }
 
 struct Pending {
-    /// Gives the order of arrival.
+    /// Sequence number, in arrival order.
     number: u64,
     request: Request,
     asker: Asker,
@@ -42,12 +42,12 @@ struct Pending {
 }
 
 impl Forwarding {
-    /// Whether a new send would overtake earlier ones.
+    /// Returns whether a new send would overtake earlier ones.
     pub(super) fn has_backlog(&self) -> bool {
         self.has_backlog.load(Ordering::Acquire)
     }
 
-    /// Takes a send that this member has proposed just as it ceased to lead.
+    /// Requeues a send that this member proposed just as it lost leadership.
     pub(super) fn retry(&self, request: Request, asker: Asker, began: Instant) {
         self.requeue(self.numbered(request, asker, began));
     }
@@ -68,7 +68,7 @@ impl Forwarding {
         self.queued.notify_one();
     }
 
-    /// Empties the queue. The backlog ends when there was nothing in it.
+    /// Takes all queued sends. Clears the backlog flag only if the queue was already empty.
     fn take_all(&self) -> Option<BTreeMap<u64, Pending>> {
         let mut waiting = self.waiting.lock();
         self.has_backlog.store(!waiting.is_empty(), Ordering::Release);
@@ -76,7 +76,7 @@ impl Forwarding {
     }
 }
 
-/// Has a send stored by whichever member leads.
+/// Forwards a send to the leader, or queues it until there is one.
 pub(super) fn submit(core: &Arc<Core>, request: Request, asker: Asker) {
     let forwarding = &core.producing.forwarding;
     let send = forwarding.numbered(request, asker, Instant::now());
@@ -112,7 +112,7 @@ pub async fn run(core: Arc<Core>) {
         if serving || leader.is_some() {
             tokio::task::yield_now().await;
         } else if let Ok(Err(_)) = timeout(POLL_PERIOD, status.changed()).await {
-            // The replica has ended, and the sends run out of time.
+            // The replica has shut down, so the queued sends will time out.
             sleep(POLL_PERIOD).await;
         }
     }
@@ -131,7 +131,7 @@ fn forward_to(core: &Arc<Core>, leader: &str, send: Pending) {
         return refuse(send.request.responder, &no_leader());
     }
     core.stats.forwarded.count(1, 0);
-    // A one-way send needs an answer too, so that it is tried again if the leader has changed.
+    // A one-way send needs a response too, so that it is tried again if the leader has changed.
     let forwarded = forward::marked(command, connection.peer_addr()).with_answer();
     let left = TOTAL.saturating_sub(send.began.elapsed());
     let (own, asked) = (Arc::clone(core), leader.to_owned());

@@ -10,7 +10,7 @@ use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 use crate::broker::gateways;
 
-/// Checks the messages with an MQTT topic among those for `topic`.
+/// Checks those of the messages sent to `topic` that carry an MQTT topic.
 pub fn check(
     core: &Core,
     asker: &Asker,
@@ -23,7 +23,8 @@ pub fn check(
             continue;
         }
         asker.may_publish(&target, "")?;
-        // Apache's MQTT proxy names light queues, and reads them in every group.
+        // Apache's MQTT proxy names light queues and reads them from every broker group, so any group may store its
+        // messages.
         if properties::get(&message.properties, INNER_MULTI_DISPATCH).is_none() {
             check_served_here(core)?;
         }
@@ -31,7 +32,7 @@ pub fn check(
     Ok(())
 }
 
-/// Refuses with a code at which producers try another group.
+/// Rejects the send if only another group serves MQTT and AMQP, with a code that makes producers try another group.
 fn check_served_here(core: &Core) -> Result<(), Failure> {
     let Some(other) = core.gateways.other_group.lock().clone() else { return Ok(()) };
     let has_routes = |gateway| {

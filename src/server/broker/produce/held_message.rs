@@ -1,4 +1,4 @@
-//! Finds the message that a consumer holds, also if retention has carried it to another position since.
+//! Finds a message that was delivered to a consumer, even if retention has since rewritten it at another position.
 
 use bytes::Bytes;
 use raft_log::Position;
@@ -9,11 +9,11 @@ use raftmq_protocol::record::RecordView;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// The most messages with one id that are compared.
+/// Maximum number of messages with one id that are compared.
 pub const SAME_ID_MAX: usize = 64;
 
-/// The record that a consumer group got at a position. If the log has lost that position, the message's id finds its
-/// carried copy, unless several carried messages have that id.
+/// Returns the record that a consumer group received from `position`. If retention has deleted that position, looks up
+/// the rewritten copy by message id, unless the id is ambiguous.
 pub fn find(
     core: &Core,
     group: &str,

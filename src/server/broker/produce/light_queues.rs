@@ -11,11 +11,11 @@ use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 
-/// Has a message for `topic` name the light queue of its lite topic, and checks that it can enter the light queues that
-/// it names. Brokers without light queues take the property for one of the user's, as RocketMQ's do.
+/// Routes a message to its lite topic's light queue, and validates the light queues that it names. Like RocketMQ, a
+/// broker without light queues treats the property as a user property.
 ///
 /// # Errors
-/// When it cannot enter them, so that it would be missing there.
+/// If the message cannot be added to the light queues that it names.
 pub fn prepare(
     core: &Core,
     topic: &str,
@@ -39,7 +39,7 @@ pub fn prepare(
     };
     let wanted = light_queue::wanted(message).map_err(|error| illegal(error.to_string()))?;
     let Some(mut queues) = wanted else { return Ok(()) };
-    // Who may send to one topic has no right to the lite topics of another.
+    // Permission to send to one topic does not cover another topic's lite topics.
     let is_of_another =
         |queue: &&str| lite_topic::is_queue(queue) && !lite_topic::is_below(queue, topic);
     if let Some(queue) = queues.clone().find(is_of_another) {
@@ -65,10 +65,10 @@ pub fn prepare(
     Ok(())
 }
 
-/// Checks that a message for clients of MQTT or AMQP has room for the names of their queues.
+/// Checks that the properties of a message for MQTT or AMQP clients leave space for their queue names.
 fn check_room_for_routes(core: &Core, message: &[u8]) -> Result<(), String> {
     let bytes_max = gateway::PROPERTIES_BYTES_MAX;
-    // The offset in a light queue takes less than four times its name.
+    // Recording a light queue's offset takes less than four times the length of the queue's name.
     if 5 * message.len() <= bytes_max || properties::get(message, gateway::ORIGIN_TOPIC).is_none() {
         return Ok(());
     }
@@ -81,10 +81,10 @@ fn check_room_for_routes(core: &Core, message: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that a topic to which a message is sent is no light queue.
+/// Rejects a send addressed directly to a light queue.
 ///
 /// # Errors
-/// When it is one.
+/// If `topic` is a light queue.
 pub fn refuse(core: &Core, topic: &str) -> Result<(), Failure> {
     if core.view.is_light_queue(topic) {
         let remark = match lite_topic::parts(topic) {

@@ -1,6 +1,6 @@
-//! Takes the copies that a mirror brings, and tells it how far it is.
+//! Stores messages mirrored from another cluster, and reports the mirror's progress.
 //!
-//! Copies need no permission to write in the settings of topic and broker, so a second site can refuse producers.
+//! Mirrored messages bypass the topic's and the broker's write permission, so a secondary site can reject producers.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::broker::consume::offsets::check_queue;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 
-/// Leaves a queue that begins there room for all its messages.
+/// Maximum source offset. A queue that starts there still cannot overflow its offsets.
 const OFFSET_MAX: i64 = 1 << 60;
 
 /// The queue that a request names, and the cluster from which the mirror copies.
@@ -32,7 +32,7 @@ struct Destination {
     origin: Arc<str>,
 }
 
-/// Answers with the offset at the origin below which a queue is copied.
+/// Returns the source offset up to which a queue has been mirrored (exclusive).
 pub(crate) async fn progress(core: &Core, command: &RemotingCommand) -> Outcome {
     core.read_barrier().await?;
     let Destination { topic, queue_id, origin } = destination(core, command)?;
@@ -40,7 +40,7 @@ pub(crate) async fn progress(core: &Core, command: &RemotingCommand) -> Outcome 
     Ok(success().with_ext("offset", offset.unwrap_or(0)))
 }
 
-/// Stores copies, if the mirror's progress stands where they begin.
+/// Stores mirrored messages, if they start at the mirror's recorded progress.
 pub(crate) async fn store(core: &Core, command: &RemotingCommand) -> Outcome {
     let Destination { topic, queue_id, origin } = destination(core, command)?;
     let permit = core.admit(Origin::Mirror, Some(&topic.config))?;
@@ -108,7 +108,7 @@ fn messages(
         }
         check_body(core, record.body.len())?;
         let mut message = NewMessage::like(&record, body, core.identity.address);
-        // It is a position in the origin's log.
+        // Clear this field, which is a position in the source cluster's log.
         message.prepared_transaction_offset = 0;
         light_queues::prepare(core, &topic.name, &topic.config, &mut message.properties)?;
         messages.push(message);

@@ -25,7 +25,7 @@ use std::sync::atomic::AtomicU32;
 use raftmq_protocol::message_id::UniqueIdGenerator;
 use tokio::time::Instant;
 
-/// The shared parts for storing messages only.
+/// Shared state used only for storing messages.
 pub struct Producing {
     /// The sends that wait for a leader.
     forwarding: forwarding::Forwarding,
@@ -34,15 +34,14 @@ pub struct Producing {
     /// The next queue for a delayed message whose destination may be any queue. The queue is chosen before the
     /// message waits.
     queue_turn: AtomicU32,
-    /// Whose turn it is to move the progress of timers on, so that delivery and retention do not get in each other's
-    /// way.
+    /// Serializes updates of timer progress, so that delivery and retention do not conflict.
     pub timers_turn: tokio::sync::Mutex<()>,
     /// The brokers to which clients that wait for a reply may be connected, if not to this one.
     pub other_groups: OtherGroups,
 }
 
 impl Producing {
-    /// The parts of a broker with this address.
+    /// Creates the producer-side state of the broker at `address`.
     pub fn new(address: SocketAddr) -> Producing {
         let (process, port) = (raftmq_base::process::number(), u32::from(address.port()));
         Producing {

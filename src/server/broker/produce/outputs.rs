@@ -1,9 +1,10 @@
-//! Finds the inputs that messages name, so that the output of each is stored once.
+//! Exactly-once processing: resolves the input message that each output refers to, so that each input's output is
+//! stored once.
 //!
-//! An input is known by its place in its queue. A copy for a further attempt stands for the message that it repeats.
+//! An input is identified by its queue and offset. A retry copy counts as the original message.
 //!
-//! Invariant: a message that names an input is stored only with that input's mark. If this group cannot tell whether
-//! the input is done, the message is refused with a code on which no client tries another group.
+//! Invariant: an output is stored only together with its input's done marker. If this group cannot tell whether the
+//! input is done, the output is rejected with a code on which no client tries another group.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -34,13 +35,13 @@ fn refused(why: impl Display) -> Failure {
     Failure::new(response::MESSAGE_ILLEGAL, format!("{OUTPUT_OF}: {why}"))
 }
 
-/// Whether a message names an input.
+/// Returns whether a message is an exactly-once output, that is, refers to an input message.
 pub fn is_output(message: &NewMessage) -> bool {
     properties::get(&message.properties, OUTPUT_OF).is_some()
 }
 
-/// Acts on raftmq's own properties of messages for a topic, and removes those that only a send has. Returns the input
-/// of each message, or nothing if none is an output.
+/// Processes the raftmq-specific message properties, and strips the send-only ones. Returns each message's input, or an
+/// empty list if no message is an output.
 pub fn take(
     core: &Core,
     asker: &Asker,
@@ -122,7 +123,8 @@ fn input_of(
     let first = first_place(core, &stored)?;
     asker.may_read((first.topic, b""), Reading::Consumes, |kept| core.whole_topic(kept)).or_else(
         |lacked| {
-            // The right to a light queue covers its messages, but no copy is believed to name one.
+            // Permission on a light queue covers its messages, but a retry copy's claim to a light queue is not
+            // trusted.
             let is_own = RecordView::parse(&stored).is_ok_and(|record| record.topic == first.topic);
             if is_own {
                 core.check_reads(asker, &stored, Reading::Consumes)
@@ -150,7 +152,7 @@ fn elsewhere(core: &Core, broker_name: &str) -> Failure {
     ))
 }
 
-/// The record that a consumer was given.
+/// Returns the input's record, as it was delivered to the consumer.
 fn named_message(core: &Core, name: InputName<'_>) -> Result<Bytes, Failure> {
     let is_logical = name.broker_name.starts_with(LOGICAL_BROKER_PREFIX);
     if name.broker_name != core.config.broker_name && !is_logical {
@@ -178,8 +180,8 @@ fn named_message(core: &Core, name: InputName<'_>) -> Result<Bytes, Failure> {
     })
 }
 
-/// For a copy that a client, a mirror or an earlier release has made, the message that it repeats. Such a copy names no
-/// place, but has the same id. Any other record is returned as it is.
+/// Resolves a retry copy made by a client, a mirror or an earlier release to its original message. Such a copy lacks
+/// the original's location, but has the same id. Any other record is returned unchanged.
 fn first_message(core: &Core, stored: Bytes) -> Result<Bytes, Failure> {
     let Ok(copy) = RecordView::parse(&stored) else { return Ok(stored) };
     let lacks_place = names::is_retry_topic(copy.topic) && copy.property(FIRST_PLACE).is_none();
@@ -194,7 +196,7 @@ fn first_message(core: &Core, stored: Bytes) -> Result<Bytes, Failure> {
         end_ms: copy.property(MIRRORED_FROM).map_or(copy.store_timestamp_ms, |_| i64::MAX),
     };
     let mut found = core.view.query_keys(query)?.records;
-    // An application that sends one object again with another body repeats its id.
+    // Ids can repeat: an application may resend one message object with a different body.
     let is_alone = found.len() == 1;
     found.retain(|first| {
         is_alone || RecordView::parse(first).is_ok_and(|first| first.body == copy.body)
@@ -218,7 +220,7 @@ fn first_place<'a>(core: &'a Core, stored: &'a Bytes) -> Result<FirstPlace<'a>, 
     }
 }
 
-/// Checks that the state can tell whether an input is done, and has room for its mark.
+/// Checks that the state still knows whether an input is done, and has space for its done marker.
 fn check_known(core: &Core, Input { pipeline, offset, position }: &Input) -> Result<(), Failure> {
     let Pipeline { group, topic, queue_id, .. } = pipeline;
     let bytes_max = core.settings().exactly_once_bytes_max;

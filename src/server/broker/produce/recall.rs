@@ -18,12 +18,12 @@ use raftmq_protocol::topic::permission;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// The most copies of a message that one recall finds. A producer that was not answered sends its message again.
+/// Maximum number of duplicates of a message that one recall finds. Producer retries create duplicates.
 const COPIES_MAX: usize = 64;
-/// The most recalled messages whose time has not come yet. They take about 5 MB of memory.
+/// Maximum number of recalled messages whose time has not come yet. They take about 5 MB of memory.
 const RECALLED_MAX: usize = 100_000;
 
-/// The handle that the sender of a timed message is told.
+/// Returns the recall handle for the sender of a timer message.
 pub fn handle(core: &Core, properties: &[u8]) -> Option<String> {
     let text = |key| properties::get(properties, key);
     let topic = text(REAL_TOPIC).filter(|topic| !is_retry_topic(topic))?;
@@ -62,7 +62,7 @@ pub async fn recall(core: &Core, header: &RecallHeader) -> Result<String, Failur
         let guard = Guard::Advance { advance: Advance::Recall(waiting), due_ms: 0 };
         match core.change(Write::new(guard, [])).await {
             Ok(_) => return Ok(handle.unique_key),
-            // One of them has been delivered or stored again meanwhile.
+            // One of the timers was delivered or rewritten meanwhile.
             Err(WriteError::Stale) => core.read_barrier().await?,
             Err(error) => return Err(core.why_failed(error)),
         }

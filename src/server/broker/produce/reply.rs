@@ -24,15 +24,14 @@ use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::core::Core;
 use crate::broker::forward::{self, is_forwarded};
 
-/// The time limit for the requesting client to take a reply. The replying client gives up after three seconds.
+/// Timeout for the requesting client to take a reply. The replying client gives up after three seconds.
 const REQUESTER_LIMIT: Duration = Duration::from_secs(2);
-/// The time limit for all other brokers together.
+/// Timeout for all other brokers together.
 const ELSEWHERE_LIMIT: Duration = Duration::from_millis(2_500);
 /// After this time the brokers of other groups are looked up again.
 const LOOK_UP_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// Notes the connection of a client that sent a message and waits for a reply. The client's heartbeat may come
-/// later.
+/// Records the connection of a client that sent a message and waits for a reply. The client's heartbeat may come later.
 pub fn note_requester(
     core: &Core,
     header: &SendHeader<'_>,
@@ -76,7 +75,7 @@ pub async fn take(core: &Core, command: &RemotingCommand, peer: SocketAddr) -> O
     Err(Failure::new(response::SYSTEM_ERROR, remark))
 }
 
-/// The answer to the replying client. Clients expect the fields of a stored message.
+/// The response to the replying client. Clients expect the fields of a stored message.
 fn taken(header: &SendHeader<'_>) -> RemotingCommand {
     success()
         .with_ext("msgId", 0)
@@ -120,7 +119,7 @@ async fn push(
     }
 }
 
-/// Whether the requesting client has taken the reply from another broker.
+/// Returns whether the requesting client has taken the reply from another broker.
 async fn taken_elsewhere(core: &Core, command: &RemotingCommand, born_host: SocketAddr) -> bool {
     let forwarded = forward::marked(command, born_host);
     let asks = async {
@@ -142,7 +141,7 @@ async fn taken_elsewhere(core: &Core, command: &RemotingCommand, born_host: Sock
 }
 
 impl OtherGroups {
-    /// Their addresses.
+    /// Returns the addresses of the other groups' brokers, cached briefly.
     pub async fn addresses(&self, core: &Core) -> Arc<[String]> {
         let mut known = self.0.lock().await;
         if let Some((looked_up, addresses)) = &*known

@@ -4,7 +4,7 @@
 //! Message bodies stay slices of the received frame until the sequencer copies them into the entry.
 //!
 //! Invariant: success is answered only for messages that are committed and applied. If the outcome is unknown, the
-//! answer has a code on which clients send again.
+//! response has a code on which clients send again.
 
 use std::future::ready;
 use std::net::SocketAddr;
@@ -50,13 +50,13 @@ use crate::broker::forward::{self, hand_over};
 use crate::broker::lead::feature_level;
 use crate::broker::{repair_wait, static_topics};
 
-/// The most messages in one batch.
+/// Maximum number of messages in one batch.
 const BATCH_MESSAGES_MAX: usize = 65_536;
 /// From this size on, a body needs an entry that earlier versions do not accept.
 const LARGE_BYTES: usize = 16 << 20;
-/// Room for the unique key and the region.
+/// Space reserved for the unique key and region properties.
 const ADDED_BYTES: usize = 80;
-/// Left free for the destination of a message that has to wait.
+/// Property space reserved for the real destination of a delayed or half message.
 const DESTINATION_BYTES: usize = 1_024;
 
 /// A send request after its header was parsed.
@@ -97,7 +97,7 @@ pub struct Checked {
 /// The text of a unique key. Those of official clients need no allocation.
 type UniqueKey = SmallVec<[u8; 64]>;
 
-/// Fields in the answer that do not follow from where the message is stored.
+/// Send response fields that do not depend on where the message is stored.
 #[derive(Default)]
 struct Told {
     /// The queue to which a delayed message will go.
@@ -121,11 +121,11 @@ impl Told {
 struct Features {
     has_unique_key: bool,
     has_region: bool,
-    /// Whether it has properties of an earlier delivery, because a consumer sends it on.
+    /// Whether the message has properties from an earlier delivery, because a consumer is republishing it.
     was_delivered: bool,
-    /// Whether it has properties that only raftmq acts on.
+    /// Whether the message has raftmq-specific properties.
     has_own: bool,
-    /// Whether it names a topic of MQTT.
+    /// Whether the message carries an MQTT topic.
     has_mqtt_topic: bool,
     half: bool,
     timed: bool,
@@ -195,7 +195,7 @@ fn store(
             });
         }
         Err(WriteError::Stale | WriteError::Refused(Refusal::NotLeader { .. })) => {
-            // The sender's rights were checked.
+            // The sender was already authorized, so the retry needs no permission checks.
             let began = began.unwrap_or_else(Instant::now);
             reply_core.producing.forwarding.retry(request, Asker::UNRESTRICTED, began);
         }
@@ -207,7 +207,7 @@ fn store(
     core.submit(permit, write);
 }
 
-/// Has a send carried out on a task of its own, by whichever member leads.
+/// Spawns a task that retries a send on the leader once the corrupt entry it needs is repaired.
 fn send_after_repair(core: &Arc<Core>, request: Request, asker: Asker) {
     hand_over(core, request, Instant::now(), move |core, command, peer| {
         send_and_wait(core, command, peer, asker.clone())
@@ -244,7 +244,7 @@ fn failure_of(core: &Core, error: WriteError, command: &RemotingCommand) -> Fail
     }
 }
 
-/// A target for the fields of an answer: the connection's buffer, or a command.
+/// A target for the fields of a response: the connection's buffer, or a command.
 trait Fields {
     fn set(&mut self, key: &str, value: impl ExtValue);
 }
@@ -273,7 +273,7 @@ fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &
             stored.positions().map(|position| id(position).to_string()).collect();
         fields.set("msgId", ids.join(","));
     }
-    // A copy may have been sent to another queue than the first message.
+    // A duplicate may have been sent to a different queue than the original.
     let told_queue_id = told.real_queue_id.filter(|_| !stored.is_copy);
     let (queue_id, offset) = match (told.logical, stored.first_queue_offset) {
         (None, offset) => (told_queue_id.unwrap_or(stored.queue_id), offset),
@@ -294,7 +294,7 @@ fn stored_fields(store_host: SocketAddr, stored: &Stored, told: &Told, fields: &
     fields.set(properties::TRACE_ON, true);
 }
 
-/// Checks whether a send may be stored, and prepares its messages. Few messages need the `asker`.
+/// Validates a send and prepares its messages. `asker` is lazy, because few messages need the principal.
 pub fn check(
     core: &Core,
     sending: &Sending<'_>,
@@ -350,7 +350,7 @@ pub fn check(
         if has_own { outputs::take(core, &asker(), &config, &mut messages)? } else { Vec::new() };
     let (guard, dedup) = match inputs.is_empty() {
         true => (Guard::None, dedup_keys(&topic, &config, &messages, half)),
-        // An output is known by its input, and each attempt gives it another unique key.
+        // An exactly-once output is deduplicated by its input, because each attempt has a new unique key.
         false => (Guard::Outputs(inputs), None),
     };
     let records = SmallVec::from_buf([Records { topic, queue_id, messages }]);
@@ -360,7 +360,7 @@ pub fn check(
     Ok(Checked { permit, write, told })
 }
 
-/// Leads a send into its light queues, the queue of its priority, or the topic in which it waits.
+/// Routes a send to its light queues, its priority queue, or the system topic in which it waits.
 fn route(
     core: &Core,
     sending: &Sending<'_>,
@@ -406,12 +406,12 @@ fn route(
         delayed::park(core, &destination, features.delay_level, message, create)
     };
     check_properties(&message.properties)?;
-    // A message that waits has no fewer properties than when it is delivered.
+    // Validating now suffices: a waiting message has at least the properties that it will have on delivery.
     light_queues::prepare(core, &destination.topic, config, &mut message.properties)?;
     Ok(told)
 }
 
-/// The keys of messages, if their topic deduplicates.
+/// Returns the messages' deduplication keys, if their topic deduplicates.
 pub(super) fn dedup_keys(
     topic: &Arc<str>,
     config: &TopicConfig,
@@ -479,8 +479,8 @@ fn out_of_retries(core: &Core, header: &SendHeader<'_>) -> Result<Option<String>
     let group = group.ok_or_else(|| Failure::no_group(header.topic))?;
     let config = core.view.group(&group).ok_or_else(|| Failure::no_group(&group))?;
     let retries_max = header.max_reconsume_times.unwrap_or(config.retry_max_times);
-    // Consumers in order retry a message at the head of its queue, and send back only messages that they give up.
-    // From the retry topic such a message would come out of order.
+    // Ordered consumers retry a message in place, and send it back only when they give up. Redelivery from the retry
+    // topic would be out of order.
     let exhausted =
         header.reconsume_times > retries_max.max(0) || core.view.consumes_in_order(&group);
     Ok(exhausted.then(|| names::kept_topic(names::dead_letter_topic(&group))))
@@ -615,12 +615,12 @@ fn features(properties: &[u8]) -> Result<Features, Failure> {
 
 /// The properties to store: those of the client, a unique key, and the region.
 ///
-/// Tools look messages up by the unique key. Consumers' clients write no trace of a message without a region.
+/// Tools look messages up by the unique key. Consumer clients emit no trace data for a message without a region.
 fn completed(core: &Core, given: &[u8], features: &Features) -> Bytes {
     let &Features { has_unique_key, has_region, was_delivered, .. } = features;
     let mut completed = BytesMut::with_capacity(given.len() + ADDED_BYTES);
     match was_delivered {
-        // The next consumer would acknowledge the message under the old receipt handle.
+        // Strip the old receipt handle, or the next consumer would ack the message with it.
         true => completed.extend_from_slice(&properties::without(given, &[POP_CK, ORIGIN_GROUP])),
         false => completed.extend_from_slice(given),
     }

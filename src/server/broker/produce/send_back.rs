@@ -1,11 +1,11 @@
-//! Takes back messages that a consumer could not process. They wait for a delay and are then delivered again.
+//! Handles messages that a consumer sends back after failing to process them. They are redelivered after a delay.
 //!
 //! The delay grows with each attempt, unless the consumer names a delay level. After the last attempt, or when the
 //! consumer gives up, the message goes to the group's dead letter topic.
 //!
-//! Invariant: success is answered after the new copy is committed. The copy is one record, so a failover never
-//! leaves half of it. If the answer is lost, the consumer sends the message back again, and then there are two
-//! copies: the broker cannot tell this from a second failure.
+//! Invariant: success is answered after the new copy is committed. The copy is one record, so a failover never leaves
+//! half of it. If the response is lost, the consumer sends the message back again, and then there are two copies: the
+//! broker cannot tell this from a second failure.
 
 use std::sync::Arc;
 
@@ -37,9 +37,9 @@ use crate::broker::core::Core;
 const FIRST_LEVEL: i32 = 3;
 /// Queues of a dead letter topic.
 const DEAD_LETTER_QUEUES: i32 = 1;
-/// From this version on, clients send the number of attempts themselves.
+/// The first client version that sends its own retry limit.
 const SAYS_ATTEMPTS_FROM_VERSION: i32 = 121;
-/// A copy names the place of its first message only if its properties have so much room.
+/// A retry copy records the original's location only if its properties have this much free space.
 const ROOM_BYTES: usize = 2_048;
 
 /// Takes a message back and stores a copy for a later attempt, or in the dead letter topic.
@@ -63,12 +63,13 @@ pub async fn take(
         return Err(not_there(header.offset));
     }
     if names::is_for_waiting(record.topic) && record.topic != names::TRANSACTION_GIVEN_UP_TOPIC {
-        // No consumer was given it yet. Its copy would come before its time, or without its commit.
+        // The message was never delivered. Its retry copy would arrive before it is due, or without its transaction's
+        // commit.
         return Err(not_there(header.offset));
     }
     core.check_reads(asker, &bytes, Reading::Consumes)?;
     if core.view.topic(record.topic).is_none_or(|topic| position < topic.created_position.0) {
-        // Its topic was deleted, and perhaps created again.
+        // The message's topic was deleted, and perhaps recreated.
         return Err(not_there(header.offset));
     }
     let origin_topic = record.property(RETRY_TOPIC).unwrap_or(record.topic);
@@ -167,7 +168,7 @@ pub fn again(
     ];
     let mut text = properties::without(record.properties, &replaced);
     properties::append(&mut text, RETRY_TOPIC, origin_topic);
-    // A message that an application has sent on may name a topic to which this group has no right.
+    // Record the topic really consumed: a republished message may name an original topic that this group may not read.
     let consumed_from = match names::is_retry_topic(record.topic) {
         true => record.property(CONSUMED_FROM),
         false => Some(record.topic),
@@ -181,7 +182,7 @@ pub fn again(
         properties::append(&mut text, DLQ_ORIGIN_MESSAGE_ID, origin_id);
     }
     if !names::is_retry_topic(record.topic) && text.len() + ROOM_BYTES <= PROPERTIES_BYTES_MAX {
-        // The first message may be gone when an output names this copy.
+        // Record the original's location: it may be deleted by the time an exactly-once output refers to this copy.
         let first = FirstPlace::of(record, &core.config.broker_name);
         text = properties::with(&text, FIRST_PLACE, &first.to_string());
     }

@@ -31,7 +31,7 @@ pub fn due_ms(properties: &[u8], now_ms: i64) -> Result<Option<i64>, Failure> {
     if text(TIMER_OUT_MS).is_some() {
         return Ok(None);
     }
-    // As in RocketMQ, the first of these properties counts.
+    // As in RocketMQ, the first timer property present takes precedence.
     for (key, unit_ms, from_ms) in
         [(TIMER_DELAY_SEC, 1_000, now_ms), (TIMER_DELAY_MS, 1, now_ms), (TIMER_DELIVER_MS, 1, 0)]
     {
@@ -47,7 +47,7 @@ pub fn due_ms(properties: &[u8], now_ms: i64) -> Result<Option<i64>, Failure> {
 /// The time until which a new message has to wait; none if it is due already.
 ///
 /// # Errors
-/// When this broker does not take timers, or none that wait for so long.
+/// If timers are not enabled, or the delay exceeds the maximum.
 pub fn waits_until(core: &Core, properties: &[u8], now_ms: i64) -> Result<Option<i64>, Failure> {
     let Some(due_ms) = due_ms(properties, now_ms)?.filter(|due_ms| *due_ms > now_ms) else {
         return Ok(None);

@@ -9,10 +9,10 @@ use raftmq_protocol::static_topic::Mapping;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// A send to a logical queue, after [`crate::broker::static_topics`] has named the physical one.
+/// The logical queue of a send that [`crate::broker::static_topics`] has translated to a physical queue.
 #[derive(Debug, Clone, Copy)]
 pub struct LogicalQueue {
-    /// Its id.
+    /// The logical queue's id.
     pub queue_id: i32,
     /// The logical offset of the physical offset 0; negative in the middle of a move.
     pub logic_offset: i64,
@@ -36,7 +36,7 @@ pub fn led_queue(mapping: &Mapping, queue_id: i32, is_logical: bool) -> Result<i
     })
 }
 
-/// Whether all messages for a compacted topic are tombstones of keys that have a value, and no longer than it.
+/// Returns whether every message is a tombstone for a live key, and no larger than the value that it deletes.
 pub fn free_space(core: &Core, (topic, queue_id): (&str, i32), messages: &[NewMessage]) -> bool {
     messages.iter().all(|NewMessage { body, properties, .. }| {
         is_deletion(body, properties)
@@ -54,7 +54,7 @@ pub fn check(
 ) -> Result<(), Failure> {
     let illegal = |remark: String| Err(Failure::new(response::MESSAGE_ILLEGAL, remark));
     if waits && rules.mapping.is_some() {
-        // Consumers would have left the physical queue, and never see the message.
+        // If the queue moved during the delay, consumers would have left the physical queue and never see the message.
         return illegal(format!(
             "{topic} is a static topic, whose queues may move: its messages cannot wait"
         ));

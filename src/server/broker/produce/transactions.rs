@@ -38,9 +38,9 @@ use crate::broker::core::Core;
 use crate::broker::lead::{due, feature_level};
 use crate::broker::operate::message;
 
-/// The most open transactions, not counting those that are being sent. They take about 150 MB of memory.
+/// Maximum number of open transactions, not counting those that are being sent. They take about 150 MB of memory.
 const OPEN_MAX: usize = 1_000_000;
-/// The half topic and the topic of given-up messages have one queue each.
+/// The half topic and the topic for abandoned transactions have one queue each.
 const QUEUE_ID: i32 = 0;
 /// How often the state is checked while the entry that ends a transaction is in flight.
 const POLL_PERIOD: Duration = Duration::from_millis(5);
@@ -143,12 +143,12 @@ pub async fn end(core: &Core, header: &EndTransactionHeader, asker: &Asker) -> R
     }
 }
 
-/// The topic for which a half message or a given-up one is.
+/// Returns the destination topic of a half message or an abandoned one.
 fn destination<'a>(core: &Core, record: &RecordView<'a>) -> Cow<'a, str> {
     core.whole_topic(record.property(REAL_TOPIC).unwrap_or(record.topic))
 }
 
-/// The open transaction that a decision is about.
+/// Returns the open transaction that a commit or rollback refers to.
 fn named_half(core: &Core, header: &EndTransactionHeader) -> Result<Half, Failure> {
     let half = half(core, header.transaction)?.ok_or_else(|| not_open(header.transaction))?;
     let wrong = |what: &str| Err(Failure::new(response::SYSTEM_ERROR, format!("The {what} wrong")));
@@ -161,7 +161,7 @@ fn named_half(core: &Core, header: &EndTransactionHeader) -> Result<Half, Failur
     Ok(half)
 }
 
-/// Waits until the entry in flight that ends a transaction is applied. A leader that is cut off never commits it.
+/// Waits until the entry in flight that ends a transaction is applied. A leader that is partitioned never commits it.
 async fn until_ended(core: &Core, transaction: i64) -> Result<(), Failure> {
     let term = core.status.borrow().term;
     while core.view.with_state(|state| state.transactions().get(transaction).is_some()) {
@@ -173,10 +173,10 @@ async fn until_ended(core: &Core, transaction: i64) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Opens a given-up transaction again for an operator, so that producers are asked again (323).
+/// Reopens an abandoned transaction at an operator's request, so that its producers are checked again (323).
 ///
 /// # Errors
-/// When the message is not a given-up one, or its transaction was already opened again.
+/// If the message is not from an abandoned transaction, or the transaction was already reopened.
 pub async fn resume(
     core: &Core,
     header: &ResumeTransactionHeader,
@@ -281,7 +281,7 @@ impl Half {
     }
 }
 
-/// The position of the half message that its producer was told.
+/// Returns the half message's original position, as reported to its producer.
 pub fn first_position(record: &RecordView<'_>) -> i64 {
     match record.prepared_transaction_offset {
         0 => record.physical_offset,
@@ -324,10 +324,10 @@ fn committed(core: &Core, half: &Half, record: &RecordView<'_>) -> Result<Write,
     Ok(Write { dedup, ..place.write(message, create_topics) })
 }
 
-/// The message that a change stores, if any.
+/// The message stored together with a transaction change, if any.
 type Message = Option<(Write, WritePermit)>;
 
-/// For the simulation: commits a message while its transaction stays open.
+/// Injected bug for the simulation: commits a message while its transaction stays open.
 #[cfg(madsim)]
 async fn commit_apart(core: &Core, message: Message) -> Result<Message, Failure> {
     let Some((write, permit)) = message else { return Ok(None) };
@@ -335,7 +335,7 @@ async fn commit_apart(core: &Core, message: Message) -> Result<Message, Failure>
     outcome.map(|_| None).map_err(|error| Failure::unavailable(error.to_string()))
 }
 
-/// Proposes a change to a transaction. False if the transaction was no longer open for it.
+/// Proposes a change to a transaction. Returns false if the transaction was no longer open for it.
 async fn propose(
     core: &Core,
     change: TransactionChange,
@@ -360,7 +360,7 @@ fn placed(core: &Core, topic: &str, message: NewMessage) -> Write {
     system_place(core, topic, &mut create_topics).write(message, create_topics)
 }
 
-/// The queue of the half topic or of the topic of given-up messages. The topic may have to be created first.
+/// Returns the queue of the half topic or the abandoned-transaction topic, which may have to be created first.
 fn system_place(core: &Core, topic: &str, create_topics: &mut Vec<Arc<TopicConfig>>) -> Place {
     let topic = match core.view.topic(topic) {
         Some(known) => known.name.clone(),

@@ -1,7 +1,7 @@
-//! Keeps a topic's rules when a logical queue moves. A move begins in the new group, and its requests have no
-//! attributes.
+//! Preserves a topic's retention rules when a logical queue moves. A move starts in the destination group, and its
+//! requests carry no topic attributes.
 //!
-//! Invariant: a queue moves only if the new group keeps its messages as the former one did, unless the move is forced.
+//! Invariant: unless forced, a queue moves only if the destination group has the same retention as the source.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ pub(super) struct Origin {
     config: TopicConfig,
 }
 
-/// Asks the groups from which a new mapping moves queues here for their settings of the topic.
+/// Fetches the topic's settings from each group from which the new mapping moves a queue to this one.
 pub(super) async fn origins(
     core: &Core,
     mapping: &Mapping,
@@ -59,7 +59,7 @@ pub(super) async fn origins(
     Ok(origins)
 }
 
-/// Gives a topic that is new in this group the retention of the origins, and refuses a move that would break a rule.
+/// Copies the source groups' retention to a topic that is new here, and rejects a move that would break a topic rule.
 pub(super) fn keep_rules(
     origins: &[Origin],
     is_new: bool,

@@ -1,6 +1,6 @@
 //! Changes the mapping of a static topic.
 //!
-//! Invariant: each change is checked against the mapping that it replaces, one after the other.
+//! Invariant: changes are serialized, and each is validated against the mapping that it replaces.
 
 use raftmq_engine::access::Asker;
 use raftmq_engine::state::{Command, GivenRules, level};
@@ -44,7 +44,7 @@ pub async fn update(
     if (&mapping.topic, &mapping.broker_name) != (name, here) {
         return Err(Failure::invalid(format!("the mapping is not that of {name} in {here}")));
     }
-    // Before the turn, so that a silent group holds up no other topic.
+    // Query before taking the lock, so that an unresponsive group blocks no other topic.
     let origins = match is_forced {
         true => Vec::new(),
         false => arrival::origins(core, &mapping, mapping_of(core, name).as_ref()).await?,
@@ -85,7 +85,8 @@ pub async fn update(
     Ok(success())
 }
 
-/// Takes former physical queues out of the lists when retention has emptied them, so that their groups can be retired.
+/// Removes earlier physical queues from the mapping once retention has emptied them, so that their groups can be
+/// retired.
 pub async fn shorten_lists(core: &Core, topic: &str) -> Result<(), Failure> {
     let Some(before) = mapping_of(core, topic) else { return Ok(()) };
     let mut mapping = before.clone();

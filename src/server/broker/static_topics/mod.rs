@@ -26,12 +26,12 @@ use super::core::Core;
 use super::forward::{self, no_leader};
 use super::produce::topic_rules::LogicalQueue;
 
-/// RocketMQ 5.0.0.
+/// The first client version that uses logical queues: RocketMQ 5.0.0.
 const LOGICAL_FROM_VERSION: i32 = 413;
-/// The fields by which a translated send is answered in logical terms.
+/// Request fields that let the response to a translated send report the logical queue and offset.
 const LOGICAL_QUEUE: &str = "raftLogicalQueue";
 const LOGIC_OFFSET: &str = "raftLogicOffset";
-/// The field that counts the former leaders of a logical queue that have passed a request on.
+/// Request field that counts the hops through a logical queue's previous owners.
 const PASSED_ON: &str = "raftPassedOn";
 const PASSED_ON_MAX: i32 = 3;
 
@@ -77,7 +77,7 @@ fn named_queue(core: &Core, command: &RemotingCommand) -> Option<(Arc<TopicRules
     Some((rules, queue_id))
 }
 
-/// Refuses a request that has waited at a member which did not know its static topic when the request arrived. Its
+/// Rejects a request that has waited at a member which did not know its static topic when the request arrived. Its
 /// logical queue would be taken for a physical one.
 pub fn check_translated(core: &Core, command: &RemotingCommand) -> Result<(), Failure> {
     match named_queue(core, command) {
@@ -88,8 +88,8 @@ pub fn check_translated(core: &Core, command: &RemotingCommand) -> Result<(), Fa
     }
 }
 
-/// Makes a request for a logical queue one for a physical queue of this group. If it takes more than that, the request
-/// stays as it is and is for [`serve`].
+/// Rewrites a request for a logical queue to address one of this group's physical queues. If rewriting is not enough,
+/// leaves the request unchanged for [`serve`].
 pub fn translate(core: &Core, command: &mut RemotingCommand) -> Option<Logical> {
     let (rules, queue_id) = named_queue(core, command)?;
     let mapping = rules.mapping.as_ref()?;
@@ -101,7 +101,7 @@ pub fn translate(core: &Core, command: &mut RemotingCommand) -> Option<Logical> 
     None
 }
 
-/// Has a request name a physical queue.
+/// Rewrites a request to address a physical queue.
 fn name_item(command: &mut RemotingCommand, logical_id: i32, item: &Item) {
     let fields = &mut command.ext_fields;
     fields.insert(fields_of(command.code).map_or("queueId", |(_, queue)| queue), item.queue_id);
@@ -118,7 +118,7 @@ pub fn logical_queue(command: &RemotingCommand) -> Option<LogicalQueue> {
     Some(LogicalQueue { queue_id, logic_offset: command.ext_fields.get_i64(LOGIC_OFFSET).ok()?? })
 }
 
-/// Answers a request that [`translate`] has left, on a task of its own.
+/// Spawns a task to serve a request that [`translate`] could not rewrite.
 pub fn serve(core: &Arc<Core>, request: Request, logical: Logical) {
     let core = core.clone();
     let Request { command, connection, responder } = request;
@@ -145,7 +145,7 @@ async fn lead(core: &Core, mut command: RemotingCommand, logical: Logical) -> Ou
     if let Some(items) = mapping.led_items(logical.queue_id) {
         return moved::Queue { core, logical: &logical, items }.carry_out(command).await;
     }
-    // Clients learn of a move only with their next route, whatever they are answered.
+    // Forward to the new owner: clients learn of a move only at their next route refresh, whatever the response.
     let passed_on = command.ext_fields.get_i32(PASSED_ON)?.unwrap_or(0).max(0);
     let next = mapping.hosted_queues.get(&logical.queue_id).and_then(|items| items.last());
     let Some(next) = next.filter(|_| passed_on < PASSED_ON_MAX) else {

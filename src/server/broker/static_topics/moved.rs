@@ -15,9 +15,9 @@ use crate::broker::core::Core;
 
 const FLAG_COMMIT_OFFSET: i32 = 1;
 const FLAG_SUSPEND: i32 = 2;
-/// How long a pull is held in the middle of a move, when the next message will not come where it waits.
+/// Long-polling time during a move, when the next message will arrive in a different physical queue.
 const MOVING_HOLD_MS: i64 = 500;
-/// The remark of the answer that sends a consumer to the offset of a reset.
+/// The remark of the response that sends a consumer to the offset of a reset.
 const OFFSET_RESET: &str = "OFFSET_RESET";
 
 /// A logical queue that this group leads.
@@ -38,7 +38,7 @@ fn at_offset(item: &Item, physical: i64) -> RemotingCommand {
     success().with_ext("offset", item.logic_offset.saturating_add(physical))
 }
 
-/// Translates the offsets in the answer to a pull.
+/// Translates the offsets in the response to a pull.
 fn make_logical(answer: &mut RemotingCommand, item: &Item) -> Result<(), Failure> {
     for field in ["nextBeginOffset", "minOffset", "maxOffset"] {
         let logical = number(answer, field)?.saturating_add(item.logic_offset);
@@ -73,7 +73,7 @@ impl Queue<'_> {
         &self.items[..self.items.partition_point(Item::is_decided)]
     }
 
-    /// The place in the list of the physical queue that has a logical offset.
+    /// Returns the index of the physical queue that contains a logical offset.
     fn place_of(&self, offset: i64) -> usize {
         self.decided().partition_point(|item| item.logic_offset <= offset).saturating_sub(1)
     }
@@ -83,7 +83,7 @@ impl Queue<'_> {
         other_groups::ask(self.core, &self.logical.topic, &item.broker_name, command).await
     }
 
-    /// A number from the answer to a request that has to succeed.
+    /// Sends a request and returns a numeric response field, failing on an error response.
     async fn find(
         &self,
         item: &Item,
@@ -97,7 +97,7 @@ impl Queue<'_> {
         }
     }
 
-    /// The answer to `GET_MIN_OFFSET` or `GET_MAX_OFFSET` for a physical queue, which its leader gives.
+    /// The response to `GET_MIN_OFFSET` or `GET_MAX_OFFSET` for a physical queue, which its leader gives.
     pub(super) async fn bound(&self, item: &Item, code: i32) -> Result<i64, Failure> {
         self.find(
             item,
@@ -107,11 +107,11 @@ impl Queue<'_> {
         .await
     }
 
-    /// Repeats a request for the start of a physical queue at the ends of the former ones, back to one that has had a
-    /// message: all these are the same place in the logical queue. `field` has the offset. Returns the answer that
-    /// tells of a reset, if there is one.
+    /// Repeats a request for a physical queue's start at the ends of the earlier ones, back to the latest that ever had
+    /// a message, because all these are the same logical position. `field` holds the offset. Returns the response that
+    /// reports an offset reset, if any.
     ///
-    /// A group that does not answer is left out. The consumer has read its messages, and must not wait for it.
+    /// An unresponsive broker group is skipped: the consumer has already read its messages, and must not wait for it.
     async fn repeat_at_former_ends(
         &self,
         place: usize,
@@ -139,7 +139,7 @@ impl Queue<'_> {
         if offset == item.logic_offset {
             self.repeat_at_former_ends(place, &command, "commitOffset").await;
         }
-        // A negative offset stays one, and is refused.
+        // A negative offset stays negative, so that it is rejected.
         let physical = offset.saturating_sub(item.logic_offset).max(offset.min(0));
         self.ask(item, command.with_ext("commitOffset", physical)).await
     }

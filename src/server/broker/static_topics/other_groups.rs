@@ -13,7 +13,7 @@ use crate::broker::core::Core;
 
 /// For how long an address is used without asking a name server again.
 const FRESH: Duration = Duration::from_secs(1);
-/// Clients give up after three seconds, and pulls are held for twenty at most.
+/// Request timeouts. Clients time out after 3 s, and pulls long-poll for at most 20 s.
 const TIMEOUT: Duration = Duration::from_millis(2_600);
 const PULL_TIMEOUT: Duration = Duration::from_secs(25);
 
@@ -21,7 +21,7 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(25);
 #[derive(Default)]
 pub struct GroupAddresses(Mutex<BTreeMap<String, (Instant, String)>>);
 
-/// Asks a group, which may be this one. The request keeps its user, whose rights that group checks.
+/// Sends a request to a broker group, possibly this one. The request keeps its user, whom that group authorizes.
 pub(super) async fn ask(
     core: &Core,
     topic: &str,
@@ -51,7 +51,7 @@ async fn address(core: &Core, topic: &str, broker_name: &str) -> Option<String> 
     }
     let mut brokers =
         route_of(core, topic).await.map(|route| route.broker_datas).into_iter().flatten();
-    // The lowest id is the leader's. A follower forwards.
+    // The lowest broker id is the leader's. Failing that, a follower forwards the request.
     let routed = brokers
         .find(|it| it.broker_name == broker_name)
         .and_then(|it| it.broker_addrs.into_values().next());

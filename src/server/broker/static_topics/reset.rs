@@ -1,4 +1,4 @@
-//! Takes a reset by time back across the moves of a logical queue.
+//! Propagates an offset reset by time to the earlier physical queues of a logical queue that has moved.
 //!
 //! Tools send a reset to each group, in any order, and each group resets its physical queues.
 //!
@@ -14,13 +14,13 @@ use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 use crate::broker::forward;
 
-/// Whether a logical queue has moved to this physical queue of the group.
+/// Returns whether a logical queue has moved to this physical queue of the group.
 pub fn follows_a_move(mapping: &Mapping, queue_id: i32) -> bool {
     let mut later = mapping.hosted_queues.values().flat_map(|items| items.iter().skip(1));
     later.any(|item| item.broker_name == mapping.broker_name && item.queue_id == queue_id)
 }
 
-/// Repeats a reset in the physical queues that come before these, where the group leads the logical queue.
+/// Repeats an offset reset in the predecessors of these physical queues, for the logical queues that this group leads.
 pub async fn reset_former_queues(
     core: &Core,
     mapping: &Mapping,
@@ -50,7 +50,7 @@ async fn reset_one(
     let reset = reset.with_answer().with_ext("queueId", item.queue_id);
     let answer = other_groups::ask(core, topic, &item.broker_name, reset).await?;
     match answer.code {
-        // A consumer group that is unknown there has no backlog there.
+        // A consumer group that the other broker group does not know has no backlog there.
         response::SUCCESS | response::SUBSCRIPTION_GROUP_NOT_EXIST => Ok(()),
         code => Err(Failure::new(code, answer.remark.unwrap_or_default())),
     }

@@ -35,11 +35,11 @@ pub struct BrokerStats {
     pub put_failed: Flow,
     /// Pulls that found messages.
     pub get_found: Flow,
-    /// Pulls that found none.
+    /// Pulls that found no messages.
     pub get_missed: Flow,
     /// Requests that were forwarded to the leader.
     pub forwarded: Flow,
-    /// Requests that were refused, because their senders have no right to them.
+    /// Requests denied because their senders lack permission.
     pub denied: Flow,
     /// Transactions that were committed.
     pub committed: Flow,
@@ -47,7 +47,7 @@ pub struct BrokerStats {
     pub rolled_back: Flow,
     /// Timed messages that were delivered.
     pub timers_delivered: Flow,
-    /// The last hours.
+    /// Metric history of the last few hours.
     pub(super) timeline: Mutex<Timeline>,
     days: Mutex<Days>,
 }
@@ -83,7 +83,7 @@ impl BrokerStats {
         }
     }
 
-    /// Notes the totals of stored and pulled messages if a new day has begun since the last call.
+    /// Records the totals of stored and pulled messages if a new day has begun since the last call.
     pub fn observe_day(&self, now_ms: i64, totals: (u64, u64)) {
         let day = now_ms.div_euclid(DAY_MS);
         let mut days = self.days.lock();

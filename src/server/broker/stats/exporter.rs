@@ -1,7 +1,7 @@
 //! The port for monitoring: `/metrics` for Prometheus, `/live`, `/ready` and `/leader` for orchestrators and balancers.
 //!
-//! It is open from the first moment of a start until the end of a stop. So a long recovery does not look like a dead
-//! process.
+//! The port is open from the very beginning of startup until the end of shutdown, so that a long recovery does not look
+//! like a dead process.
 //!
 //! Invariant: every process that can answer is live. Only a member that takes part in the group and knows the leader
 //! is ready. Behind a balancer it stays ready during a short election.
@@ -68,7 +68,7 @@ impl Exporter {
         self.address
     }
 
-    /// Sets the broker whose figures are shown.
+    /// Attaches the broker whose metrics are exported.
     pub fn speaks_for(&self, core: &Arc<Core>) {
         let set = self.pages.core.set(Arc::clone(core));
         assert!(set.is_ok(), "an exporter speaks for one broker");

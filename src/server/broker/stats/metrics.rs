@@ -1,9 +1,8 @@
 //! The metrics for Prometheus. They have RocketMQ's names and labels if RocketMQ has them, and names with `raftmq_`
 //! otherwise.
 //!
-//! Invariant: every figure is a counter or is computed on request, so that storing and pulling messages does not
-//! have to update it. Only the leader reports how far groups are behind, so that a sum over all members does not
-//! count this three times.
+//! Invariant: every metric is a counter or is computed at scrape time, so that sends and pulls need not update it. Only
+//! the leader reports consumer lag, so that a sum over all members does not triple it.
 
 mod archive;
 mod gateways;
@@ -31,7 +30,7 @@ const PROTOCOL: (&str, &str) = ("protocol_type", "remoting");
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
 const FIRST_MESSAGE_SEARCH_BYTES: usize = 1 << 20;
 
-/// The present values of all metrics of a broker.
+/// Renders all of a broker's metrics for Prometheus.
 pub fn page(core: &Core) -> String {
     let config = &core.config;
     let mut page = Page::new(&[
@@ -199,11 +198,11 @@ struct Lag {
     group: Arc<str>,
     topic: Arc<str>,
     messages: i64,
-    /// Those of them that a consumer has.
+    /// Number of lagging messages that are delivered but not acked or committed.
     in_flight: i64,
     /// The age of the oldest message that the group has not consumed.
     latency_ms: i64,
-    /// The age of the oldest message that no consumer has got.
+    /// The age of the oldest undelivered message.
     queueing_ms: i64,
 }
 
@@ -264,7 +263,7 @@ fn lag_in(core: &Core, group: Arc<str>, topic: Arc<str>) -> Lag {
     Lag { group, topic, messages, in_flight, latency_ms, queueing_ms }
 }
 
-/// Messages that a group has got and not finished. Lite topics have no lag, but have messages in flight.
+/// Reports each group's delivered but unacked messages. Lite topics report no lag, but do report these.
 fn in_flight(core: &Core, page: &mut Page, lags: &[Lag]) {
     let mut family = page.family(
         "rocketmq_consumer_inflight_messages",
@@ -378,7 +377,7 @@ fn storage(core: &Core, page: &mut Page) {
     page.family("rocketmq_storage_dispatch_behind_bytes", Gauge, help, &[])
         .sample(&labels, last.saturating_sub(applied));
     let help = "Milliseconds since the oldest kept message was stored.";
-    // Retention notes the time only at its next turn after the first message.
+    // Retention caches this time only on its first run after the first message.
     let noted_ms = Some(core.disk.earliest_stored_ms()).filter(|it| *it > 0);
     let oldest_ms = noted_ms
         .or_else(|| core.view.stored_ms_from(core.view.min_position(), FIRST_MESSAGE_SEARCH_BYTES));

@@ -1,4 +1,4 @@
-//! The broker's counters, and their forms for tools and Prometheus.
+//! The broker's counters, and their output formats for tools and Prometheus.
 
 pub mod counters;
 // The exporter serves monitoring systems, which a simulation does not have.

@@ -1,10 +1,10 @@
-//! The counters under a name (315), which `statsAll`, RocketMQ's exporter and the dashboard request.
+//! Named statistics (request 315), as queried by `statsAll`, RocketMQ's exporter and the dashboard.
 //!
-//! Each member reports only its own counts: the leader counts stored messages, and the member that was asked counts
-//! pulled ones.
+//! Each member reports only its own counts: the leader counts stored messages, and each member counts the pulls it
+//! serves.
 //!
-//! Invariant: a figure covers a span that ends now. A name that was never counted does not exist, which RocketMQ's
-//! tools take for zero.
+//! Invariant: each value covers a window that ends now. A statistic that was never counted does not exist, which
+//! RocketMQ's tools treat as zero.
 
 use raftmq_base::metrics::history::{Flow, Span, Totals};
 use raftmq_engine::traffic::Traffic;
@@ -16,10 +16,10 @@ use super::tables;
 use crate::broker::answer::{Failure, Outcome, success_json};
 use crate::broker::core::Core;
 
-/// Selects the figure of a flow to which a name refers.
+/// Selects the counter (messages or bytes) that a statistic's name refers to.
 type Figure = fn(Totals) -> u64;
 
-/// The counts of a name over the last minute, hour and day.
+/// Returns a named statistic over the last minute, hour and day.
 pub fn view(core: &Core, asked: &StatsHeader) -> Outcome {
     let (name, key) = (asked.stats_name.as_str(), asked.stats_key.as_str());
     if let Some(table) = tables::named(core, name, key) {

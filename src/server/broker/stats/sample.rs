@@ -1,4 +1,4 @@
-//! Reads the counters of which a member's timeline is made.
+//! Samples the counters that make up a member's metric history.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::broker::consume::backlog::{self, Progress};
 use crate::broker::core::Core;
 
 impl Core {
-    /// Adds the present to the timeline; called every `SAMPLE_PERIOD_MS`.
+    /// Adds a sample to the metric history; called every `SAMPLE_PERIOD_MS`.
     pub fn sample_timeline(&self, now_ms: i64) {
         let timeline = &self.stats.timeline;
         if timeline.lock().readings.is_multiple_of(POINTS_PER_LAGS) {

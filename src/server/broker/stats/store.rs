@@ -1,6 +1,6 @@
-//! Figures of the store in the text forms that RocketMQ's tools parse: sizes with a unit, and write times by range.
+//! Formats store statistics as RocketMQ's tools parse them: sizes with a unit, and write latency buckets.
 //!
-//! Invariant: every text has all its parts, whatever the figures are. Tools show nothing if a part is missing.
+//! Invariant: every string has all its fields, whatever the values. Tools show nothing if one is missing.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use raftmq_engine::host::DiskSpace;
 
 const UNIT: f64 = 1024.0;
 const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-/// RocketMQ's names for the ranges of write times, each with its upper bound in microseconds.
+/// RocketMQ's labels for the write latency buckets, each with its upper bound in microseconds.
 const TIMES: [(&str, u64); 13] = [
     ("<=0ms", 0),
     ("0~10ms", 10_000),
@@ -26,7 +26,7 @@ const TIMES: [(&str, u64); 13] = [
     ("10s~", u64::MAX),
 ];
 
-/// `Total : 77.5 GiB, Free : 12.3 GiB.`; zeros if the system does not tell.
+/// Formats disk capacity as `Total : 77.5 GiB, Free : 12.3 GiB.`, with zeros if it is unknown.
 pub fn capacity(space: Option<DiskSpace>) -> String {
     let DiskSpace { total_bytes, free_bytes } = space.unwrap_or_default();
     format!("Total : {}, Free : {}.", size(total_bytes), size(free_bytes))
@@ -44,7 +44,7 @@ pub fn size(bytes: u64) -> String {
     if unit == 0 { format!("{bytes} B") } else { format!("{shown:.1} {}", UNITS[unit]) }
 }
 
-/// `[<=0ms]:0 [0~10ms]:12 ...`: the number of entries by the time until they were committed.
+/// Formats the commit latency histogram as `[<=0ms]:0 [0~10ms]:12 ...`.
 pub fn distribution(commits_us: &Snapshot) -> String {
     let at_most = |longest_us: u64| {
         let below = commits_us.cumulative.iter().take_while(|(bound, _)| *bound <= longest_us);

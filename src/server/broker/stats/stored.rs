@@ -1,4 +1,4 @@
-//! Tables that take reads of the store: whether the newest messages can be read, and the size of a topic.
+//! Statistics that require reading the store: whether the newest messages are readable, and a topic's size.
 //!
 //! Invariant: one request reads a bounded amount, however much is stored.
 
@@ -11,15 +11,15 @@ use tokio::time::{Duration, Instant};
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// After this time an answer ends behind the topic that is being checked.
+/// Time budget of one request. Once it is spent, the response ends after the current topic.
 const CHECK_LIMIT: Duration = Duration::from_millis(50);
-/// The most queues of a topic that are looked at, spread evenly.
+/// Maximum number of a topic's queues that are sampled, evenly spaced.
 const QUEUES_MAX: usize = 256;
-/// A queue's size is estimated from so many stretches of its index, each of so many messages.
+/// Number of index ranges sampled to estimate a queue's size, followed by the messages per range.
 const STRETCHES: i64 = 8;
 const STRETCH_MESSAGES: i64 = 32;
 
-/// The ids of some or all queues of a topic that have had messages, and how many each stands for.
+/// Returns a sample of a topic's queues that have had messages, and how many queues each one represents.
 fn queues_of(core: &Core, topic: &str) -> (Vec<i32>, usize) {
     let count = core.view.topic(topic).map_or(0, |known| known.config.queue_nums());
     let used = Vec::from_iter((0..count).filter(|id| core.view.max_offset(topic, *id) > 0));
@@ -27,8 +27,8 @@ fn queues_of(core: &Core, topic: &str) -> (Vec<i32>, usize) {
     (used.into_iter().step_by(step).collect(), step)
 }
 
-/// Reads the newest message of each queue, in the topics after `after`. `rows` has topic, queue and reason of those
-/// that cannot be read; `next` is the key for the rest, if there is one.
+/// Reads the newest message of each queue, in the topics after `after`. `rows` lists topic, queue and reason for the
+/// unreadable ones; `next` is the continuation key, if any.
 pub(super) fn unreadable(core: &Core, after: &str) -> Value {
     let (began, mut rows) = (Instant::now(), Vec::new());
     let topics = core.view.with_state(|state| {
@@ -61,7 +61,7 @@ fn problem_of_newest(
     if kept.min >= kept.max {
         return Ok(None);
     }
-    // The scrub checks the archive. Reading here would fetch a block for each quiet topic.
+    // Skip archived messages, which the scrubber covers. Reading them would fetch a block for each idle topic.
     match core
         .view
         .units(topic, queue_id, kept.max - 1, 1)
@@ -79,7 +79,7 @@ fn problem_of_newest(
         (FetchStatus::Found, Ok(record)) if record.body_is_intact() => None,
         (FetchStatus::Found, _) => Some("its record is damaged".to_owned()),
         (FetchStatus::NoMatchedMessage, _) => Some("its offset has no record".to_owned()),
-        // Retention or a deletion has removed it meanwhile.
+        // Retention or a topic deletion has removed the message meanwhile.
         _ => None,
     })
 }

@@ -1,5 +1,5 @@
-//! Tables for the console and other tools, which are asked for like counters (315). One request answers for all topics
-//! or groups, where RocketMQ's requests take one for each.
+//! Summary tables for the console and other tools, requested like named statistics (315). One request covers all topics
+//! or groups, where RocketMQ needs one request for each.
 //!
 //! Invariant: a table is computed when it is asked for. Rows are arrays, to keep 10,000 of them small; new
 //! columns go to the end, because a console may be older than its brokers.
@@ -18,7 +18,7 @@ use crate::broker::consume::stuck;
 use crate::broker::core::Core;
 use crate::broker::lead::inventory::Holding;
 
-/// The most stuck queues that are named.
+/// Maximum number of stuck queues that are listed.
 const STUCK_MAX: usize = 100;
 
 /// The table of this name, if there is one.
@@ -43,7 +43,7 @@ pub(super) fn named(core: &Core, name: &str, key: &str) -> Option<Outcome> {
     })
 }
 
-/// Kind, size, and whether retention waits for it. Popped messages count among the backlogs.
+/// Lists each kind of live data, its size, and whether it blocks retention. Popped messages count as backlog.
 fn inventory(core: &Core) -> Outcome {
     let mut rows = Vec::new();
     for holding in Holding::ALL {
@@ -53,8 +53,8 @@ fn inventory(core: &Core) -> Outcome {
     success_json(&rows)
 }
 
-/// Bytes, carried bytes, keys and their live bytes, logical queues, and the number of pipelines that store its
-/// messages' outputs once. What the topic does not have is null.
+/// Returns a topic's bytes, rewritten bytes, key count, live bytes, logical queues, and the number of exactly-once
+/// pipelines that consume it. Columns that do not apply are null.
 fn topic_size(core: &Core, topic: &str) -> Outcome {
     let rules = core.view.rules(topic).unwrap_or_default();
     let (keys, live_bytes) = core.kept_topics.sizes().remove(topic).unzip();
@@ -77,7 +77,7 @@ fn topic_size(core: &Core, topic: &str) -> Outcome {
     ))
 }
 
-/// Name, whether it is the broker's own, queues, permission, messages since its creation, messages a second.
+/// Returns one row per topic: name, whether internal, queues, permission, messages since creation, messages per second.
 fn topics(core: &Core) -> Vec<impl Serialize> {
     let mut rows = Vec::new();
     for topic in core.view.topics().0 {
@@ -92,7 +92,7 @@ fn topics(core: &Core) -> Vec<impl Serialize> {
     rows
 }
 
-/// Name, whether it is the broker's own, consumers, lag, messages a second, dead letters since its creation.
+/// Returns one row per group: name, whether internal, consumers, lag, messages per second, dead letters since creation.
 fn groups(core: &Core) -> Vec<impl Serialize> {
     let mut rows = Vec::new();
     for (name, _) in core.view.groups().0 {
@@ -105,7 +105,8 @@ fn groups(core: &Core) -> Vec<impl Serialize> {
     rows
 }
 
-/// Group, topic, and with how many others a consumer shares its queues, wherever `setConsumeMode` has set POP.
+/// Returns one row per subscription that `setConsumeMode` has set to POP: group, topic, and the number of other
+/// consumers with which each shares its queues.
 fn popped(core: &Core) -> Vec<(String, String, i32)> {
     core.view.with_state(|state| {
         let modes = state.request_modes().iter();
@@ -126,7 +127,7 @@ fn stages(core: &Core) -> BTreeSet<(String, String)> {
     })
 }
 
-/// Group, topic, queue, offset, and for how many seconds the group has stood there.
+/// Returns one row per stuck queue: group, topic, queue, offset, and seconds stuck.
 fn stuck(core: &Core) -> Vec<impl Serialize> {
     let rows = stuck::look(core).into_iter().take(STUCK_MAX).map(|(queue, offset, time)| {
         let topic = core.whole_topic(&queue.topic).into_owned();
@@ -135,7 +136,7 @@ fn stuck(core: &Core) -> Vec<impl Serialize> {
     rows.collect()
 }
 
-/// Client id, `consumer` or `producer`, group, address, language, version.
+/// Returns one row per client: id, `consumer` or `producer`, group, address, language, version.
 fn clients(core: &Core) -> Vec<impl Serialize> {
     let mut rows = Vec::new();
     let mut add = |kind: &'static str, group: &str, clients: Vec<ClientConnection>| {
@@ -164,7 +165,7 @@ fn consumers(core: &Core, group: &str) -> Vec<ClientConnection> {
     own.map(|member| client_connection(&member)).chain(others).collect()
 }
 
-/// The messages that a topic has got. How many of them retention has removed is known only to the indexes on disk.
+/// Returns the number of messages ever stored in a topic. Only the on-disk indexes know how many retention has deleted.
 fn stored(core: &Core, topic: &str) -> i64 {
     core.view.with_state(|state| {
         let Some(topic) = state.topics().get(topic) else { return 0 };

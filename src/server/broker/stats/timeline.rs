@@ -1,4 +1,5 @@
-//! A member's last six hours, for the console's charts. They are in memory, and begin with the process.
+//! A member's metric history of the last six hours, for the console's charts. It is in memory only, so a restart clears
+//! it.
 //!
 //! Invariant: the size is bounded, however many consumer groups there are. A lag that was not kept is unknown, not
 //! zero.
@@ -13,9 +14,9 @@ use serde::Serialize;
 
 const SPAN_MS: i64 = 6 * 3_600_000;
 const POINTS_MAX: usize = (SPAN_MS / SAMPLE_PERIOD_MS) as usize;
-/// Lags take a look at every queue of every group, so they are sampled only with every so many points.
+/// Number of data points per lag sample. Lag is sampled less often, because it scans every queue of every group.
 pub(super) const POINTS_PER_LAGS: usize = 3;
-/// The groups with the largest lags that one sample keeps. All samples then take at most 3.5 MB.
+/// Number of most-lagging groups kept per sample. All samples then take at most 3.5 MB.
 const LAGGING_GROUPS_MAX: usize = 200;
 
 /// The samples of one member.
@@ -38,7 +39,7 @@ pub(super) struct Reading {
     pub(super) is_leader: bool,
 }
 
-/// What happened between two readings.
+/// A data point: the activity between two counter readings.
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Point {
@@ -46,7 +47,7 @@ pub(super) struct Point {
     in_tps: f32,
     out_tps: f32,
     commit_p99_us: Option<u64>,
-    /// Of all consumer groups together.
+    /// Total lag of all consumer groups.
     lag: i64,
     term: u64,
     leader: Option<u64>,
@@ -57,17 +58,17 @@ struct Lags {
     at_ms: i64,
     total: i64,
     largest: Box<[(Arc<str>, i64)]>,
-    /// Whether all other groups had no lag.
+    /// Whether `largest` lists every group that had lag.
     is_complete: bool,
 }
 
 impl Timeline {
-    /// The points from a time on.
+    /// Returns the data points from `begin_ms` on.
     pub fn since(&self, begin_ms: i64) -> Vec<Point> {
         self.points.iter().filter(|point| point.at_ms >= begin_ms).copied().collect()
     }
 
-    /// Times, each with the lag of a group if that is known.
+    /// Returns a group's lag over time, with `None` where it was not recorded.
     pub fn of_group(&self, group: &str) -> Vec<(i64, Option<i64>)> {
         let at = |lags: &Lags| {
             let kept = lags.largest.iter().find(|(name, _)| **name == *group);
@@ -78,7 +79,7 @@ impl Timeline {
 
     pub(super) fn add(&mut self, now: Reading) {
         self.readings += 1;
-        // A clock that was set back gives no rate.
+        // Skip the point if the clock went backwards, because no rate can be computed.
         if let Some(last) = self.last.as_ref().filter(|last| last.at_ms < now.at_ms) {
             let per_second = |count: u64| count as f32 * 1000.0 / (now.at_ms - last.at_ms) as f32;
             let point = Point {
@@ -116,7 +117,8 @@ fn push<T>(samples: &mut VecDeque<T>, sample: T, most: usize) {
     samples.push_back(sample);
 }
 
-/// The lowest bound that 99 % of the values between two snapshots keep, or else the highest. None without values.
+/// Returns the p99 bucket bound of the values recorded between two histogram snapshots, capped at the highest bound.
+/// Returns `None` if there are no values.
 fn p99_between(before: &Snapshot, after: &Snapshot) -> Option<u64> {
     let count = after.count.checked_sub(before.count).filter(|count| *count > 0)?;
     let mut buckets = after.cumulative.iter().zip(&before.cumulative);

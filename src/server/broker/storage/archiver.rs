@@ -1,7 +1,7 @@
-//! The leader copies the applied log to the archive. Other members only look whether they can see it.
+//! The leader uploads the applied log to the archive. Other members only check that they can access it.
 //!
-//! Invariant: only entries are written that were applied while this member led. So every piece of a later leader's tail
-//! reaches further than those of an earlier one.
+//! Invariant: a member uploads only entries that were already applied at some time while it led. Every tail chunk from
+//! a later leader thus extends further than those from an earlier one.
 
 use std::sync::Arc;
 
@@ -19,12 +19,13 @@ use crate::broker::core::Core;
 use crate::broker::lead::retention::{has_tiers, reserved_ms};
 use crate::store::state_facts;
 
-/// Full blocks are written this often. Bursts of a whole interval would delay sends.
+/// Upload interval for full blocks. Uploading a whole archive interval's worth in one burst would delay sends.
 const BLOCKS_PERIOD: Duration = Duration::from_millis(100);
 const READ_BYTES: usize = 1 << 20;
-/// Once in so many intervals, a follower lists the runs, and a leader reads the tail back.
+/// Number of archive intervals between health checks: a follower lists the archive's runs, and a leader reads the tail
+/// back.
 const INTERVALS_PER_CHECK: u32 = 30;
-/// A follower lists them this often after a failure, and while segments wait for its word.
+/// Number of archive intervals between a follower's checks after a failure, or while offloading needs its confirmation.
 const INTERVALS_PER_LOOK: u32 = 5;
 const SEEN_RUNS_MAX: usize = 8;
 
@@ -36,7 +37,7 @@ struct Archiver<'a, D: Disk> {
     interval: Duration,
 }
 
-/// Runs as long as the broker does.
+/// Runs the archiver for the broker's lifetime.
 pub(super) async fn run<D: Disk>(
     core: Arc<Core>,
     archive: Archive,
@@ -50,7 +51,7 @@ pub(super) async fn run<D: Disk>(
         let ReplicaStatus { term, serving: serves, .. } = *role.borrow();
         let outcome = match core.leads_in(term) && !core.is_rehearsal() {
             true => archiver.lead(term).await,
-            // A store that hangs must not keep a new leader from saying how far the archive is behind.
+            // A hanging object store must not keep a new leader from reporting the archive's lag.
             false => tokio::select! {
                 biased;
                 Ok(()) = async { role.wait_for(|now| now.serving).await.map(drop) }, if !serves => continue,
@@ -95,7 +96,7 @@ impl<D: Disk> Archiver<'_, D> {
         Ok(())
     }
 
-    /// Writes until the term ends or something fails.
+    /// Uploads the log until the term ends or an error occurs.
     async fn lead(&self, term: Term) -> Result<(), Failure> {
         let core = self.core;
         core.storage.status.lock().complete_at.get_or_insert_with(Instant::now);
@@ -126,7 +127,7 @@ impl<D: Disk> Archiver<'_, D> {
                 end = entries.last().map_or(end, StoredEntry::end);
             }
             let is_complete = writer.next_index() > applied.0;
-            // A share can be unmounted at any time, and asking it costs little.
+            // A network share can be unmounted at any time, and checking is cheap.
             if is_directory && (began >= due || writer.has_blocks()) {
                 identity::check(self.archive).await?;
             }
@@ -139,7 +140,7 @@ impl<D: Disk> Archiver<'_, D> {
                     identity::attach(core, self.archive, &history).await?;
                     writer.check_tail().await?;
                     self.look().await?;
-                    // Retention reports it again if it still has segments to read.
+                    // Clear the read-back error: retention reports it again if it still has segments to verify.
                     core.storage.status.lock().read_back_failure = None;
                     check_due = began + INTERVALS_PER_CHECK * self.interval;
                 }
@@ -151,14 +152,14 @@ impl<D: Disk> Archiver<'_, D> {
         }
     }
 
-    /// None while a new group has nothing to archive.
+    /// Resumes or starts an archive run. Returns `None` while a new group has nothing to archive.
     async fn writer(&self, history: &History, term: Term) -> Result<Option<Writer>, Failure> {
         let core = self.core;
         let crc_at = |index| self.log.chain_crc_at(LogIndex(index));
         if let Some(writer) = self.archive.resume(history, term.0, crc_at).await? {
             return Ok(Some(writer));
         }
-        // A deposed leader finds a run that is ahead of its log, and must not begin another one.
+        // Confirm leadership: a deposed leader finds an archive run ahead of its log, and must not start another.
         core.read_barrier().await.map_err(|failure| failure.remark)?;
         let start = self.log.start();
         let whole_from = match start.position {
@@ -177,7 +178,7 @@ impl<D: Disk> Archiver<'_, D> {
         Ok(Some(writer))
     }
 
-    // In a simulation `spawn_blocking` runs in place and is marked as deprecated.
+    // In a simulation `spawn_blocking` runs inline and is marked as deprecated.
     #[cfg_attr(madsim, allow(deprecated))]
     async fn read(&self, first: LogIndex, last: LogIndex) -> Result<Vec<StoredEntry>, Failure> {
         let log = self.log.clone();
@@ -238,10 +239,10 @@ impl<D: Disk> Archiver<'_, D> {
     }
 }
 
-/// Has the leader give up the moments that are older than `archiveReservedTime`.
+/// Periodically prunes, on the leader, the restore points older than `archiveReservedTime`.
 pub(super) async fn prune_in_time(core: Arc<Core>, archive: Archive) {
     let hour = Duration::from_millis(reserved_ms(1).unsigned_abs());
-    // Members that are restarted often prune too.
+    // Prune soon after startup, so that members that restart often still prune.
     let mut pause = hour / 12;
     loop {
         sleep(std::mem::replace(&mut pause, hour)).await;

@@ -1,7 +1,7 @@
-//! Follows the key file while the broker runs, and has the leader encrypt with the file's first key.
+//! Watches the key file while the broker runs, and makes the file's first key the leader's active key.
 //!
-//! Invariant: a running group changes its key only when every member has said that it knows the new one. A member
-//! without it would have to end.
+//! Invariant: a running group rotates its key only after every member has confirmed that it has the new one. A member
+//! without it would have to exit.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::broker::core::Core;
 use crate::store::KeyFile;
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
-/// So many entries at the log's end are searched for a payload. Each election leaves one without.
+/// Maximum number of entries at the log's tail that are searched for a payload. Each election adds an empty entry.
 const SEARCHED_ENTRIES_MAX: usize = 1024;
 
-/// Refuses a start whose keys do not fit the log, before derived files are touched.
+/// Fails startup if the keys do not match the log, before any derived file is touched.
 pub fn check_key<D: Disk>(log: &LogReader<D>, keys: &Keys) -> Result<(), KeyError> {
     let newest_first = (log.first_index().0..=log.last_index().0).rev().map(LogIndex);
     // Damage is not this check's concern: it is repaired afterwards.
@@ -31,8 +31,8 @@ pub fn check_key<D: Disk>(log: &LogReader<D>, keys: &Keys) -> Result<(), KeyErro
     last.map_or(Ok(()), |entry| keys.check_known(&entry.payload))
 }
 
-/// Runs as long as the broker does.
-// In a simulation `spawn_blocking` runs in place and is marked as deprecated.
+/// Polls the key file and rotates the key, for the broker's lifetime.
+// In a simulation `spawn_blocking` runs inline and is marked as deprecated.
 #[cfg_attr(madsim, allow(deprecated))]
 pub(super) async fn run<D: Disk>(core: Arc<Core>, file: Arc<KeyFile<D>>) {
     loop {
@@ -73,7 +73,7 @@ async fn switch(core: &Core, seal: Seal) -> Result<(), String> {
         None => {}
     }
     core.view.encrypt_with(seal);
-    // This entry removes nothing. The next leader goes on as it is encrypted.
+    // A no-op entry that records the new key, so that the next leader continues with it.
     if core.propose(Command::retain(raft_log::Position(0))).await.is_ok() {
         tracing::info!(key = %seal.key, cipher = seal.cipher.name(), "new entries are encrypted so");
     }

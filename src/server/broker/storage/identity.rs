@@ -1,9 +1,10 @@
-//! Tells the group's archive from an empty directory, such as the mount point of a share that is not mounted.
+//! Distinguishes the group's archive from an empty directory, such as the mount point of an unmounted share.
 //!
-//! The log remembers the locations at which a leader has seen the archive's identity. At any other location, and in a
-//! new history, a leader begins an archive by itself.
+//! The log records the locations at which a leader has seen the archive's identity object. At any other location, and
+//! in a new history, a leader initializes an archive automatically.
 //!
-//! Invariant: a group never writes a missing identity where it has seen one. That takes `raftmq backup init`.
+//! Invariant: a group never recreates a missing identity object where it has seen one. That requires
+//! `raftmq backup init`.
 
 use raft_log::History;
 use raftmq_archive::{Archive, ArchiveError, Location, checked};
@@ -12,7 +13,8 @@ use raftmq_engine::state::{StoredSetting, level};
 use super::Failure;
 use crate::broker::core::Core;
 
-/// A stored setting that no file has. Its value is a history's id, and its file value has a location in each line.
+/// Key of an internal replicated setting. Its `value` is a history id, and its `file_value` lists one archive location
+/// per line.
 const SEEN_AT: &str = "archiveSeenAt";
 const LOCATIONS_MAX: usize = 16;
 const ABSENT: &str =
@@ -27,7 +29,7 @@ pub(super) async fn check(archive: &Archive) -> Result<(), Failure> {
     }
 }
 
-/// As [`check`] for a leader, which names its history there and may begin a new archive.
+/// Like [`check`], for a leader: also records its history in the archive, and may initialize a new archive.
 pub(super) async fn attach(
     core: &Core,
     archive: &Archive,
@@ -55,13 +57,14 @@ pub(super) async fn attach(
     Ok(())
 }
 
-/// Whether the group has seen its archive at this member's location.
+/// Returns whether the group has seen its archive at this member's location.
 pub(super) fn is_expected(core: &Core) -> bool {
     let is_attached = core.storage.status.lock().is_attached;
     is_attached || locations(core).contains(&own_location(core))
 }
 
-/// An archive of an earlier version has no identity, but it has the runs of the tiers.
+/// Returns whether a missing identity object may be created. An earlier version's archive has none, but holds the runs
+/// with the offloaded segments.
 async fn may_begin(core: &Core, archive: &Archive) -> Result<bool, ArchiveError> {
     mistake!(TakesEmptyForArchive => return Ok(true));
     match core.view.with_state(|state| state.tiers().last().cloned()) {

@@ -1,4 +1,5 @@
-//! Asks the other members what they have, before the leader does something that a member without it cannot follow.
+//! Checks that the other members have a key or can access the archive, before the leader takes a step that depends on
+//! it.
 
 use futures_util::future::join_all;
 use raftmq_net::remoting::RemotingCommand;
@@ -13,7 +14,7 @@ use crate::broker::core::Core;
 
 const ASKED_FOR: Duration = Duration::from_secs(2);
 
-/// For each other member, whether a list in its runtime information has an item; none if the member does not answer.
+/// Asks each other member whether `list` in its runtime info contains `item`; `None` for one that does not respond.
 pub(super) async fn who_lists(
     core: &Core,
     list: &str,
@@ -32,8 +33,8 @@ pub(super) async fn who_lists(
     names.into_iter().zip(join_all(asked).await).collect()
 }
 
-/// Why members must not remove what a run has; none if a majority sees the run, and no member says otherwise. A
-/// directory that only this machine has would be the only copy.
+/// Returns why segments must not be offloaded to an archive run, or `None` if a quorum sees the run and no member
+/// denies it. A directory visible only to this machine would be the only copy.
 pub async fn doubt_of_members(core: &Core, run: &str) -> Option<String> {
     let mut answers = who_lists(core, SEEN_RUNS, run).await;
     if let Some((member, _)) = answers.iter().find(|(_, sees)| *sees == Some(false)) {

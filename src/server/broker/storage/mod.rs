@@ -1,4 +1,4 @@
-//! What a broker does for its archive and its encryption.
+//! A broker's background tasks for archiving and encryption.
 //!
 //! Invariant: no request waits for the archive, unless it reads a message that only the archive has.
 
@@ -32,58 +32,58 @@ pub use self::read_back::read_back;
 use super::core::Core;
 use crate::store::KeyFile;
 
-/// Whatever fails is shown to the operator, and tried again.
+/// Any error of a storage task. It is shown to the operator, and the task retries.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The parts that a broker's tasks share.
+/// State shared by a broker's storage tasks.
 pub struct Storage {
     pub keys: Arc<Keys>,
     pub archive: Option<(Archive, Arc<Cache>)>,
-    /// The directories that get new segments; none if the log has only one.
+    /// The directories that get new segments; empty if the log has only one directory.
     pub writable: Vec<PathBuf>,
-    /// Configured directories that could not be taken into use.
+    /// Configured log directories that could not be used.
     unused: Vec<PathBuf>,
     pub status: Mutex<Status>,
 }
 
-/// What the tasks have found. A failure is that of the last attempt.
+/// Status of the storage tasks. Each failure is that of the latest attempt.
 #[derive(Default)]
 pub struct Status {
-    /// The run that this leader writes.
+    /// The archive run that this leader is writing.
     pub written: Option<Written>,
-    /// While this member leads: the archive has all that was applied at this time.
+    /// On the leader: the archive contains everything that was applied as of this time.
     complete_at: Option<Instant>,
     /// The newest runs that this member has seen in the archive.
     seen_runs: Vec<String>,
-    /// When this member last listed the runs or, as leader, read the tail back.
+    /// When this member last listed the archive's runs or, as leader, read the archived tail back.
     seen_at: Option<Instant>,
-    /// This process has seen the archive's identity.
+    /// Whether this process has seen the archive's identity object.
     is_attached: bool,
     archive_failure: Option<String>,
     read_back_failure: Option<String>,
     scrub_failure: Option<String>,
-    /// When this leader last finished a pass over the archive.
+    /// When this leader last finished scrubbing the archive.
     scrubbed_ms: Option<i64>,
-    /// A flaw that cannot be repaired, by run and segment.
+    /// Unrepairable archive corruption, by run and segment.
     pub damage: BTreeMap<(String, u64), ArchiveError>,
-    /// The objects that were uploaded again.
+    /// Number of archive objects that were re-uploaded.
     pub repairs: u64,
     pub failures: u64,
     reindex_failure: Option<String>,
-    /// Why segments that are due to leave the disks stay.
+    /// Why segments that are due for offloading remain on local disk.
     pub offload_obstacle: Option<String>,
     key_file_failure: Option<String>,
-    /// Why this leader does not encrypt as it is configured.
+    /// Why this leader is not using its configured key and cipher.
     key_obstacle: Option<String>,
 }
 
-/// How far a run is written.
+/// Upload progress of an archive run.
 #[derive(Debug, Clone)]
 pub struct Written {
     pub run: String,
-    /// The segments that it has whole.
+    /// The position range of the fully archived segments.
     pub segments: std::ops::Range<Position>,
-    /// Where its last entry ends.
+    /// The end position of the last archived entry.
     end: Position,
     manifest: Manifest,
 }
@@ -110,7 +110,7 @@ impl ArchivedLog for Cache {
 }
 
 impl Storage {
-    /// Nothing is asked of the archive yet.
+    /// Creates the storage state without contacting the archive.
     pub fn new(config: &BrokerConfig, keys: &Arc<Keys>, writable: &[PathBuf]) -> Storage {
         let archive = config.archive_location().map(|location| {
             let archive = config.archive_at(&location);
@@ -124,12 +124,12 @@ impl Storage {
         Storage { keys, archive, writable, unused, status: Mutex::default() }
     }
 
-    /// Whether an archive is configured.
+    /// Returns whether an archive is configured.
     pub fn has_archive(&self) -> bool {
         self.archive.is_some()
     }
 
-    /// What the group needs of this.
+    /// Returns the keys and archive access that the engine needs.
     pub fn options<D: Disk>(&self, file: &Arc<KeyFile<D>>) -> StorageOptions {
         StorageOptions {
             keys: Arc::clone(&self.keys),
@@ -164,7 +164,7 @@ pub fn start<D: Disk, K: Disk>(
     tasks
 }
 
-/// Notes the outcome of an attempt, and logs a failure that is new.
+/// Records the outcome of an attempt, and logs a failure that is new.
 fn note(slot: &mut Option<String>, failure: Option<String>, what: &str) {
     match (&slot, &failure) {
         (None, Some(reason)) => tracing::warn!(reason, "{what}"),
@@ -175,7 +175,7 @@ fn note(slot: &mut Option<String>, failure: Option<String>, what: &str) {
 }
 
 impl Status {
-    /// Notes why segments stay on the disks, or that nothing keeps them.
+    /// Records why segments cannot be offloaded, or clears the reason.
     pub fn note_offload(&mut self, obstacle: Option<String>) {
         note(&mut self.offload_obstacle, obstacle, "segments stay on the members' disks");
     }

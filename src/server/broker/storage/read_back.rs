@@ -1,6 +1,7 @@
-//! Reads segments back from the archive, and uploads again what it has lost and the leader's log still has.
+//! Verifies archived segments by reading them back, and re-uploads lost objects that the leader's log still has.
 //!
-//! Invariant: a segment leaves the disks only after one pass has found its blocks intact, with the log's checksums.
+//! Invariant: a local segment is deleted only after one pass has found all its archived blocks intact and matching the
+//! log's checksums.
 
 use std::ops::Range;
 
@@ -15,33 +16,34 @@ use super::{Failure, Written, identity, note};
 use crate::broker::core::Core;
 use crate::store::state_facts;
 
-/// No further segment is read before a removal after this time, so that the evidence is fresh.
+/// Time budget for verifying segments before a deletion, so that the results are still fresh.
 const BATCH_LIMIT: Duration = Duration::from_secs(10);
-/// A share that hangs answers no read at all.
+/// Timeout for verifying one segment, because reads from a hung network share never return.
 const SEGMENT_LIMIT: Duration = Duration::from_secs(1_800);
 
-/// Checks the objects of one run.
+/// Verifies the objects of one archive run.
 pub(super) struct Checker<'a, D: Disk> {
     pub core: &'a Core,
     pub log: &'a LogReader<D>,
     pub archive: &'a Archive,
-    /// The run that this leader writes. No other is repaired.
+    /// The archive run that this leader is writing. Only this run is repaired.
     pub written: &'a Written,
     pub run: Run,
-    /// None for as fast as the store allows.
+    /// Read rate limit; `None` for unlimited.
     pub bytes_per_second: Option<u64>,
 }
 
-/// What a pass over a segment has found.
+/// The result of verifying one archived segment.
 #[derive(Default)]
 pub(super) struct Pass {
-    /// Some block was not intact, whether it is repaired now or not.
+    /// Whether any block was missing or corrupt, even if it is repaired now.
     had_flawed_block: bool,
-    /// The flaws that the log cannot repair.
+    /// The corruption that cannot be repaired from the local log.
     pub flaws: Vec<ArchiveError>,
 }
 
-/// Reads the archived segments back that are about to leave the disks. Returns how far they may, up to `wanted`.
+/// Verifies the archived copies of segments about to be deleted locally. Returns the position, at most `wanted`, up to
+/// which deletion is safe.
 pub async fn read_back<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
@@ -90,7 +92,7 @@ impl<D: Disk> Checker<'_, D> {
             .into())
     }
 
-    /// Checks the point at a segment's start, and its blocks up to a position.
+    /// Verifies the restore point at a segment's start, and the segment's blocks in `positions`.
     pub async fn check(&self, positions: Range<u64>) -> Result<Pass, Failure> {
         let (segment_bytes, mut pass) = (self.written.manifest.segment_bytes, Pass::default());
         mistake!(TrustsFailedUploads => return Ok(pass));
@@ -120,7 +122,7 @@ impl<D: Disk> Checker<'_, D> {
         self.run.name() == self.written.run && position >= self.log.first_position().0
     }
 
-    // In a simulation `spawn_blocking` runs in place and is marked as deprecated.
+    // In a simulation `spawn_blocking` runs inline and is marked as deprecated.
     #[cfg_attr(madsim, allow(deprecated))]
     async fn upload_block(&self, block: Range<u64>) -> Result<(), Failure> {
         let (log, start, last) = (self.log.clone(), block.start, self.written.manifest.end.index);
@@ -133,7 +135,7 @@ impl<D: Disk> Checker<'_, D> {
         Ok(())
     }
 
-    /// Returns the flaw that stays.
+    /// Verifies a restore point, and re-uploads it if possible. Returns the error that could not be repaired.
     async fn check_point(&self, position: u64) -> Result<Option<ArchiveError>, Failure> {
         let flaw = match checked(self.run.check_point(position).await)? {
             Ok(snapshot) if snapshot.is_some() || position == 0 => return Ok(None),
@@ -169,7 +171,8 @@ impl<D: Disk> Checker<'_, D> {
     }
 }
 
-/// The log before a block, and the entries that begin in it. Entry `last` is committed, and lies behind the block.
+/// Returns the index, term and checksum of the entry before a block, and the entries that start in the block. Entry
+/// `last` is committed and lies after the block.
 fn entries_in<D: Disk>(
     log: &LogReader<D>,
     block: Range<u64>,

@@ -1,6 +1,6 @@
-//! Makes the indexes again that this member lacks of archived messages. It reads their part of the log for that.
+//! Rebuilds this member's missing indexes of archived messages by reading their log range from the archive.
 //!
-//! Invariant: a missing or damaged block costs only its own messages, and only until it is back.
+//! Invariant: a missing or corrupt block makes only its own messages unavailable, and only until it is restored.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use crate::broker::core::Core;
 use crate::store::Loss;
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
-/// The pause between looks for a flawed block doubles up to this.
+/// Maximum backoff between probes of a missing or corrupt block.
 const PROBE_PAUSE_MAX: Duration = Duration::from_secs(20);
 
-/// An index that was made without some blocks.
+/// An index that was built while some archive blocks were unreadable.
 struct Partial {
     extent: Position,
     run: Run,
@@ -26,7 +26,7 @@ struct Partial {
     probe_at: Instant,
 }
 
-/// Runs as long as the broker does.
+/// Rebuilds missing indexes for the broker's lifetime.
 pub(super) async fn run(core: Arc<Core>, archive: Archive) {
     let mut partial = Vec::new();
     let report = |failure| {
@@ -101,7 +101,7 @@ async fn index(core: &Core, run: Run, extent: Reindexing) -> Result<Option<Parti
     }))
 }
 
-/// Makes an index and takes it into use, unless another block than those in `lost` has a flaw.
+/// Builds and installs an index, skipping the `lost` blocks. Fails if any other block is missing or corrupt.
 async fn index_without(
     lost: &[u64],
     run: &Run,

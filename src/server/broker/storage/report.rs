@@ -1,4 +1,4 @@
-//! The directories, the archive and the encryption in the runtime information.
+//! Reports the status of log directories, archive and encryption in the broker's runtime info.
 
 use std::collections::BTreeMap;
 
@@ -25,12 +25,12 @@ pub fn unseen_seconds(core: &Core) -> Option<u64> {
     core.storage.has_archive().then(|| seen_at.elapsed().as_secs())
 }
 
-/// The bytes of the kept log that only the archive has.
+/// Returns the size of the retained log that exists only in the archive.
 pub fn tiered_bytes(core: &Core) -> u64 {
     core.view.with_state(|state| state.local_position().0 - state.min_position().0)
 }
 
-/// The keys for `brokerStatus` and `doctor`. Those that do not apply are left out.
+/// Returns the storage status fields for `brokerStatus` and `doctor`, omitting those that do not apply.
 pub fn runtime_info(core: &Core) -> BTreeMap<String, String> {
     let (storage, mut info) = (&core.storage, BTreeMap::new());
     for dir in &storage.writable {

@@ -1,8 +1,8 @@
-//! Keeps consumers that ran through a restore from skipping messages.
+//! Prevents consumers that kept running during a restore from skipping messages.
 //!
-//! A restore gives queue offsets out again, and such a consumer may stand behind the end of its queue. Groups with
-//! committed offsets are reset by the restore. Others, such as broadcast consumers, are found out only while they ask
-//! for an offset that does not exist. So at first the group takes no messages, and delivers none that wait.
+//! A restore reuses queue offsets, so such a consumer may be past the end of its queue. The restore resets groups with
+//! committed offsets. Others, such as broadcast consumers, can be detected only while they request an offset that does
+//! not exist. A temporary write fence therefore blocks new messages and delayed deliveries.
 
 use raft_log::{History, Position};
 use raftmq_engine::state::Command;
@@ -10,28 +10,29 @@ use raftmq_engine::state::Command;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// For so long, an offset beyond the end of a queue is taken for one from before the restore.
+/// How long after a restore an offset past a queue's end is assumed to predate the restore.
 const SUSPECTED_MS: i64 = 86_400_000;
 
 impl Core {
-    /// Whether the group comes from `raftmq restore --rehearse`. It only reads the archive, which is the real group's.
+    /// Returns whether the group comes from `raftmq restore --rehearse`. It only reads the archive, which is the real
+    /// group's.
     pub fn is_rehearsal(&self) -> bool {
         mistake!(RehearsalWrites => return false);
         self.replica.lineage().watch().borrow().history.as_ref().is_some_and(History::is_rehearsal)
     }
 
-    /// Whether this member may change the archive now.
+    /// Returns whether this member may change the archive now.
     pub fn writes_archive(&self) -> bool {
         self.serving() && !self.is_rehearsal()
     }
 
-    /// The entry that begins the quiet time after a restore, if the log lacks it. It removes nothing.
+    /// Returns the no-op entry that starts the timer of the write fence after a restore, if the log lacks it.
     pub fn entry_to_resume(&self) -> Option<Command> {
         let restore = self.view.with_state(|state| state.last_restore())?;
         restore.resumed_ms.is_none().then(|| Command::retain(Position(0)))
     }
 
-    /// Refuses a message during the quiet time.
+    /// Rejects a message while the write fence after a restore is active.
     pub fn check_not_quiet(&self) -> Result<(), Failure> {
         let Some(restore) = self.view.with_state(|state| state.last_restore()) else {
             return Ok(());
@@ -47,7 +48,7 @@ impl Core {
         }
     }
 
-    /// Where a consumer goes on that is beyond the end of a queue, if a restore explains that.
+    /// Returns the resume offset for a consumer that is past the end of a queue, if a recent restore explains that.
     pub fn offset_after_restore(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         let restore = self.view.with_state(|state| state.last_restore())?;
         if restore.resumed_ms.is_some_and(|at_ms| self.replica.now_ms() - at_ms > SUSPECTED_MS) {

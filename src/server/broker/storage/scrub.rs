@@ -1,4 +1,4 @@
-//! The leader reads its run and the group's tiers again and again, at a bounded rate.
+//! Archive scrubbing: the leader repeatedly verifies its archive run and the offloaded segments, at a limited rate.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,22 +12,22 @@ use super::{Failure, Written, identity, note};
 use crate::broker::core::Core;
 use crate::store::tier_ranges;
 
-/// So a small archive is not read all the time.
+/// Number of archive intervals between scrub passes, so that a small archive is not read constantly.
 const INTERVALS_BETWEEN_PASSES: u32 = 150;
 const INTERVALS_AFTER_FAILURE: u32 = 5;
 
-/// A run, and the positions of one of its segments.
+/// An archive run's name, and the position range of one of its segments.
 type Segment = (String, Range<u64>);
 
 struct Scrubber<D: Disk> {
     core: Arc<Core>,
     archive: Archive,
     log: LogReader<D>,
-    /// What the present pass has still to read, the next segment last.
+    /// The segments that the current pass has yet to read, in reverse order.
     left: Vec<Segment>,
 }
 
-/// Runs as long as the broker does.
+/// Scrubs the archive for the broker's lifetime.
 pub(super) async fn run<D: Disk>(core: Arc<Core>, archive: Archive, log: LogReader<D>) {
     let interval = Duration::from_millis(core.config.archive_interval_ms);
     let mut scrubber = Scrubber { core: Arc::clone(&core), archive, log, left: Vec::new() };
@@ -48,7 +48,7 @@ pub(super) async fn run<D: Disk>(core: Arc<Core>, archive: Archive, log: LogRead
 }
 
 impl<D: Disk> Scrubber<D> {
-    /// False if this member does not write the archive.
+    /// Completes the current scrub pass. Returns false if this member is not writing the archive.
     async fn finish_pass(&mut self) -> Result<bool, Failure> {
         loop {
             let Some(written) = self.core.storage.status.lock().written.clone() else {
@@ -78,7 +78,7 @@ impl<D: Disk> Scrubber<D> {
             core.view.with_state(|state| tier_ranges(state.min_position().0, state.tiers()));
         parts.retain(|(run, _)| *run != written.run);
         let first = self.first_position(&written.run).await?.max(manifest.first_position);
-        // The last segment may have its point and no block yet.
+        // The last segment may have its restore point but no block yet.
         parts.push((written.run.clone(), first..manifest.blocks_end + 1));
         let mut segments = Vec::new();
         for (run, positions) in parts {
@@ -91,7 +91,8 @@ impl<D: Disk> Scrubber<D> {
             segments.iter().any(|it| it.0 == *run && it.1.start == *start)
         };
         core.storage.status.lock().damage.retain(|segment, _| is_listed(segment));
-        // The clock says where a pass begins, so that leaders who change often reach all of a large archive.
+        // Derive the starting segment from the clock, so that a large archive is fully covered despite frequent leader
+        // changes.
         let seconds = core.replica.now_ms().unsigned_abs() / 1_000;
         let passed = seconds.wrapping_mul(core.config.archive_scrub_bytes_per_second)
             / manifest.segment_bytes;
@@ -101,7 +102,7 @@ impl<D: Disk> Scrubber<D> {
         Ok(segments)
     }
 
-    /// Where pruning has left off.
+    /// Returns the position below which an archive run has been pruned.
     async fn first_position(&self, run: &str) -> Result<u64, ArchiveError> {
         Ok(checked(self.archive.run(run).pruned_below().await)?.unwrap_or(0))
     }

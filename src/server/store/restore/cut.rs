@@ -1,4 +1,4 @@
-//! Finds the last entry of a restore in a run, and what the state there needs of the archive.
+//! Finds the last entry to restore from an archive run, and the archived ranges that the state at that entry needs.
 
 use std::ops::Range;
 
@@ -16,16 +16,16 @@ use crate::store::state_in;
 /// Where a restored log ends.
 pub struct Cut {
     pub(super) last: Mark,
-    /// The position behind the last entry.
+    /// The position just after the last entry.
     pub end: u64,
-    /// How the group encrypted there.
+    /// The key and cipher in use at the last entry.
     pub seal: Option<Seal>,
     stored_ms: i64,
     state: Box<State>,
 }
 
 impl Cut {
-    /// Reads from the last snapshot before the target on.
+    /// Finds the last entry to restore by replaying from the last snapshot before the target.
     pub(super) async fn find(
         head: &Head,
         target: Target,
@@ -59,7 +59,7 @@ impl Cut {
         Ok(cut)
     }
 
-    /// Applies an entry. False if it is later than the target.
+    /// Applies an entry. Returns false if it is later than the target.
     fn takes(
         &mut self,
         entry: &StoredEntry,
@@ -97,12 +97,12 @@ impl Cut {
         Moment { index: self.last.index, stored_ms: self.stored_ms }
     }
 
-    /// Members had the log on their disks from here on.
+    /// Returns the position at which the members' local logs started, as of the restore target.
     pub(super) fn local_from(&self) -> u64 {
         self.state.local_position().0
     }
 
-    /// The runs that hold the older messages, each with its positions.
+    /// Returns the archive runs that hold the offloaded messages, each with its position range.
     pub fn tiers(&self) -> Vec<(String, Range<u64>)> {
         crate::store::tier_ranges(self.state.min_position().0, self.state.tiers())
     }
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn retention_in_a_void_entry_does_not_shorten_the_restored_log() {
-        // An entry is void if it has bytes behind its last record.
+        // An entry is void if it has trailing bytes after its last record.
         for (surplus, local_from) in [(&b""[..], 4_096), (b"void", 0)] {
             let batch = CommandBatch {
                 commands: vec![Command::retain(Position(4_096))],

@@ -1,6 +1,7 @@
-//! Plans a restore: its run, its segments, its tiers and its keys. Nothing is written.
+//! Plans a restore without writing anything: the archive run, segments, offloaded ranges and keys.
 //!
-//! Invariant: `restore` and `backup verify` use the same plan. After it, only the objects that are copied can fail.
+//! Invariant: `restore` and `backup verify` use the same plan. Once planning succeeds, only the copied objects can
+//! cause a failure.
 
 use std::sync::Arc;
 
@@ -12,35 +13,35 @@ use raftmq_encryption::Keys;
 use super::{Cut, RestoreError, start_of};
 use crate::store::KeyFile;
 
-/// An empty archive is more likely a wrong name than a group without a log.
+/// Error text for an empty archive, which more likely means a wrong name than a group without a log.
 const EMPTY: &str =
     "the archive has nothing of this group; check the location, brokerClusterName and dLegerGroup";
 
-/// An archive, as a machine with an empty store finds it.
+/// Plans restores from an archive, using nothing from the local store.
 pub struct Planner<'a> {
     pub(super) config: &'a BrokerConfig,
     /// The archive's runs.
     pub runs: Runs,
-    /// Those of the key file, and the former ones of all runs: the operator may have only a key that is younger than
-    /// the chosen run.
+    /// The key file's keys plus the former keys from all archive runs, because the operator may have only a key newer
+    /// than the chosen run.
     pub(super) keys: Arc<Keys>,
 }
 
 /// What a restore copies.
 pub struct Plan<'a> {
     pub(super) planner: &'a Planner<'a>,
-    /// The run.
+    /// The archive run to restore from.
     pub head: &'a Head,
-    /// The restored log begins behind it, or at the first position.
+    /// The snapshot after which the restored log starts; `None` to start at position zero.
     pub(super) snapshot: Option<BoundarySnapshot>,
     /// Where the restored log ends.
     pub cut: Cut,
 }
 
-/// The runs of an archive that has some.
+/// Lists the runs of a non-empty archive.
 ///
 /// # Errors
-/// When it has none, or the store fails.
+/// If the archive is empty, or the object store fails.
 pub async fn runs_of(archive: &Archive) -> Result<Runs, RestoreError> {
     let runs = archive.survey().await?;
     match runs.heads.is_empty() && runs.unreadable.is_empty() {
@@ -53,7 +54,7 @@ impl<'a> Planner<'a> {
     /// Reads the key file and the heads of all runs.
     ///
     /// # Errors
-    /// When either cannot be read.
+    /// If the key file or the archive cannot be read.
     pub async fn new(
         disk: impl Disk,
         config: &'a BrokerConfig,
@@ -70,10 +71,10 @@ impl<'a> Planner<'a> {
         Ok(Planner { config, runs, keys })
     }
 
-    /// The plan for a target, in the run of this name if one is given.
+    /// Plans a restore to `target`, from the named archive run if one is given.
     ///
     /// # Errors
-    /// When the archive does not have that moment, has it twice, or lacks something that it needs.
+    /// If the target is not in the archive, is ambiguous, or needs data that is missing.
     pub async fn plan(&self, target: Target, run: Option<&str>) -> Result<Plan<'_>, RestoreError> {
         let mut heads = self.runs.choose(target, run).map_err(|doubt| self.refusal(&doubt))?;
         let head = heads.pop().expect("a choice has a run");
@@ -94,7 +95,8 @@ impl<'a> Planner<'a> {
             if tier.first_position > positions.start || !reaches(&tier, positions.end).await? {
                 return Err(lacks_tier(&run));
             }
-            // The oldest entries have the oldest key. Damage in a tier costs only its own messages.
+            // Check the oldest entries, which have the oldest key. Corruption in offloaded data is tolerated: it loses
+            // only its own messages.
             let block = checked(tier.run.block(segment_bytes, positions.start).await)?;
             block
                 .iter()
@@ -110,7 +112,7 @@ impl<'a> Planner<'a> {
         Ok(Plan { planner: self, head, snapshot, cut })
     }
 
-    /// Tiers are not copied, so the member has to find them in the archive that its own file names.
+    /// Looks up a run with offloaded segments. They are not copied, so the member's configured archive must have them.
     pub(super) async fn tier(&self, run: &str) -> Result<Head, RestoreError> {
         let location = self.config.archive_location().ok_or_else(|| lacks_tier(run))?;
         self.config
@@ -142,7 +144,8 @@ impl Plan<'_> {
         start_of(self.snapshot.as_ref()).0
     }
 
-    /// A history that replaces all that the archive knows. By its time, it also replaces restores without a run.
+    /// Returns a history that supersedes all that the archive knows. By its timestamp, it also supersedes earlier
+    /// restores that wrote no run.
     pub(super) fn successor(&self, id: u64, now_ms: i64) -> History {
         let runs = &self.planner.runs;
         let known = runs.heads.iter().map(|head| &head.history).chain(&runs.last_writer);
@@ -157,7 +160,8 @@ impl Plan<'_> {
     }
 }
 
-/// Whether a run was written up to the end of a tier. Its tail says less if the store has lost the newest pieces.
+/// Returns whether an archive run reaches `end`. Its tail understates that if the object store has lost the newest
+/// chunks.
 async fn reaches(head: &Head, end: u64) -> Result<bool, RestoreError> {
     if head.flaw.is_some() || head.manifest.blocks_end >= end {
         return Ok(true);
@@ -176,7 +180,7 @@ fn lacks_tier(run: &str) -> RestoreError {
     ))
 }
 
-/// A store timestamp as commands print and take it.
+/// Formats a store timestamp as the commands print and accept it.
 pub fn time_text(stored_ms: i64) -> String {
     let time = jiff::Timestamp::from_millisecond(stored_ms);
     time.map_or_else(|_| stored_ms.to_string(), |time| format!("{time:.3}"))

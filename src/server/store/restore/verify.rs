@@ -1,6 +1,7 @@
-//! Reads every object of a run, and plans its restore. With keys, the tags of encrypted texts are checked too.
+//! Verifies an archive run: reads every object and plans its restore. Given keys, it also checks the ciphertexts'
+//! authentication tags.
 //!
-//! Invariant: a run without a finding can be restored with the same file, if that names the keys.
+//! Invariant: a run that verifies cleanly can be restored with the same config file, provided that file names the keys.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,29 +13,29 @@ use raftmq_encryption::{Envelope, KeyId};
 use super::{Planner, RestoreError};
 use crate::store::Loss;
 
-/// What was found in a run.
+/// The result of verifying an archive run.
 #[derive(Debug, Default)]
 pub struct Verified {
-    /// The intact entries.
+    /// Number of intact entries.
     pub entries: u64,
-    /// The intact snapshots.
+    /// Number of intact snapshots.
     pub snapshots: u64,
-    /// The newest key of the texts that were not decrypted, because there is no key file.
+    /// The newest key among the ciphertexts that were not decrypted because there is no key file.
     pub unopened: Option<KeyId>,
     /// The missing and damaged blocks, each with its position.
     pub flawed_blocks: Vec<(u64, ArchiveError)>,
-    /// The missing and damaged points and snapshots. They hold no messages.
+    /// The missing or corrupt restore points and snapshots. They hold no messages.
     pub flawed_points: Vec<ArchiveError>,
-    /// The further flawed objects that an operator has given up.
+    /// Number of other missing or corrupt objects, whose loss an operator has accepted.
     pub given_up: u64,
-    /// Where a restore of the last moment begins, if that is known.
+    /// The position from which a restore to the latest point would start, if known.
     pub restored_from: Option<u64>,
     /// Why a restore would be refused.
     pub refusal: Option<RestoreError>,
 }
 
 impl Verified {
-    /// Whether there is no finding.
+    /// Returns whether verification found no problem.
     pub fn is_sound(&self) -> bool {
         self.flawed_blocks.is_empty() && self.flawed_points.is_empty() && self.refusal.is_none()
     }
@@ -44,16 +45,16 @@ impl Planner<'_> {
     /// Checks that `--to last` needs no choice by the operator.
     ///
     /// # Errors
-    /// As a restore would refuse.
+    /// The error with which a restore would be rejected.
     pub fn verify_choice(&self) -> Result<(), RestoreError> {
         mistake!(VerifiesWithoutPlan => return Ok(()));
         self.runs.choose(Target::Last, None).map(drop).map_err(|doubt| self.refusal(&doubt))
     }
 
-    /// Checks a run. `position` shows how far it is read meanwhile.
+    /// Verifies an archive run. `position` reports progress.
     ///
     /// # Errors
-    /// Of the store, and when a text cannot be decrypted.
+    /// If the object store fails, or data cannot be decrypted.
     pub async fn verify(
         &self,
         head: &Head,
@@ -89,15 +90,16 @@ impl Planner<'_> {
         Ok(found)
     }
 
-    /// The messages of a flawed block, and of the others in its segment.
+    /// Returns the messages lost with a missing or corrupt block, and with other such blocks in its segment.
     ///
     /// # Errors
-    /// As [`Loss::around`].
+    /// Same as [`Loss::around`].
     pub async fn loss_at(&self, head: &Head, block: u64) -> Result<Loss, RestoreError> {
         Loss::around(&head.run, head.manifest.segment_bytes, block..block + 1, &self.keys).await
     }
 
-    /// The blocks that the next run needs as a tier, and that a tail without its newest pieces does not name.
+    /// Returns the blocks that the next run needs as offloaded data, but that this run's tail omits if its newest
+    /// chunks are lost.
     fn tier_behind_tail(&self, head: &Head) -> Range<u64> {
         let (name, from) = (head.run.name(), head.manifest.blocks_end);
         let others = self
@@ -116,7 +118,7 @@ impl Planner<'_> {
         found: &mut Verified,
     ) -> Result<(), RestoreError> {
         let read = match head.run.check_point(position).await {
-            // The run's earliest moments have no other snapshot.
+            // The first snapshot is required: restores to the start of the run have no other.
             Ok(None) if position == head.first_position => {
                 head.run.snapshot_at_or_before(position).await
             }

@@ -1,4 +1,4 @@
-//! Takes acknowledgements of popped messages.
+//! Handles acks of popped messages.
 //!
 //! Invariant: success means that no later leader delivers the message again, unless it was visible again already. As in
 //! RocketMQ, such a late acknowledgement succeeds too and changes nothing.
@@ -15,30 +15,30 @@ use super::target::check_level;
 use crate::broker::answer::{Failure, Outcome, success};
 use crate::broker::core::Core;
 
-/// The most pops whose messages one request acknowledges.
+/// Maximum number of POP batches that one request may ack.
 const BATCHES_MAX: usize = 10_000;
 
-/// A message, as a request names it.
+/// A popped message, as identified in a request.
 pub struct NamedMessage<'a> {
     /// The consumer group.
     pub group: &'a str,
-    /// The topic in which it lies.
+    /// The topic that stores the message.
     pub topic: &'a str,
-    /// Its queue.
+    /// The message's queue.
     pub queue_id: i32,
-    /// Its offset.
+    /// The message's queue offset.
     pub offset: i64,
-    /// Its receipt handle.
+    /// The message's receipt handle.
     pub extra_info: &'a str,
 }
 
 impl NamedMessage<'_> {
-    /// Checks the names, and returns the message's place among those in flight.
+    /// Validates the fields, and returns the message's location within its in-flight batch.
     pub async fn place(&self, core: &Core) -> Result<AckedBatch, Failure> {
         if let Ok(place) = self.known_place(core) {
             return Ok(place);
         }
-        // A former leader does not know the messages that its successor has handed out.
+        // A deposed leader does not know the messages that its successor has delivered.
         core.read_barrier().await?;
         self.known_place(core)
     }
@@ -77,7 +77,7 @@ impl NamedMessage<'_> {
     }
 }
 
-/// Makes `message` name its newest lease. False if it is not in flight.
+/// Updates `message` to refer to its latest renewed lease. Returns false if it is not in flight.
 pub fn follow_renewals(core: &Core, message: &mut AckedBatch) -> bool {
     let [distance] = message.distances[..] else { return false };
     core.view.with_state(|state| {
@@ -96,7 +96,7 @@ pub fn follow_renewals(core: &Core, message: &mut AckedBatch) -> bool {
     })
 }
 
-/// Acknowledges one message. The answer says if that came too late to be sure of an effect.
+/// Acks one message. The response flags an ack that came after the visibility timeout, and so may have had no effect.
 pub async fn one(core: &Core, asked: &AckHeader, may_be_renewed: bool) -> Outcome {
     check_level(core)?;
     let named = NamedMessage {
@@ -116,7 +116,7 @@ pub async fn one(core: &Core, asked: &AckHeader, may_be_renewed: bool) -> Outcom
     Ok(if is_late { success().with_ext(IS_LATE, true) } else { success() })
 }
 
-/// Acknowledges many messages. Those that cannot be in flight are left out.
+/// Acks a batch of messages, skipping those that cannot be in flight.
 pub async fn many(core: &Core, body: &BatchAckBody) -> Result<(), Failure> {
     check_level(core)?;
     if body.acks.is_empty() {
@@ -162,7 +162,7 @@ async fn acknowledge(core: &Core, batches: Vec<AckedBatch>) -> Result<(), Failur
     if batches.is_empty() {
         return Ok(());
     }
-    // Groups that get no messages of a queue because of those in flight.
+    // Find the groups that are blocked on a queue by their unacked messages.
     let is_blocked = |state: &State, batch: &AckedBatch| {
         let AckedBatch { group, topic, queue_id, .. } = batch;
         let popped = state.popped();
@@ -173,7 +173,7 @@ async fn acknowledge(core: &Core, batches: Vec<AckedBatch>) -> Result<(), Failur
         let blocked = batches.iter().filter(|batch| is_blocked(state, batch));
         blocked.map(|batch| (batch.group.clone(), batch.topic.clone())).collect()
     });
-    // This member may not know yet that another one leads. So even a message that is not in flight here is proposed.
+    // This member may be a stale leader, so the ack is proposed even if the message is not in flight here.
     let proposed = core.propose(Command::ack_messages(batches));
     mistake!(AnswersAckEarly => return Ok(()));
     proposed.await?;

@@ -1,11 +1,11 @@
-//! The queues of groups from which pops take messages at this moment.
+//! Short-lived exclusive claims that POP requests hold on a group's queues.
 //!
-//! While a pop looks for the next messages of a queue, it has the queue for itself: a second pop would find the same
-//! ones. When the first pop has proposed its entry, the second goes on behind it, before the entry is committed. If the
-//! second was refused before and waits now, it is woken.
+//! A POP claims a queue while it selects the next messages, because a concurrent POP would select the same ones. Once
+//! the first has proposed its entry, the second continues after those messages without waiting for the commit. If the
+//! second was denied the claim and is now waiting, it is woken.
 //!
-//! What is known here is a forecast. The state decides: a pop that does not begin where the group stands changes
-//! nothing.
+//! The offsets here are speculative. The state machine decides: a POP that does not start at the group's current offset
+//! is a no-op.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,36 +16,36 @@ use super::lite::subscriptions::LiteSubscriptions;
 use super::waiting::WaitingPops;
 use crate::broker::consume::commits::OffsetKey;
 
-/// See the module.
+/// The table of queue claims held by POP requests.
 pub struct Claims {
     queues: Mutex<BTreeMap<OffsetKey, Queue>>,
     waiting: Arc<WaitingPops>,
     lite: Arc<LiteSubscriptions>,
 }
 
-/// A queue with a pop that looks for messages, or with proposed entries.
+/// A queue that is claimed by a POP, or has POP entries in flight.
 #[derive(Default)]
 struct Queue {
-    /// A pop has the queue for itself.
+    /// Whether a POP holds the exclusive claim.
     is_claimed: bool,
-    /// Another pop was refused meanwhile.
+    /// Whether another POP was denied the claim meanwhile.
     was_refused: bool,
     /// The number of pops whose entries are proposed, and not known to be applied.
     proposed_pops: usize,
-    /// What these entries leave behind.
+    /// The expected state once the proposed entries are applied.
     forecast: Option<Forecast>,
 }
 
-/// How a queue will be when the proposed entries are applied.
+/// A queue's expected state once the proposed entries are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Forecast {
-    /// Where the group will stand.
+    /// The group's expected consumer offset.
     pub offset: i64,
-    /// How many messages these entries hand out.
+    /// Number of messages that the proposed entries deliver.
     pub messages: usize,
 }
 
-/// A queue that one pop has for itself until it has proposed its entry or drops this.
+/// A POP's exclusive claim on a queue, held until it proposes its entry or drops the claim.
 pub struct Claim<'a> {
     claims: &'a Claims,
     /// The queue.
@@ -55,12 +55,12 @@ pub struct Claim<'a> {
 }
 
 impl Claims {
-    /// No queue is claimed.
+    /// Creates an empty claim table.
     pub fn new(waiting: Arc<WaitingPops>, lite: Arc<LiteSubscriptions>) -> Claims {
         Claims { queues: Mutex::default(), waiting, lite }
     }
 
-    /// Has the pops that wait for a queue look again, because it may be free.
+    /// Wakes POPs waiting on a queue, because it may be available again.
     pub fn wake(&self, group: &str, topic: &str) {
         self.waiting.wake_one(group, topic);
         self.lite.arrived(topic);
@@ -79,8 +79,8 @@ impl Claims {
 }
 
 impl Claim<'_> {
-    /// Lets other pops go on behind an entry that has just been proposed. It hands out so many messages, and the group
-    /// will stand at `offset`.
+    /// Releases the claim once its entry is proposed, so that other POPs can pipeline after it. The entry delivers
+    /// `messages` messages and advances the group to `offset`.
     pub fn proposed(&mut self, offset: i64, messages: usize) {
         let was_refused = {
             let mut queues = self.claims.queues.lock();
@@ -95,7 +95,8 @@ impl Claim<'_> {
         self.wake_if(was_refused);
     }
 
-    /// The entry has not changed what it was to change. So the next pop begins where the state says.
+    /// Discards the speculative offset after the entry failed to take effect. The next POP starts from the applied
+    /// state.
     pub fn failed(&self) {
         if let Some(queue) = self.claims.queues.lock().get_mut(&self.key) {
             queue.forecast = None;
@@ -128,7 +129,7 @@ impl Drop for Claim<'_> {
                 }
             };
             if queue.proposed_pops == 0 {
-                // The state has all of it.
+                // No proposals are in flight, so the applied state is current.
                 queue.forecast = None;
                 if !queue.is_claimed {
                     queues.remove(&self.key);

@@ -1,7 +1,7 @@
-//! Changes how long a popped message is invisible.
+//! Changes the visibility timeout of a popped message.
 //!
-//! The message leaves the batch with which it was popped and becomes one of its own, so it gets a new receipt handle. A
-//! message that was popped in order stays in its batch.
+//! The message moves from its POP batch into a batch of its own, so it gets a new receipt handle. A message from an
+//! ordered POP stays in its batch.
 //!
 //! Invariant: of two receipt handles of a message, only the newer one counts. The exception is the first handle of a
 //! push consumer, which never learns of its front end's renewals.
@@ -15,11 +15,11 @@ use super::target::check_level;
 use crate::broker::answer::Failure;
 use crate::broker::core::Core;
 
-/// The parts of a message's new receipt handle that differ.
+/// The fields that change in a message's new receipt handle.
 pub struct Changed {
     /// The new pop time.
     pub pop_time_ms: i64,
-    /// How long the message is invisible from then on.
+    /// The visibility timeout, counted from the new pop time.
     pub invisible_ms: i64,
     /// Whether the message was popped in order.
     pub in_order: bool,
@@ -44,7 +44,7 @@ pub async fn change(
         follow_renewals(core, &mut message);
     }
     let (id, now_ms, invisible_ms) = (message.id(), core.replica.now_ms(), asked.invisible_ms);
-    // A later time than the last one, so that no two batches of the queue have the same name.
+    // Strictly later than the previous pop time, so that no two batches of the queue have the same id.
     let pop_time_ms = now_ms.max(id.pop_time_ms.saturating_add(1));
     let change = ChangeInvisibleTime { message: Some(message), pop_time_ms, invisible_ms };
     core.propose(Kind::ChangeInvisibleTime(change).into()).await?;
@@ -60,7 +60,7 @@ pub async fn change(
         return Ok(Changed { pop_time_ms, invisible_ms, in_order: false });
     }
     if is_in_order {
-        // It keeps its pop time. The queue may be free earlier than those who wait for it believe.
+        // The message keeps its pop time. The queue may unblock earlier than the waiting POPs expect.
         core.consuming.popping.wake(group, topic);
         let invisible_ms = pop_time_ms.saturating_add(invisible_ms) - id.pop_time_ms;
         return Ok(Changed { pop_time_ms: id.pop_time_ms, invisible_ms, in_order: true });

@@ -1,8 +1,8 @@
 //! Consumption by POP: a consumer asks any queue for messages, and acknowledges each of them.
 //!
-//! The messages in flight are replicated state ([`raftmq_engine::state::Popped`]). So after a failover a message stays
-//! invisible for the rest of its time, and what was acknowledged stays so. The leader looks which messages are next and
-//! proposes to hand them out. It answers only after that is applied.
+//! In-flight messages are replicated state ([`raftmq_engine::state::Popped`]), so visibility timeouts and acks survive
+//! a failover. The leader selects the next messages, proposes their delivery, and responds only after that entry is
+//! applied.
 //!
 //! Invariant: a message leaves the broker only when every later leader knows that it is in flight.
 
@@ -23,9 +23,9 @@ use self::claims::Claims;
 use self::lite::subscriptions::LiteSubscriptions;
 use self::waiting::WaitingPops;
 
-/// The shared parts for POP only.
+/// Shared state used only for POP.
 pub struct Popping {
-    /// The queues on which pops work at this moment.
+    /// The queues currently claimed by POP requests.
     claims: Claims,
     /// The pops that wait for messages.
     pub waiting: Arc<WaitingPops>,
@@ -36,18 +36,18 @@ pub struct Popping {
 }
 
 impl Popping {
-    /// The parts of a broker whose pops wait there.
+    /// Creates the POP state around the given waiter and subscription tables.
     pub fn new(waiting: Arc<WaitingPops>, lite: Arc<LiteSubscriptions>) -> Popping {
         let claims = Claims::new(Arc::clone(&waiting), Arc::clone(&lite));
         Popping { claims, waiting, lite, turn: AtomicU32::new(0) }
     }
 
-    /// A number that is another one for each pop.
+    /// Returns the next value of the round-robin counter.
     fn next_turn(&self) -> u32 {
         self.turn.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Has the pops that wait for a queue look again, because it may be free.
+    /// Wakes POPs waiting on a queue, because it may be available again.
     fn wake(&self, group: &str, topic: &str) {
         self.claims.wake(group, topic);
     }

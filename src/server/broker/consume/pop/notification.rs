@@ -1,4 +1,4 @@
-//! Tells consumers of messages without handing them out (200052, 200054), and how many wait (200055).
+//! Requests that consume nothing: peek (200052), message notification (200054), and the count of waiting POPs (200055).
 
 use std::future::Future;
 use std::pin::pin;
@@ -17,9 +17,9 @@ use crate::broker::core::Core;
 
 /// Whether there are messages for a group.
 pub struct Notice {
-    /// Whether there are any.
+    /// Whether messages are available.
     pub has_message: bool,
-    /// Too many requests wait already, so this one did not.
+    /// The request did not wait, because the long-polling table is full.
     pub is_full: bool,
 }
 
@@ -45,7 +45,7 @@ pub async fn wait(
         tokio::select! {
             biased;
             () = &mut gone => return Ok(Notice { has_message: false, is_full: false }),
-            // Whether it was woken or not, the loop looks once more.
+            // Woken or timed out, the loop checks once more.
             _ = timeout(target.patience(core, deadline), waiting.woken()) => {}
         }
     }
@@ -53,13 +53,13 @@ pub async fn wait(
 
 /// Messages that a group would get next.
 pub struct Peeked {
-    /// How many there are.
+    /// Total number of messages available to the group.
     pub rest: i64,
-    /// The records of some of them.
+    /// The records of the peeked messages.
     pub records: Vec<Bytes>,
 }
 
-/// The next messages of a group. They stay where they are.
+/// Returns a group's next messages without consuming them.
 pub async fn peek(core: &Core, asked: &PeekHeader, asker: &Asker) -> Result<Peeked, Failure> {
     let (group, topic, queue_id) = (&*asked.consumer_group, &*asked.topic, asked.queue_id);
     let target = Target { group, topic, queue_id, in_order: false };

@@ -1,9 +1,9 @@
-//! Hands messages out to a consumer that pops.
+//! Delivers messages to POP consumers.
 //!
-//! A pop looks at the queues in turn, and then at those with messages whose earlier attempt failed, or the other way
-//! round. What it finds is handed out with one entry.
+//! A POP scans the topic's queues in rotation and then the retry topic's, or the other way round. One log entry records
+//! the delivery of everything it finds.
 //!
-//! Invariant: the messages in an answer are in flight under the receipt handles that the answer contains.
+//! Invariant: the messages in a response are in flight under the receipt handles that the response contains.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -33,14 +33,14 @@ use crate::broker::consume::offsets::young_queue;
 use crate::broker::consume::{paced_fetch, retry_owner};
 use crate::broker::core::Core;
 
-/// The `initMode` of a group that begins at the end.
+/// The `initMode` of a group that starts at the latest offset.
 pub(super) const INIT_AT_END: i32 = 1;
 
-/// Messages that were handed out.
+/// The messages delivered by a POP.
 pub struct Popped {
-    /// When.
+    /// The time of the POP.
     pub pop_time_ms: i64,
-    /// How long they are invisible.
+    /// The visibility timeout.
     pub invisible_ms: i64,
     /// How many messages the group has not been given yet.
     pub rest: i64,
@@ -50,7 +50,7 @@ pub struct Popped {
     pub records: Vec<Bytes>,
     /// Whether the messages are consumed in order.
     pub in_order: bool,
-    /// There are none, and too many pops wait already, so this one did not.
+    /// No messages were found, and the POP did not wait because the long-polling table is full.
     pub is_full: bool,
 }
 
@@ -63,28 +63,27 @@ pub(super) struct CheckedPop<'a> {
     pub(super) reader: Reader,
 }
 
-/// What a pop is to do after it has looked for messages.
+/// A POP's next step after scanning for messages.
 pub(super) enum Next {
-    /// It answers with what it has found, or waits for messages.
+    /// Respond with the messages found, or long-poll.
     Settled,
-    /// It looks again, because there may be other messages: those that it found were not wanted, or the group was moved
-    /// meanwhile.
+    /// Scan again: the messages found were filtered out, or the group's offset changed meanwhile.
     TryAgain,
-    /// The messages are in files, and others read first.
+    /// The disk read is throttled until this time.
     NotBefore(Instant),
 }
 
-/// A queue on which a pop works.
+/// A claimed queue and the messages selected from it.
 struct Taken<'a> {
     claim: Claim<'a>,
     pop: PopMessages,
     offsets: PoppedOffsets,
     records: Bytes,
-    /// The queue has messages behind these.
+    /// Whether the queue has more messages after the selected ones.
     has_more: bool,
 }
 
-/// Hands out messages. If there are none, it waits for as long as the consumer asks, or until the consumer is `gone`.
+/// Pops messages. If there are none, long-polls for the requested time, or until the consumer is `gone`.
 pub async fn pop(
     core: &Core,
     asked: &PopHeader,
@@ -117,7 +116,7 @@ pub async fn pop(
         let is_over = Instant::now() >= deadline || core.is_stopping() || !core.serving();
         match next {
             Next::NotBefore(turn) if !core.is_stopping() => {
-                // Whatever arrives meanwhile is for another pop.
+                // Deregister while throttled, so that new messages wake another POP.
                 drop(waiting);
                 tokio::select! {
                     biased;
@@ -147,13 +146,13 @@ pub async fn pop(
         tokio::select! {
             biased;
             () = &mut gone => return Ok(popped),
-            // Whether it was woken or not, the loop looks once more.
+            // Woken or timed out, the loop scans once more.
             _ = timeout(target.patience(core, deadline), waiting.woken()) => {}
         }
     }
 }
 
-/// Hands out messages that are there now. There may be none.
+/// Pops the messages available now, if any, without long polling.
 async fn try_pop(
     core: &Core,
     target: Target<'_>,
@@ -182,7 +181,7 @@ async fn try_pop(
     Ok((popped, next))
 }
 
-/// Hands out messages of these queues, in this order, that are there now.
+/// Pops the messages available now from `queues`, in that order.
 pub(super) async fn take_from(
     core: &Core,
     checked: &CheckedPop<'_>,
@@ -213,7 +212,7 @@ pub(super) async fn take_from(
                 taken.push(queue);
             }
             Err(turn) => {
-                // With messages in hand, it leaves these to the next pop.
+                // If the POP already has messages, leave the throttled ones to the next POP.
                 if taken.is_empty() {
                     next = Next::NotBefore(turn);
                 }
@@ -232,7 +231,7 @@ pub(super) async fn take_from(
     Ok((handed_out, next))
 }
 
-/// Checks what only a pop has, and returns its filter.
+/// Validates the POP-specific fields, and returns the filter.
 fn check(core: &Core, asked: &PopHeader) -> Result<Filter, Failure> {
     if asked.invisible_ms < 0 {
         let remark = format!("invisibleTime is {}, but must not be negative", asked.invisible_ms);
@@ -245,8 +244,8 @@ fn check(core: &Core, asked: &PopHeader) -> Result<Filter, Failure> {
     Ok(Filter::parse(kind, expression.unwrap_or(SUBSCRIBE_ALL))?)
 }
 
-/// Looks which messages of a queue are next. None if there is nothing to do, or another pop works on the queue. If the
-/// messages are in files, and others read first, returns the time of this pop's turn.
+/// Claims a queue and selects its next messages. Returns `None` if there is nothing to do or another POP holds the
+/// claim. If the disk read is throttled, returns the time to retry at.
 async fn take<'a>(
     core: &'a Core,
     checked: &CheckedPop<'_>,
@@ -259,7 +258,7 @@ async fn take<'a>(
     let Some((claim, forecast)) = claimed else { return Ok(Ok(None)) };
     let OffsetKey { group, topic, queue_id } = &claim.key;
     if core.consuming.commits.unsettled(&claim.key) {
-        // The group has just pulled.
+        // The group has just consumed by pull: wait until its pending offset commit is applied.
         core.consuming.commits.settled(Some(&claim.key)).await;
     }
     let attempt_id =
@@ -315,7 +314,7 @@ async fn take<'a>(
         topic: topic.clone(),
         queue_id: *queue_id,
         from: committed,
-        // In order, the group moves on with the acknowledgements.
+        // For an ordered POP, the offset advances only on ack.
         until: if checked.asked.order { start_offset } else { until },
         pop_time_ms: checked.pop_time_ms,
         invisible_ms: checked.asked.invisible_ms,
@@ -332,7 +331,7 @@ async fn take<'a>(
     Ok(Ok(Some(Taken { claim, pop, offsets, records, has_more: until < bounds.max })))
 }
 
-/// Leaves out messages whose tag only has the hash of a subscribed one. gRPC clients do not compare tags themselves.
+/// Drops messages whose tag matches a subscribed one only by hash collision. gRPC clients do not re-check tags.
 fn with_named_tags(checked: &CheckedPop<'_>, stored: Bytes) -> Bytes {
     let (Filter::Tags(_), Some(expression)) = (checked.filter, &checked.asked.expression) else {
         return stored;
@@ -341,7 +340,7 @@ fn with_named_tags(checked: &CheckedPop<'_>, stored: Bytes) -> Bytes {
     only(stored, |record| record.property(TAGS).is_some_and(|tag| named.contains(tag)))
 }
 
-/// Leaves out the copies that other groups have in the same retry topic.
+/// Drops other groups' retry messages from a shared retry topic's records.
 pub(super) fn own_copies((group, topic): (&str, &str), kind: PoppedTopic, stored: Bytes) -> Bytes {
     if kind == PoppedTopic::Normal && !retry_owner::may_be_shared(group, topic) {
         return stored;
@@ -357,8 +356,8 @@ fn only(stored: Bytes, is_kept: impl Fn(&RecordView<'_>) -> bool) -> Bytes {
     Vec::from_iter(kept.map(|record| record.bytes)).concat().into()
 }
 
-/// Whether retention is about to remove the first of these records. It waits for messages in flight, and a consumer
-/// that lags so far behind would let it wait until the disk is full.
+/// Returns whether retention is about to delete the first of these records. Retention waits for unacked messages, so a
+/// consumer lagging this far could block it until the disk is full.
 fn is_leaving(core: &Core, stored: &[u8]) -> bool {
     let below = core.disk.leaving_below().0;
     let first = || records(stored).next().and_then(Result::ok);
@@ -368,7 +367,7 @@ fn is_leaving(core: &Core, stored: &[u8]) -> bool {
 /// The offset of each record in a queue of `topic`.
 fn offsets(mut stored: &[u8], topic: &str) -> Vec<i64> {
     if light_queue::is_light(topic) {
-        // A record has its place in the queue of its own topic. Its properties say the other ones.
+        // A record's offset field is for its own topic's queue. Its light queue offsets are in its properties.
         let records = records(stored).map_while(Result::ok);
         return records.filter_map(|one| light_queue::offset_in(one.properties, topic)).collect();
     }
@@ -380,8 +379,8 @@ fn offsets(mut stored: &[u8], topic: &str) -> Vec<i64> {
     offsets
 }
 
-/// Messages for a further attempt, as consumers get them: under the topic that they named. Only the receipt handle says
-/// where the message lies.
+/// Rewrites retry messages to carry the topic that the consumer requested. Only the receipt handle says where a message
+/// is stored.
 fn renamed(core: &Core, stored: &Bytes, topic: &str, pop: &PopMessages) -> Bytes {
     let mut out = BytesMut::with_capacity(stored.len() + stored.len() / 4);
     for record in records(stored).map_while(Result::ok) {
@@ -400,14 +399,14 @@ fn renamed(core: &Core, stored: &Bytes, topic: &str, pop: &PopMessages) -> Bytes
         (parts.topic, parts.properties) = (topic, &properties);
         match parts.check() {
             Ok(()) => parts.encode(&mut out),
-            // There is no room for the handle. Clients put it together from the name of the topic.
+            // The receipt handle does not fit in the properties. Clients then derive it from the topic name.
             Err(_) => out.extend_from_slice(record.bytes),
         }
     }
     out.freeze()
 }
 
-/// Writes to the log what is handed out. Returns the messages that are in flight since.
+/// Records the deliveries in the log. Returns the messages that are now in flight.
 async fn hand_out(
     core: &Core,
     mut taken: Vec<Taken<'_>>,
@@ -417,10 +416,11 @@ async fn hand_out(
         .iter_mut()
         .map(|Taken { claim, pop, has_more, .. }| {
             let outcome = core.propose(Kind::PopMessages(pop.clone()).into());
-            // Whether a consumer in order may go on is known when the entry is applied.
+            // An ordered POP keeps its claim: whether the next one may proceed is known only once the entry is applied.
             if pop.attempt_id.is_none() {
                 claim.proposed(pop.until, pop.distances.len());
-                // The next pop can share the entry too. After the commit, each pop would take a sync of its own.
+                // Wake the next POP now, so that it can share the entry. Woken after the commit, each would need its
+                // own fsync.
                 if *has_more {
                     core.consuming.popping.waiting.wake_one(&pop.group, &pop.topic);
                 }
@@ -440,7 +440,7 @@ async fn hand_out(
         }
         let OffsetKey { group, topic, queue_id } = &claim.key;
         let id = BatchId { pop_time_ms: pop.pop_time_ms, start_offset: pop.start_offset };
-        // A consumer that pulls, or an operator, may have moved the group meanwhile.
+        // A pull consumer or an operator may have changed the group's offset meanwhile.
         let is_in_flight = core.view.with_state(|state| {
             let in_order = state.popped().in_order(group, topic, *queue_id);
             if let Some(popped) = in_order.filter(|popped| popped.id == id) {
@@ -463,7 +463,7 @@ async fn hand_out(
         }
     }
     match refused {
-        // Messages whose fate is unknown become visible again by themselves.
+        // Messages whose proposal has an unknown outcome are redelivered after their visibility timeout.
         Some(refusal) if out.is_empty() => Err(refusal.into()),
         _ => Ok(out),
     }

@@ -1,4 +1,4 @@
-//! The answers of POP in the remoting protocol.
+//! Encodes POP responses for the remoting protocol.
 
 use bytes::{Bytes, BytesMut};
 use raftmq_net::remoting::RemotingCommand;
@@ -17,7 +17,7 @@ const REVIVE_QUEUE: i32 = 0;
 const FOUND: &str = "FOUND";
 const NONE: &str = "NO_MESSAGE_IN_QUEUE";
 
-/// The answer to a pop.
+/// Builds the response to a POP.
 pub fn popped(popped: &Popped) -> RemotingCommand {
     let (code, remark) = match popped.queues.is_empty() {
         true if popped.is_full => (response::POLLING_FULL, NONE),
@@ -39,8 +39,7 @@ pub fn popped(popped: &Popped) -> RemotingCommand {
     answer
 }
 
-/// The answer to a pop of lite topics. It says how often each message was handed out before, in the order of the
-/// messages.
+/// Builds the response to a lite topic POP. It lists each message's earlier delivery count, in message order.
 pub fn popped_lite(popped: &Popped) -> RemotingCommand {
     let (code, remark) = match popped.queues.is_empty() {
         true => (response::POLLING_TIMEOUT, NONE),
@@ -70,7 +69,7 @@ fn joined(records: &[Bytes]) -> Bytes {
     out.freeze()
 }
 
-/// The answer to a change of a message's invisible time.
+/// Builds the response to a visibility timeout change.
 pub fn changed(changed: &Changed) -> RemotingCommand {
     RemotingCommand::response(response::SUCCESS)
         .with_ext("popTime", changed.pop_time_ms)
@@ -78,14 +77,14 @@ pub fn changed(changed: &Changed) -> RemotingCommand {
         .with_ext("reviveQid", revive_queue(changed.in_order))
 }
 
-/// The answer to a request that only wants to know of messages.
+/// Builds the response to a notification request.
 pub fn notice(notice: &Notice) -> RemotingCommand {
     RemotingCommand::response(response::SUCCESS)
         .with_ext("hasMsg", notice.has_message)
         .with_ext("pollingFull", notice.is_full)
 }
 
-/// The answer to a look at messages that stay where they are. Clients read it as that to a pop.
+/// Builds the response to a peek. Clients parse it as a POP response.
 pub fn peeked(peeked: &Peeked) -> RemotingCommand {
     let body = joined(&peeked.records);
     let (code, remark) = match body.is_empty() {

@@ -1,5 +1,5 @@
-//! The messages that a consumer asks for by POP: those of a topic or one of its queues, and those whose earlier attempt
-//! failed. The latter lie in a topic of their own for each group and topic.
+//! The queues that a POP reads: a topic or one of its queues, plus the retry topic that holds failed messages. There is
+//! one retry topic per group and topic.
 
 use raftmq_engine::state::{POP_MESSAGES_MAX, PoppedInOrder, level};
 use raftmq_protocol::code::response;
@@ -14,15 +14,15 @@ use crate::broker::consume::offsets::check_queue;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 
-/// One pop in so many looks for failed messages first.
+/// One POP in this many scans the retry topic first.
 const RETRY_FIRST_EVERY: u32 = 5;
-/// Multiples of these numbers, taken to 32 bits, are spread evenly, and so is every second or third of them. So all
-/// queues have their turn although several groups share the count of pops.
+/// Multiplicative hash constants: their multiples modulo 2^32 are evenly spread, and so is every second or third one.
+/// Every queue thus gets its turn although several groups share the POP counter.
 const QUEUE_STEP: u32 = 0x9e37_79b9;
 const RETRY_STEP: u32 = 0x85eb_ca6b;
 const PRIORITY_STEP: u32 = 0xc2b2_ae35;
 
-/// What a consumer asks for.
+/// The group, topic and queue that a POP request addresses.
 #[derive(Debug, Clone, Copy)]
 pub struct Target<'a> {
     /// The consumer group.
@@ -31,18 +31,18 @@ pub struct Target<'a> {
     pub topic: &'a str,
     /// The queue; all if it is negative.
     pub queue_id: i32,
-    /// Whether the messages are consumed in order. Then those that failed stay in their queue.
+    /// Whether consumption is ordered. Failed messages are then retried in their own queue.
     pub in_order: bool,
 }
 
 impl<'a> Target<'a> {
-    /// The same for the table of waiting requests, of one that takes messages.
+    /// Returns this target as the long-polling interest of a consuming request.
     pub fn interest(self) -> Interest {
         let (group, topic) = (self.group.to_owned(), self.topic.to_owned());
         Interest { group, topic, queue_id: self.queue_id, takes: true }
     }
 
-    /// Checks that the group may consume this.
+    /// Checks that the group may consume from this target.
     pub async fn check(self, core: &Core) -> Result<(), Failure> {
         check_level(core)?;
         let Target { group, topic, queue_id, .. } = self;
@@ -64,7 +64,7 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    /// The queues for the next pop to look at: by priority, or each time in another order.
+    /// Returns the queues for the next POP to scan: by priority, or in an order that rotates between calls.
     pub fn queues_in_turn(self, core: &Core) -> Queues<'a> {
         self.queues(core, core.consuming.popping.next_turn())
     }
@@ -89,7 +89,7 @@ impl<'a> Target<'a> {
         let mut retry_topic = String::new();
         if !names::is_retry_topic(self.topic) && !self.in_order {
             retry_topic = names::kept_topic(names::pop_retry_topic(self.group, self.topic));
-            // Failed messages have lost their priority.
+            // Messages in the retry topic have no priority.
             let is_first = !has_priorities && spread(turn, RETRY_STEP, RETRY_FIRST_EVERY) == 0;
             let at = if is_first { 0 } else { ids.len() };
             ids.splice(at..at, all(PoppedTopic::Retry, &retry_topic));
@@ -97,8 +97,8 @@ impl<'a> Target<'a> {
         Queues { topic: self.topic, retry_topic, ids }
     }
 
-    /// How long a request that has found nothing waits if nothing arrives: until its deadline, or until a queue is free
-    /// again whose messages a consumer in order has.
+    /// Returns how long an empty poll waits if nothing arrives: until its deadline, or until the visibility timeout
+    /// that blocks an ordered queue expires.
     pub fn patience(self, core: &Core, deadline: Instant) -> Duration {
         let left = deadline.saturating_duration_since(Instant::now());
         if !self.in_order {
@@ -116,7 +116,7 @@ impl<'a> Target<'a> {
         left.min(Duration::from_millis(next_ms.saturating_sub(now_ms).cast_unsigned()))
     }
 
-    /// How many messages the group could be given. Those behind a message that a consumer in order has are not counted.
+    /// Returns the number of messages available to the group, excluding queues blocked by an unacked ordered message.
     pub fn rest(self, core: &Core) -> i64 {
         let now_ms = core.replica.now_ms();
         let queues = self.queues(core, 0);
@@ -136,7 +136,7 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Queues of a topic, and of the one for further attempts.
+/// Queues of a topic and of its retry topic.
 pub struct Queues<'a> {
     topic: &'a str,
     retry_topic: String,
@@ -153,7 +153,7 @@ impl Queues<'_> {
     }
 }
 
-/// One of `count` numbers, each turn another one.
+/// Maps `turn` to a number in `0..count`, spreading successive turns evenly.
 fn spread(turn: u32, step: u32, count: u32) -> u32 {
     let scaled = u64::from(turn.wrapping_mul(step)) * u64::from(count);
     u32::try_from(scaled >> u32::BITS).expect("less than the count")
@@ -169,7 +169,7 @@ pub fn message_count(max_msg_nums: i32) -> Result<usize, Failure> {
     Ok(wanted)
 }
 
-/// Refuses POP until all members know it.
+/// Rejects POP until the feature level shows that all members support it.
 pub(super) fn check_level(core: &Core) -> Result<(), Failure> {
     feature_level::require(core.view.level(), level::POP, "consumption by POP")
 }

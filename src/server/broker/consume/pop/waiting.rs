@@ -1,8 +1,7 @@
-//! Pops that found no message and wait for one.
+//! Long polling for POP requests that found no message.
 //!
-//! A pop enters the table before it looks for messages, so that none arrives unnoticed. An arrival wakes one pop of
-//! each group that wants the queue, because a second one would find nothing. Requests that only want to know of
-//! messages wait here too, and all of them are woken.
+//! A POP registers before it scans for messages, so that no arrival is missed. An arrival wakes one POP per interested
+//! group, because a second would find nothing. Notification requests wait here too, and all of them are woken.
 //!
 //! Invariant: a pop that was woken looks for messages, or another one of its group is woken in its place.
 
@@ -19,7 +18,7 @@ use tokio::time::Duration;
 /// The longest time for which a request is held, whatever its client asks.
 const HOLD_MAX: Duration = Duration::from_secs(20);
 
-/// Whether requests with this code wait for messages.
+/// Returns whether requests with this code wait for messages.
 pub fn may_wait(code: i32) -> bool {
     matches!(code, request::POP_MESSAGE | request::POP_LITE_MESSAGE | request::NOTIFICATION)
 }
@@ -38,25 +37,25 @@ pub struct Interest {
     pub topic: String,
     /// The queue; any if it is negative.
     pub queue_id: i32,
-    /// Whether the request takes messages.
+    /// True for a POP, which consumes messages; false for a notification request.
     pub takes: bool,
 }
 
-/// A group and a topic that its consumers name.
+/// A consumer group and the topic that it polls.
 type Place = (String, String);
 
-/// The queue of requests that take any.
+/// The queue id of requests that accept any queue.
 const ANY_QUEUE: i32 = -1;
 
-/// Requests that wait for the same: whether they take messages, and their queue.
+/// Key that groups equivalent waiters: whether they consume messages, and their queue id.
 type Lane = (bool, i32);
 
 /// The requests of one group for one topic. Requests are numbered in the order of their arrival.
 #[derive(Default)]
 struct Waiters {
-    /// No lane is empty.
+    /// The waiters by kind and queue, then by arrival number. No inner map is empty.
     lanes: BTreeMap<Lane, BTreeMap<u64, oneshot::Sender<()>>>,
-    /// The queue of each request that takes messages.
+    /// The queue id of each waiting POP, by arrival number.
     takers: BTreeMap<u64, i32>,
 }
 
@@ -64,34 +63,34 @@ struct Waiters {
 struct Table {
     /// The groups that wait for each topic.
     topics: HashMap<String, BTreeMap<String, Waiters>>,
-    /// The same places by the name of the topic for further attempts.
+    /// Maps each retry topic's name to its group and original topic.
     retry_topics: HashMap<String, Place>,
     next: u64,
 }
 
-/// The requests that wait; see the module.
+/// The table of long-polling POP and notification requests.
 pub struct WaitingPops {
     table: Mutex<Table>,
     /// Read without the lock, so that an arrival costs nothing if no request waits.
     count: AtomicUsize,
-    /// The most requests for one queue of a group and topic.
+    /// Maximum number of waiting requests per group, topic and queue.
     each_max: usize,
-    /// The most requests.
+    /// Maximum number of waiting requests in total.
     all_max: usize,
 }
 
-/// A request's place in the table. It is given up when this is dropped.
+/// A request's registration in the table, removed on drop.
 pub struct Waiting<'a> {
     pops: &'a WaitingPops,
     interest: Interest,
     number: u64,
     woken: oneshot::Receiver<()>,
-    /// The request knows that it was woken.
+    /// Whether the request has consumed its wakeup.
     heard: bool,
 }
 
 impl WaitingPops {
-    /// A table for so many requests, and so many for one queue.
+    /// Creates a table for at most `all_max` requests, and `each_max` per queue.
     pub fn new(all_max: usize, each_max: usize) -> WaitingPops {
         WaitingPops { table: Mutex::default(), count: AtomicUsize::new(0), each_max, all_max }
     }
@@ -108,7 +107,7 @@ impl WaitingPops {
         waiters.map_or(0, |waiters| waiters.count_in((true, queue_id.max(ANY_QUEUE))))
     }
 
-    /// Enters a request. None if there is no room.
+    /// Registers a request. Returns `None` if a limit is reached.
     pub fn enter(&self, interest: Interest) -> Option<Waiting<'_>> {
         let mut table = self.table.lock();
         let known =
@@ -142,8 +141,7 @@ impl WaitingPops {
         self.wake(&mut table, topic, None, Some(queue_id));
     }
 
-    /// Wakes one more pop of a group, because there may be messages for it. `topic` may also be the one for further
-    /// attempts.
+    /// Wakes one more POP of a group, because there may be messages for it. `topic` may also be the retry topic.
     pub fn wake_one(&self, group: &str, topic: &str) {
         if self.count() == 0 {
             return;
@@ -165,7 +163,7 @@ impl WaitingPops {
         self.count.fetch_sub(wake_all(lanes.flat_map(BTreeMap::into_values)), Ordering::AcqRel);
     }
 
-    /// Wakes, in one group or all, one pop and all requests that only want to know.
+    /// Wakes one POP and all notification requests, in the given group or in each group.
     fn wake(&self, table: &mut Table, topic: &str, group: Option<&str>, queue_id: Option<i32>) {
         let Some(groups) = table.topics.get_mut(topic) else { return };
         let named = group.map_or(Bound::Unbounded, Bound::Included);
@@ -208,8 +206,8 @@ impl Waiters {
         Some(wake)
     }
 
-    /// Wakes the oldest pop that wants a queue, or any queue, and all requests that only want to know of it. Returns
-    /// their number.
+    /// Wakes the oldest POP and all notification requests that wait on the given queue (on any, if `None`). Returns the
+    /// number woken.
     fn wake(&mut self, queue_id: Option<i32>) -> usize {
         let oldest_of = |id: i32| Some((*self.lanes.get(&(true, id))?.first_key_value()?.0, id));
         let (taker, watchers): (_, Vec<_>) = match queue_id {
@@ -230,10 +228,10 @@ impl Waiters {
     }
 }
 
-/// Returns the number of requests.
+/// Wakes the requests, and returns how many there were.
 fn wake_all(requests: impl Iterator<Item = oneshot::Sender<()>>) -> usize {
     requests.fold(0, |count, wake| {
-        // A request that has just ended needs no word.
+        // The send fails only if the request has just finished.
         let _ = wake.send(());
         count + 1
     })
@@ -257,7 +255,7 @@ impl Table {
 }
 
 impl Waiting<'_> {
-    /// Waits until the request is to look again.
+    /// Waits until the request is woken to scan again.
     pub async fn woken(mut self) {
         // The table drops the sender only after it has used it.
         let _ = (&mut self.woken).await;

@@ -1,4 +1,4 @@
-//! Counts the holdings of a group, for its retirement.
+//! Counts the live data that a group still holds, for decommissioning it.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -17,7 +17,7 @@ fn queue_ids(core: &Core, topic: &str) -> Range<i32> {
     0..core.view.topic(topic).map_or(0, |it| it.config.queue_nums())
 }
 
-/// The gaps of a compacted topic count too.
+/// Counts a topic's messages by offset range, which includes the gaps of a compacted topic.
 fn message_count(core: &Core, topic: &str) -> Result<i64, Failure> {
     queue_ids(core, topic)
         .map(|id| Ok(core.view.bounds(topic, id).map(|it| it.max - it.min)?))
@@ -74,7 +74,7 @@ pub fn backlogs(core: &Core, remains: &mut Remains) -> Result<(), Failure> {
 }
 
 pub fn amqp_queues(core: &Core, remains: &mut Remains) {
-    // Each such queue has a message at least. Later ones may be settled.
+    // Each of these queues has at least one unacked message. Later ones are counted even if acked.
     for (queue, first) in core.view.with_state(State::held_queues) {
         let lag = core.view.with_state(|state| state.light_queues().next_offset(&queue)) - first;
         add(

@@ -1,4 +1,4 @@
-//! Removes a part of the log, as far as every [`Holding`] allows.
+//! Removes a prefix of the log, as far as every kind of live data ([`Holding`]) allows.
 
 use raft_log::{Disk, LogReader, Position};
 use raftmq_engine::state::{Command, Kind, Tier};
@@ -9,16 +9,16 @@ use crate::broker::core::Core;
 use crate::broker::lead::inventory::{Holding, Needs};
 use crate::broker::storage::{Written, read_back};
 
-/// A disk that is too full waits so many seconds for segments to be read back.
+/// How long deletion on a too-full disk waits for segments to be verified in the archive.
 const FULL_WAIT_SECONDS: u32 = 5;
 
 /// What happens to the segments.
 pub(super) enum Removal {
-    /// They leave the disks for good. If the disk forces that, pops get no more messages from them.
+    /// Delete the segments permanently. If a full disk forces this, POPs stop delivering from them.
     Delete { is_forced: bool },
-    /// They leave the disks, and stay in this run of the archive.
+    /// Delete the local segments, but keep them in this archive run.
     Offload { written: Box<Written> },
-    /// They are only in the archive, and are given up.
+    /// Expire segments that exist only in the archive.
     Expire,
 }
 
@@ -31,7 +31,8 @@ impl Removal {
         }
     }
 
-    /// Removes as much below `wanted` as it can. Returns up to where, or none if nothing was removed.
+    /// Removes as much of the log below `wanted` as possible. Returns the position reached, or `None` if nothing was
+    /// removed.
     pub(super) async fn below<D: Disk>(
         self,
         core: &Core,
@@ -57,7 +58,7 @@ impl Removal {
             first => self.remove(core, log, &threatened, first.map_or(wanted, |(at, _)| *at)).await,
         };
         let obstacle = outcome.err();
-        // Segments that stay for another reason are open to pops again.
+        // If something other than unacked POPs keeps the segments, let POPs read from them again.
         let stays = obstacle.is_some_and(|holding| holding != Holding::Popped);
         core.disk.note_leaving_below(if stays { Position(0) } else { closed_below });
         if !matches!(self, Removal::Expire) {
@@ -76,7 +77,7 @@ impl Removal {
         }
     }
 
-    /// The error is the holding that could not be moved.
+    /// Relocates live data and proposes the removal. The error is the kind of data that could not be moved.
     async fn remove<D: Disk>(
         &self,
         core: &Core,
@@ -90,7 +91,8 @@ impl Removal {
             Removal::Expire => false,
         };
         if is_archived {
-            // Segments that have to stay are not read, and no guard waits for the archive.
+            // Release first and drop the guards: pinned segments are then not read back, and no lock is held during
+            // archive I/O.
             position = release(core, threatened, position).await?.0;
             position = self.confirmed_by_archive(core, log, position).await;
             if position <= self.begin(core) {
@@ -111,7 +113,8 @@ impl Removal {
             .map(|()| position))
     }
 
-    /// Lowers a position to what was read back just now. Without tiers, a disk that is too full goes before the backup.
+    /// Caps `wanted` at what can be verified in the archive now. Without tiered storage, freeing a too-full disk takes
+    /// priority over the backup.
     async fn confirmed_by_archive<D: Disk>(
         &self,
         core: &Core,
@@ -135,7 +138,7 @@ impl Removal {
     }
 }
 
-/// Of the fullest disk that the group needs.
+/// Returns the usage of the fullest disk needed for a quorum.
 fn used_percent(core: &Core) -> u8 {
     core.disk.used_percent().max(core.disks.borrow().needed_used_percent)
 }
@@ -152,7 +155,8 @@ async fn disk_cannot_wait(core: &Core) {
     }
 }
 
-/// Moves the holdings out of the log below a position. Returns how far, which holds as long as the guards do.
+/// Moves live data out of the log below `position`. Returns the position reached, which stays valid while the guards
+/// are held.
 async fn release<'a>(
     core: &'a Core,
     threatened: &[Holding],

@@ -1,7 +1,7 @@
-//! Retention with tiers: segments leave the members' disks when the archive has them, and are given up much later.
+//! Retention with tiered storage: local segments are offloaded once archived, and expire from the archive much later.
 //!
-//! Invariants: no segment leaves the disks that the archive lacks, however full they are. The kept log has no gap, so
-//! that would cost all archived messages too. No delayed message, timer or half message waits in the archive.
+//! Invariants: an unarchived segment is never offloaded, however full the disks are. The retained log cannot have gaps,
+//! so that would lose all archived messages too. No pending delayed message, timer or half message is offloaded.
 
 use raft_log::{Disk, LogReader, Position};
 use raftmq_config::TieredStorageLevel;
@@ -13,7 +13,7 @@ use super::{Fullest, SEGMENTS_AT_ONCE, TIME_SEARCH_BYTES, full_segments, reserve
 use crate::broker::core::Core;
 use crate::broker::storage::doubt_of_members;
 
-/// Whether this member, as leader, keeps messages in the archive.
+/// Returns whether this member, as leader, keeps messages in the archive.
 pub fn is_on(core: &Core) -> bool {
     match core.settings().tiered_storage_level {
         TieredStorageLevel::NotInDisk => true,
@@ -22,7 +22,7 @@ pub fn is_on(core: &Core) -> bool {
     }
 }
 
-/// Checks age and disks. Returns whether segments have left the disks.
+/// Checks message age and disk usage. Returns whether segments were offloaded.
 pub(super) async fn poll<D: Disk>(
     core: &Core,
     log: &LogReader<D>,
@@ -46,7 +46,7 @@ pub(super) async fn poll<D: Disk>(
 
 /// Where the local log should begin.
 fn due<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_time: bool) -> Position {
-    // No message is lost, so a disk that fills does not wait for their age.
+    // Offloading loses no messages, so a filling disk offloads segments regardless of age.
     let percent = core.config.disk_max_used_space_ratio;
     let settings = RetentionSettings {
         reserved_ms: reserved_ms(core.settings().file_reserved_time_hours),
@@ -66,7 +66,7 @@ fn due<D: Disk>(core: &Core, log: &LogReader<D>, fullest: Fullest, is_time: bool
     Position(by_size).max(by_disk.flatten().unwrap_or_default()).min(log.segment_start(end))
 }
 
-/// Lets members remove as much below `due` as may go. The error is an obstacle that lasts.
+/// Offloads as much of the log below `due` as possible. The error describes a persistent obstacle.
 async fn offload<D: Disk>(core: &Core, log: &LogReader<D>, due: Position) -> Result<bool, String> {
     if core.view.level() < level::ARCHIVE {
         return Err(format!("the group is below feature level {}", level::ARCHIVE));
@@ -74,7 +74,7 @@ async fn offload<D: Disk>(core: &Core, log: &LogReader<D>, due: Position) -> Res
     if !core.storage.has_archive() {
         return Err("the leader's file names no archive".to_owned());
     }
-    // If the archive is behind or fails, that is reported by itself.
+    // A lagging or failing archive is reported separately.
     let Some(written) = core.storage.status.lock().written.clone() else { return Ok(false) };
     if written.segments.start > core.view.with_state(|state| state.local_position()) {
         return Err("the leader's log begins later than the group's".to_owned());
@@ -94,7 +94,7 @@ async fn offload<D: Disk>(core: &Core, log: &LogReader<D>, due: Position) -> Res
     Ok(true)
 }
 
-/// Gives up archived segments whose time is over. Their objects stay until the archive is pruned.
+/// Expires archived segments past their retention time. Their objects stay until the archive is pruned.
 async fn expire<D: Disk>(core: &Core, log: &LogReader<D>) {
     let Ok(hours @ 1..) = u64::try_from(core.settings().tiered_store_file_reserved_time_hours)
     else {

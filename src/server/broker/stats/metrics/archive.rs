@@ -1,4 +1,4 @@
-//! The metrics of the archive and of the tiers. They have samples only if the member's file names an archive.
+//! Archive and tiered storage metrics. They have samples only if this member has an archive configured.
 
 use raftmq_base::metrics::text::Kind::{Counter, Gauge, Histogram};
 use raftmq_base::metrics::text::{Labels, Page};

@@ -1,4 +1,4 @@
-//! The metrics of MQTT and AMQP. But for the size of their state, only a leader has samples.
+//! MQTT and AMQP metrics. Except for the state size, only the leader reports samples.
 
 use raftmq_base::metrics::text::Kind::{Counter, Gauge};
 use raftmq_base::metrics::text::{Labels, Page};

@@ -1,4 +1,4 @@
-//! The metrics of outputs that are stored once, and of topics with a retention of their own.
+//! Metrics for exactly-once outputs, and for topics with compaction or per-topic retention.
 
 use raftmq_base::metrics::text::Kind::{Counter, Gauge};
 use raftmq_base::metrics::text::{Labels, Page};

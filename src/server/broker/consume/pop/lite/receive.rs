@@ -25,18 +25,18 @@ use crate::broker::consume::pop::waiting::hold;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 
-/// So many queues are looked at without a pause for the entries that are to be applied.
+/// Maximum number of queues scanned per hold of the state lock, so that applying entries is not blocked.
 const SCANNED_AT_ONCE: usize = 256;
 
-/// What there is for a client at a moment.
+/// The result of scanning a client's lite topics for deliverable messages.
 struct Offer {
-    /// Queues with messages that it may be given.
+    /// Queues with messages that can be delivered to the client.
     queues: Vec<OffsetKey>,
-    /// When the next queue is free of which another pop has messages.
+    /// The earliest time at which a queue blocked by another POP's unacked messages becomes available.
     free_at_ms: Option<i64>,
 }
 
-/// Hands out messages. If there are none, it waits for as long as the client asks, or until the client is `gone`.
+/// Pops messages. If there are none, long-polls for the requested time, or until the client is `gone`.
 pub async fn pop(
     core: &Core,
     asked: &PopLiteHeader,
@@ -67,13 +67,13 @@ pub async fn pop(
     let filter = Filter::parse(EXPRESSION_TAG, SUBSCRIBE_ALL)?;
     let deadline = Instant::now() + hold(asked.poll_ms);
     let subscriber = subscribe::subscriber(group, &asked.client_id);
-    // It is awaited again after it has ended the wait for a turn.
+    // `gone` is awaited again after it has interrupted a throttling wait.
     let (mut gone, mut reader) = (pin!(maybe_done(gone)), Reader::Waits);
     loop {
         let wakeup = core.consuming.popping.lite.asks(&subscriber, group).map_err(|_| {
             Failure::new(response::POLLING_FULL, "too many clients consume lite topics")
         })?;
-        // What arrives from now on is noticed.
+        // Register for wakeups before scanning, so that no arrival is missed.
         let mut wakeup = pin!(wakeup.notified());
         wakeup.as_mut().enable();
         let pop_time_ms = core.replica.now_ms();
@@ -119,13 +119,13 @@ pub async fn pop(
         tokio::select! {
             biased;
             () = &mut gone => return Ok(popped),
-            // Whether it was woken or not, the loop tries once more.
+            // Woken or timed out, the loop tries once more.
             _ = timeout(patience, wakeup) => {}
         }
     }
 }
 
-/// Looks which of the client's lite topics have messages, `most` of them. Each time it begins with another one.
+/// Finds up to `most` of the client's lite topics that have messages. The starting topic rotates between calls.
 fn offer(core: &Core, asked: &PopLiteHeader, now_ms: i64, most: usize) -> Offer {
     let popping = &core.consuming.popping;
     let mut queues =
@@ -149,7 +149,7 @@ fn offer(core: &Core, asked: &PopLiteHeader, now_ms: i64, most: usize) -> Offer 
                 let at_ms =
                     in_flight.map(|popped| popped.visible_at_ms()).filter(|at| *at > now_ms);
                 match at_ms {
-                    // The client repeats a pop whose answer it did not get.
+                    // The client is retrying a POP whose response was lost.
                     _ if is_repeated => again.push(queue),
                     Some(at_ms) => free_at_ms = Some(free_at_ms.map_or(at_ms, |it| it.min(at_ms))),
                     None => new.push(queue),

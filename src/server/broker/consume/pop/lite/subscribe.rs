@@ -1,4 +1,4 @@
-//! Notes clients' subscriptions to lite topics (200071).
+//! Handles clients' subscriptions to lite topics (200071).
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::broker::clients::manager::ClientChannel;
 use crate::broker::core::Core;
 use crate::broker::lead::feature_level;
 
-/// Changes subscriptions. Every member notes them, and the leader also moves groups.
+/// Updates subscriptions. Every member records them, and the leader also sets the requested start offsets.
 pub async fn change(
     core: &Core,
     body: &LiteSubscriptionBody,
@@ -43,7 +43,7 @@ async fn one(
     if client_id.is_empty() {
         return Err(Failure::invalid("the subscription names no client"));
     }
-    // Its name is copied for each lite topic.
+    // Validate the parent topic's name first, because it is copied for each lite topic.
     names::validate_topic(topic).map_err(|error| Failure::invalid(error.to_string()))?;
     let client_id = &subscriber(group, client_id);
     for name in names {
@@ -64,7 +64,7 @@ async fn one(
     };
     let settings = match core.serving() {
         true => core.group_or_create(group).await?,
-        // The leader decides. This member only remembers.
+        // Only the leader may create the group. A follower just records the subscription.
         false => {
             core.view.group(group).unwrap_or_else(|| Arc::new(SubscriptionGroupConfig::new(group)))
         }
@@ -98,7 +98,8 @@ async fn one(
     Ok(())
 }
 
-/// The name under which a client's subscriptions are kept. Clients choose their ids, and have rights only to a group.
+/// Returns the key of a client's subscriptions. It includes the group, because clients choose their own ids and
+/// permissions are per group.
 pub(super) fn subscriber(group: &str, client_id: &str) -> String {
     format!("{group} {client_id}")
 }
@@ -129,7 +130,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Moves a group to where its client wants it in lite topics.
+/// Resets a group's offsets in lite topics to the start position that the client requested.
 async fn go_on_at(
     core: &Core,
     group: &str,
@@ -166,7 +167,7 @@ async fn go_on_at(
     Ok(())
 }
 
-/// Tells a client that another one has taken a subscription over.
+/// Notifies a client that another client has taken over one of its subscriptions.
 fn tell(group: &str, evicted: &Evicted) {
     let Some((_, name)) = lite_topic::parts(&evicted.queue) else { return };
     let Some(client_id) = evicted.client_id.strip_prefix(&subscriber(group, "")) else { return };

@@ -1,9 +1,9 @@
 //! The lite topics to which each client has subscribed.
 //!
-//! Clients repeat their subscriptions, and every member is told of them. So a new leader knows them, and nothing here
-//! has to survive a restart.
+//! Clients resend their subscriptions periodically, and every member receives them. A new leader thus already knows
+//! them, and nothing here must survive a restart.
 //!
-//! Invariant: in a group that shares no lite topic, each of them has one subscriber: the client that asked last.
+//! Invariant: in an exclusive group, each lite topic has one subscriber: the client that subscribed last.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use tokio::time::Instant;
 
 use crate::broker::clients::manager::{CLIENT_EXPIRY, ClientChannel};
 
-/// The most subscriptions of all clients.
+/// Maximum number of subscriptions across all clients.
 const SUBSCRIPTIONS_MAX: usize = 1_000_000;
-/// The most clients.
+/// Maximum number of subscribing clients.
 const CLIENTS_MAX: usize = 100_000;
 
-/// See the module.
+/// The in-memory table of lite topic subscriptions.
 #[derive(Default)]
 pub struct LiteSubscriptions {
     table: Mutex<Table>,
@@ -38,7 +38,7 @@ struct Table {
 
 struct Subscriber {
     group: Arc<str>,
-    /// The light queues of its lite topics.
+    /// The light queues of the client's lite topics.
     queues: BTreeSet<Arc<str>>,
     heard_at: Instant,
     /// Notified when one of the queues may have messages for the client.
@@ -47,13 +47,13 @@ struct Subscriber {
     channel: Option<Arc<dyn ClientChannel>>,
 }
 
-/// Who subscribes, and how.
+/// The client that makes a subscription request, and its subscription mode.
 pub struct Who<'a> {
     /// The client.
     pub client_id: &'a str,
-    /// Its consumer group.
+    /// The client's consumer group.
     pub group: &'a str,
-    /// The connection on which it is told that it lost a subscription.
+    /// The connection on which the client is notified if it loses a subscription.
     pub channel: &'a Arc<dyn ClientChannel>,
     /// Whether a lite topic has one subscriber in this group.
     pub is_exclusive: bool,
@@ -65,19 +65,19 @@ pub struct Evicted {
     pub client_id: Arc<str>,
     /// The light queue of the lite topic.
     pub queue: Arc<str>,
-    /// The connection on which the client is told.
+    /// The connection on which to notify the client.
     pub channel: Arc<dyn ClientChannel>,
 }
 
-/// There is no room for so many subscriptions or clients.
+/// The limit on subscriptions or clients is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Full;
 
 impl LiteSubscriptions {
-    /// Adds subscriptions. Returns the clients that lose theirs.
+    /// Adds subscriptions. Returns the clients evicted from exclusive subscriptions.
     ///
     /// # Errors
-    /// When there are too many. Then nothing has changed.
+    /// If the limit on subscriptions or clients would be exceeded. Nothing is changed then.
     pub fn add(&self, who: &Who<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
         let mut table = self.table.lock();
         table.check_capacity(who.client_id, queues.len())?;
@@ -98,11 +98,11 @@ impl LiteSubscriptions {
         Ok(evicted)
     }
 
-    /// Sets all subscriptions of a client. Returns those that another client has taken over, because this one does not
-    /// know that yet.
+    /// Replaces all of a client's subscriptions. Returns those that another client has taken over, so that this client
+    /// can be notified.
     ///
     /// # Errors
-    /// When there are too many. Then nothing has changed.
+    /// If the limit on subscriptions or clients would be exceeded. Nothing is changed then.
     pub fn set(&self, who: &Who<'_>, queues: Vec<String>) -> Result<Vec<Evicted>, Full> {
         let mut table = self.table.lock();
         table.check_capacity(who.client_id, queues.len())?;
@@ -145,7 +145,7 @@ impl LiteSubscriptions {
         self.count(&table);
     }
 
-    /// Forgets clients that were silent for long.
+    /// Removes clients that have been idle past the expiry time.
     pub fn expire(&self, now: Instant) {
         let mut table = self.table.lock();
         let is_silent = |client: &&Subscriber| now.duration_since(client.heard_at) > CLIENT_EXPIRY;
@@ -155,8 +155,8 @@ impl LiteSubscriptions {
         self.count(&table);
     }
 
-    /// Notes that a client asks for messages. Returns what tells it of new ones. The client may not have subscribed to
-    /// anything here yet.
+    /// Records a client's poll, and returns the notifier for new messages. The client need not have subscribed here
+    /// yet.
     ///
     /// # Errors
     /// When there are too many clients.
@@ -183,7 +183,7 @@ impl LiteSubscriptions {
         subscribers.for_each(|client_id| table.notify(client_id));
     }
 
-    /// Has all waiting requests answered.
+    /// Wakes all long-polling requests.
     pub fn release_all(&self) {
         self.table.lock().clients.values().for_each(|client| client.wakeup.notify_waiters());
     }
@@ -201,7 +201,7 @@ impl Table {
     }
 
     fn client(&mut self, client_id: &str, group: &str) -> &mut Subscriber {
-        // A client that changes its group begins anew.
+        // A client that changes its group loses its subscriptions.
         if self.clients.get(client_id).is_some_and(|client| *client.group != *group) {
             self.forget(client_id);
         }
@@ -220,7 +220,7 @@ impl Table {
         client.channel = Some(Arc::clone(who.channel));
     }
 
-    /// The name of a queue, as it is kept here already.
+    /// Interns a queue name: returns the stored `Arc` if there is one.
     fn name_of(&self, queue: String) -> Arc<str> {
         let known = self.queues.get_key_value(queue.as_str());
         known.map_or_else(|| Arc::from(queue), |(name, _)| Arc::clone(name))
@@ -247,7 +247,7 @@ impl Table {
         Some(Evicted { client_id: Arc::clone(client_id), queue: Arc::clone(queue), channel })
     }
 
-    /// Adds a subscription of a known client. False if the client had it.
+    /// Adds a subscription of a known client. Returns false if the client had it.
     fn insert(&mut self, client_id: &str, queue: Arc<str>) -> bool {
         let Some((client_id, _)) = self.clients.get_key_value(client_id) else { return false };
         let client_id = Arc::clone(client_id);
